@@ -8,7 +8,7 @@ import textwrap
 from collections.abc import Iterable
 from typing import Any
 
-from glasslog.codec import INT_MAX
+from glasslog.encoding.codec import INT_MAX
 from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.schema import (
     LIST_ITEMS_MAX,

@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterator
 from typing import Any, NamedTuple, TypeAlias
 
+from glasslog.encoding.statement import STATEMENT_TYPE
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.schema import (
     BoolKind,
@@ -24,7 +25,6 @@ from glasslog.predicates.schema import (
     list_members,
     list_records,
 )
-from glasslog.statement import STATEMENT_TYPE
 
 JsonSchema: TypeAlias = dict[str, Any]
 _RELEASED_NAMES = {

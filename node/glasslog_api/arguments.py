@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TypeAlias
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import describe_os_error
+from glasslog_host.files.file_io import describe_os_error
 
 StrPath: TypeAlias = str | os.PathLike[str]
 """A path, or a location such as ``hf://ORG/NAME`` where the argument allows one."""

@@ -9,12 +9,12 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from glasslog.audit import Report, Verdict
-from glasslog.claims import model_assessment as assessing
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.compliance_profiles import PROFILES
-from glasslog.claims.publisher_names import find_author, find_id
-from glasslog.claims.rule_engine import Outcome
-from glasslog.timestamps import Date
+from glasslog.claims.assessment import model_assessment as assessing
+from glasslog.claims.assessment.compliance_profiles import PROFILES
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.publisher_names import find_author, find_id
+from glasslog.claims.rules.rule_engine import Outcome
+from glasslog.ledger.timestamps import Date
 from glasslog_api.arguments import OnProgress, StrPath, optional_path, translate_errors
 from glasslog_api.audit_log import date_findings, resolve_settings
 from glasslog_api.listed_weights import ListedWeights

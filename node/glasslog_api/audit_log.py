@@ -12,11 +12,11 @@ from typing import Any
 
 from glasslog.audit import Report
 from glasslog.audit.listener_groups import GrowthCounter, ListenerGroup
-from glasslog.checkpoint import Checkpoint
-from glasslog.claims.verdicts import Judgement
+from glasslog.claims.rules.verdicts import Judgement
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import Note
 from glasslog.errors import ProtocolError
-from glasslog.signed_note import Note
-from glasslog.timestamps import Date
+from glasslog.ledger.timestamps import Date
 from glasslog_api.arguments import (
     OneOrMany,
     OnProgress,

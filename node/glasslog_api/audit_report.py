@@ -14,19 +14,19 @@ from glasslog.audit import Report, Verdict, audit, audit_against
 from glasslog.audit.report import Software
 from glasslog.bundle.verifier import read_policy
 from glasslog.claims import Claims
+from glasslog.crypto.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.errors import ProtocolError
-from glasslog.policy import Policy, select_validators
+from glasslog.ledger.timestamps import format_timestamp
 from glasslog.report import ReportDocument, ReportInputs
-from glasslog.signed_note import NOTE_BYTES_MAX, Note
-from glasslog.timestamps import format_timestamp
-from glasslog.witness_protocol import check_witnesses, drop_witness_lines
+from glasslog.trust.policy import Policy, select_validators
+from glasslog.trust.witness_protocol import check_witnesses, drop_witness_lines
 from glasslog_api.fork_detection import require_distinct
 from glasslog_api.logged_model import find_model
 from glasslog_api.model_argument_resolution import identify_weights
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import cannot_write, read_small
-from glasslog_host.output_files import check_output
+from glasslog_host.files.file_io import cannot_write, read_small
+from glasslog_host.files.output_files import check_output
 from glasslog_reader._auditing.auditor import measure_software
 from glasslog_reader._log_view import LogView
 from glasslog_reader._reporting.report_bundle import (

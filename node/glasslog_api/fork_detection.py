@@ -11,7 +11,7 @@ from pathlib import Path
 from glasslog.audit import Comparison
 from glasslog.audit.log_fork_detection import collect_culprits, compare, find_earlier
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import cannot_write, write_atomically
+from glasslog_host.files.file_io import cannot_write, write_atomically
 from glasslog_host.unchecked_witnesses import skip_witnesses
 from glasslog_reader._sources import open_side
 from glasslog_reader._trust_files import load_policy

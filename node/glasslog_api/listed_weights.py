@@ -11,19 +11,19 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.logged_releases import list_releases_of
-from glasslog.claims.logged_variants import list_with_variant, name_variants
-from glasslog.claims.objections import name_work
-from glasslog.claims.publisher_names import find_author
-from glasslog.claims.typed_attestation import Claim
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.logged_releases import list_releases_of
+from glasslog.claims.index.logged_variants import list_with_variant, name_variants
+from glasslog.claims.index.publisher_names import find_author
+from glasslog.claims.index.typed_attestation import Claim
+from glasslog.claims.verdict.objections import name_work
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingSegment
 from glasslog.publishers.statements import sponsor_of
-from glasslog.quoting import quote_name
+from glasslog.text.quoting import quote_name
 from glasslog_host.errors import refuse
 
 _NAMES_MAX = 5  # files or authors that a sentence names

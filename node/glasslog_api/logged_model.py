@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from glasslog.audit import Report, Verdict
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.contested_weights import choose_publisher
-from glasslog.claims.lineage_pins import list_pins_of_files
-from glasslog.claims.mistaken_digests import identify
-from glasslog.claims.weights_attribution import list_claimants
+from glasslog.claims.assessment.lineage_pins import list_pins_of_files
+from glasslog.claims.assessment.mistaken_digests import identify
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.weights_attribution import list_claimants
+from glasslog.claims.lineage.contested_weights import choose_publisher
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.withdrawal import Withdrawal

@@ -10,10 +10,10 @@ from typing import Any
 
 from glasslog.audit import Report
 from glasslog.claims import Lineage, list_terms, trace
-from glasslog.claims.finding_descriptions import Examination, list_examinations, list_links
-from glasslog.claims.lineage_pins import PinOfPart, list_lineage_pins
-from glasslog.claims.release_status import ReleaseStatus, list_statuses
-from glasslog.claims.usage_terms import Terms
+from glasslog.claims.assessment.lineage_pins import PinOfPart, list_lineage_pins
+from glasslog.claims.disputes.finding_descriptions import Examination, list_examinations, list_links
+from glasslog.claims.lineage.usage_terms import Terms
+from glasslog.claims.verdict.release_status import ReleaseStatus, list_statuses
 from glasslog_api.arguments import OnProgress, StrPath, translate_errors
 from glasslog_api.audit_log import resolve_settings
 from glasslog_api.listed_weights import ListedWeights

@@ -6,13 +6,13 @@ from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path
 
-from glasslog.claims.compromised_keys import is_reported, list_online_keys
+from glasslog.claims.index.compromised_keys import is_reported, list_online_keys
 from glasslog.errors import ProtocolError
 from glasslog.light.epoch_transitions import Epoch, verify_checkpoint
 from glasslog.light.errors import LightError
 from glasslog.light.transition_search import follow_policy
-from glasslog.policy import POLICY_BYTES_MAX, EarlierEpoch, Policy, PolicyMember, make_policy, select_validators
 from glasslog.predicates.network_members import CompromiseNotice
+from glasslog.trust.policy import POLICY_BYTES_MAX, EarlierEpoch, Policy, PolicyMember, make_policy, select_validators
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._log_view import LogView, open_lookup

@@ -9,13 +9,13 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
-from glasslog.block import decode_header_leaf
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.bundle.verifier import verify_bundle
 from glasslog.errors import ProtocolError
-from glasslog.policy import Policy
+from glasslog.ledger.block import decode_header_leaf
+from glasslog.trust.policy import Policy
 from glasslog_host.errors import RequestError, as_operating, refuse
-from glasslog_host.file_io import cannot_write, write_atomically
+from glasslog_host.files.file_io import cannot_write, write_atomically
 from glasslog_host.shell_commands import format_command
 from glasslog_reader._log_view import LogView
 from glasslog_reader._publisher_bundles import extend_bundle, find_credit

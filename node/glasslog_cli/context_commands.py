@@ -264,7 +264,7 @@ def check_policy(policy: Path) -> str:
 
 
 def _check_token_file(token_file: Path) -> str:
-    from glasslog_host.key_files import read_token
+    from glasslog_host.keys.key_files import read_token
 
     path = _require_file(token_file)
     read_token(Path(path))

@@ -13,16 +13,16 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from glasslog.codec import is_name
-from glasslog.independence import UNDECLARED
+from glasslog.encoding.codec import is_name
+from glasslog.ledger.independence import UNDECLARED
 from glasslog_cli.context_commands import warn_of_overrides
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_lines
 from glasslog_cli.verdicts import describe_operator
 from glasslog_host.contexts import Context, check_name, edit_contexts, is_same_node
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.genesis_file import NetworkGenesis
-from glasslog_host.governance_key import open_governance
+from glasslog_host.files.genesis_file import NetworkGenesis
+from glasslog_host.keys.governance_key import open_governance
 from glasslog_host.on_demand_node import with_fresh_checkpoint
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote

@@ -238,7 +238,7 @@ class Command(TyperCommand):
         for parameter in self.params:
             value = values.get(parameter.name or "")
             if isinstance(value, str | Path) and is_output(self.entry.name, parameter.opts):
-                from glasslog_host.output_files import check_output  # most commands write no file
+                from glasslog_host.files.output_files import check_output  # most commands write no file
 
                 check_output(Path(value))
 

@@ -16,7 +16,7 @@ from typing import Literal, TextIO, TypeAlias, cast
 
 from glasslog.errors import MissingError, ProtocolError, UnconfirmedError
 from glasslog_host.errors import ForkedError, OperatingError
-from glasslog_host.file_io import describe_os_error
+from glasslog_host.files.file_io import describe_os_error
 from glasslog_host.install_command_hints import advise_import
 from glasslog_host.shell_commands import COMMAND_START
 

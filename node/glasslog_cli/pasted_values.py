@@ -6,7 +6,7 @@ import os
 import re
 from typing import Any, cast
 
-from glasslog.pasted_text import clean_name, clean_value
+from glasslog.text.pasted_text import clean_name, clean_value
 
 # Parameters are recognised by their placeholders in the help, or else by their names. Free text is never among them.
 _PLACEHOLDERS = re.compile(

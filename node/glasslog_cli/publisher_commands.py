@@ -14,10 +14,10 @@ from typing import Annotated, Any
 
 import typer
 
-from glasslog.identity import Ed25519Key
-from glasslog.plurals import count_of
+from glasslog.crypto.identity import Ed25519Key
 from glasslog.predicates.publishers import Admission
 from glasslog.publishers.statements import encode_key
+from glasslog.text.plurals import count_of
 from glasslog_api.publishers import changes, creation
 from glasslog_api.publishers.status import PublisherStatus, admitted_name, ask_quota_use, check_publisher, read_status
 from glasslog_api.publishers.stolen_keys import LapsedWithdrawal
@@ -26,9 +26,9 @@ from glasslog_cli.options import LOG_HELP, POLICY_HELP, JsonFlag, PolicyOption
 from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, print_error, print_result
 from glasslog_host import contexts
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import read_small, write_atomically
-from glasslog_host.key_files import KeyEncryption, Purpose, key_path
-from glasslog_host.passphrases import FILE_VARIABLE, ask_new_passphrase, read_passphrase
+from glasslog_host.files.file_io import read_small, write_atomically
+from glasslog_host.keys.key_files import KeyEncryption, Purpose, key_path
+from glasslog_host.keys.passphrases import FILE_VARIABLE, ask_new_passphrase, read_passphrase
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._publisher.folder import POLICY_FILE, SETTINGS_FILE, PublisherFolder
 from glasslog_lab._publisher.relay import RelayConnection

@@ -9,8 +9,8 @@ from glasslog_cli.output import format_row, print_line, print_lines
 from glasslog_host.contexts import ENVIRONMENT, OPTION, PolicyUsed
 
 if TYPE_CHECKING:
-    from glasslog.claims.lineage_pins import PinOfPart
-    from glasslog.claims.release_status import ReleaseStatus
+    from glasslog.claims.assessment.lineage_pins import PinOfPart
+    from glasslog.claims.verdict.release_status import ReleaseStatus
 
 
 def print_with_verdict(lines: Iterable[str], status: int, *, has_warnings: bool = False) -> None:
@@ -30,7 +30,7 @@ def describe_statuses(statuses: Iterable[ReleaseStatus]) -> Iterator[str]:
 
 def describe_pins(pins: Iterable[PinOfPart]) -> Iterator[str]:
     """Format each pin with its model card's claims, and with the objections that ``verify --pinned-by`` reports."""
-    from glasslog.claims.lineage_pins import describe_card  # lazy, for start-up
+    from glasslog.claims.assessment.lineage_pins import describe_card  # lazy, for start-up
 
     for each in pins:
         where = f"{each.status.title} (log index {each.pin.index})"
@@ -40,7 +40,7 @@ def describe_pins(pins: Iterable[PinOfPart]) -> Iterator[str]:
 
 
 def _describe_objections(status: ReleaseStatus) -> Iterator[str]:
-    from glasslog.claims.objections import Code, Level  # lazy, for start-up
+    from glasslog.claims.verdict.objections import Code, Level  # lazy, for start-up
 
     labels = {Level.REFUSAL: "REFUSED", Level.WARNING: "WARNING", Level.NOTE: "note"}
     for objection in status.objections:

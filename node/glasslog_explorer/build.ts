@@ -9,7 +9,7 @@ import type { Translations } from "./pages/languages.ts";
 import type { Catalogue } from "./sentences.ts";
 
 const HERE = import.meta.dirname;
-const SENTENCES = "../../protocol/glasslog/sentences";
+const SENTENCES = "../../protocol/glasslog/text/sentences";
 
 function read(path: string): string {
   return readFileSync(join(HERE, path), "utf8");

@@ -10,11 +10,11 @@ from typing import NamedTuple
 
 from blake3 import blake3
 
-from glasslog.entry import SEALED_START, SIGNED_START, DecodedEntry
-from glasslog.merkle import hash_leaves
+from glasslog.crypto.merkle import hash_leaves
+from glasslog.crypto.tiles import TILE_WIDTH, join_entries
+from glasslog.ledger.entry import SEALED_START, SIGNED_START, DecodedEntry
 from glasslog.search_index.name_lists import collect_names
 from glasslog.search_index.shards import LARGE, count_terms
-from glasslog.tiles import TILE_WIDTH, join_entries
 
 _BUNDLES_MAX = 2 * LARGE // TILE_WIDTH  # a large range is read from its start, while its last bundles are added
 _RESULT_BYTES_MAX = 128 << 10  # several times an ordinary bundle's result, which limits the cache to 64 MiB

@@ -8,13 +8,13 @@ from dataclasses import replace
 from hashlib import sha256
 from typing import NamedTuple
 
-from glasslog.entry import Genesis
+from glasslog.crypto.signed_note import Note
+from glasslog.encoding.statement import Statement, decode_statement
 from glasslog.errors import ProtocolError
-from glasslog.policy import Policy, make_policy, select_validators
+from glasslog.ledger.entry import Genesis
 from glasslog.predicates.base import Subject
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, list_signing
-from glasslog.signed_note import Note
-from glasslog.statement import Statement, decode_statement
+from glasslog.trust.policy import Policy, make_policy, select_validators
 from glasslog_explorer.page import Copy, find_network, make_page
 from glasslog_explorer.search_index import IndexState, attest_index
 from glasslog_host.errors import refuse

@@ -13,9 +13,9 @@ from ipaddress import IPv4Address
 from pathlib import Path
 from typing import NamedTuple
 
-from glasslog.codec import is_name
+from glasslog.encoding.codec import is_name
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_host.install_command_hints import read_version
 from glasslog_host.text_files import TextError, decode_text, quote
 

@@ -14,10 +14,13 @@ from pathlib import Path
 from tempfile import SpooledTemporaryFile
 from typing import IO, Literal, TypeAlias
 
-from glasslog import codec, merkle
-from glasslog.codec import ArrayReader
-from glasslog.entry import read_entry, read_valid_entry
+from glasslog.crypto import merkle
+from glasslog.crypto.tiles import TILE_WIDTH, tile_width
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader
+from glasslog.encoding.statement import Statement
 from glasslog.errors import DecodeError
+from glasslog.ledger.entry import read_entry, read_valid_entry
 from glasslog.predicates.base import Subject
 from glasslog.predicates.network_members import SearchIndex
 from glasslog.search_index.attested_index_lists import (
@@ -43,13 +46,11 @@ from glasslog.search_index.shards import (
     make_rows,
     post_terms,
 )
-from glasslog.statement import Statement
-from glasslog.tiles import TILE_WIDTH, tile_width
 from glasslog_explorer.bundle_cache import BundleCache
 from glasslog_host.errors import StoreError
-from glasslog_host.file_io import describe_os_error, replace_file, sync_folder
-from glasslog_host.node_owner import make_folder, open_or_create
-from glasslog_host.static_log_files import TEMPORARY, LogFolder
+from glasslog_host.files.file_io import describe_os_error, replace_file, sync_folder
+from glasslog_host.files.node_owner import make_folder, open_or_create
+from glasslog_host.files.static_log_files import TEMPORARY, LogFolder
 
 ReadBundle: TypeAlias = Callable[[int], Sequence[bytes]]
 """A function that returns the verified leaves of the entry bundle with a given number."""

@@ -16,9 +16,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple, TypeAlias, cast
 
-from glasslog.pasted_text import clean_value
+from glasslog.text.pasted_text import clean_value
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import cannot_write, hold_lock, make_private_folder, read_small, write_private
+from glasslog_host.files.file_io import cannot_write, hold_lock, make_private_folder, read_small, write_private
 from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
 from glasslog_host.text_files import TextError, parse_table, plain_lines, quote
 
@@ -237,7 +237,7 @@ def describe_policy(policy: Setting | Given) -> PolicyUsed:
     """
     from hashlib import sha256
 
-    from glasslog.policy import POLICY_BYTES_MAX
+    from glasslog.trust.policy import POLICY_BYTES_MAX
 
     if policy is not None and not isinstance(policy, Setting):
         policy = resolve_policy(policy)

@@ -10,10 +10,10 @@ import json
 from hashlib import sha256
 from typing import Any
 
-from glasslog import codec
-from glasslog.cose import SIGNED_START, parse_signed_statement
+from glasslog.crypto.cose import SIGNED_START, parse_signed_statement
+from glasslog.encoding import codec
+from glasslog.encoding.statement import decode_statement, to_json
 from glasslog.sealing.commitments import SEALED_ITEM
-from glasslog.statement import decode_statement, to_json
 
 AS_IS_ENDING = ".as-is"
 """The file name marker, before the suffix, that exempts a spool file from the pre-submission check (V14)."""

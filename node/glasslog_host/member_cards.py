@@ -26,14 +26,14 @@ from hashlib import sha256
 from pathlib import Path
 from shlex import quote
 
-from glasslog.codec import is_name
-from glasslog.entry import Member
+from glasslog.crypto.identity import verify_ed25519
+from glasslog.encoding.codec import is_name
 from glasslog.errors import ProtocolError
-from glasslog.identity import verify_ed25519
+from glasslog.ledger.entry import Member
 from glasslog.reconfiguration.bootstrap import Card, check_card, founding_bytes, list_founders
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import read_small
-from glasslog_host.genesis_file import GENESIS_FILE_BYTES_MAX, NetworkGenesis, parse_genesis
+from glasslog_host.files.file_io import read_small
+from glasslog_host.files.genesis_file import GENESIS_FILE_BYTES_MAX, NetworkGenesis, parse_genesis
 from glasslog_host.node_address import split_address
 from glasslog_host.text_files import pasted_lines
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any, cast
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import TextError, parse_table
 
 UNIX_PREFIX = "unix:"
@@ -85,7 +85,7 @@ def parse_config_file(data: bytes, path: Path) -> dict[str, Any]:
 
 def _remember_paths(table: dict[str, Any], base: Path) -> None:
     """Record which paths are this node's. Every command that works for a node reads its configuration first."""
-    from glasslog_host.node_owner import remember_node  # a verdict needs no code that writes
+    from glasslog_host.files.node_owner import remember_node  # a verdict needs no code that writes
 
     found = table.get("http")
     http = cast("dict[str, object]", found) if isinstance(found, dict) else {}

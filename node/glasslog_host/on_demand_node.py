@@ -24,9 +24,9 @@ from typing import Any, BinaryIO
 
 from glasslog_host.contexts import ADDRESS_PREFIXES, find_selected, resolve_explicit
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import cannot_write
+from glasslog_host.files.file_io import cannot_write
+from glasslog_host.files.node_owner import open_or_create
 from glasslog_host.node_address import ConfiguredNode
-from glasslog_host.node_owner import open_or_create
 from glasslog_host.shell_commands import format_command
 
 START_SECONDS = 120.0
@@ -181,8 +181,8 @@ def _warn_of_clock(node: ConfiguredNode) -> None:
     """Warn before the node signs by a clock that may be wrong. A single operator has no peers to compare it with."""
     import logging
 
-    from glasslog.timestamps import AHEAD_SECONDS_MAX, format_timestamp
-    from glasslog_host.last_checkpoint import read_last_time
+    from glasslog.ledger.timestamps import AHEAD_SECONDS_MAX, format_timestamp
+    from glasslog_host.files.last_checkpoint import read_last_time
 
     signed, now = read_last_time(node.data), int(time.time())
     if not signed or -AHEAD_SECONDS_MAX <= now - signed <= _IDLE_SECONDS_MAX:
@@ -277,8 +277,8 @@ def _read_status(node: ConfiguredNode) -> dict[str, Any] | None:
 
 
 def _read_signing_time(node: ConfiguredNode) -> int:
-    from glasslog.signed_note import Note
-    from glasslog_host.last_checkpoint import find_signing_time
+    from glasslog.crypto.signed_note import Note
+    from glasslog_host.files.last_checkpoint import find_signing_time
 
     body = _fetch(node, "/checkpoint")
     return 0 if body is None else find_signing_time(Note.parse(body))
@@ -286,8 +286,8 @@ def _read_signing_time(node: ConfiguredNode) -> int:
 
 def _fetch(node: ConfiguredNode, path: str) -> bytes | None:
     """Ask through the admin socket in the node's folder, because another program may have the port while it is idle."""
-    from glasslog_host.http_client import ConnectionPool
-    from glasslog_host.http_messages import NoResponseError
+    from glasslog_host.http.http_client import ConnectionPool
+    from glasslog_host.http.http_messages import NoResponseError
 
     try:
         with closing(ConnectionPool(node.admin or node.url, is_secret=True)) as pool:

@@ -9,7 +9,7 @@ import re
 from contextlib import suppress
 from typing import Any, cast
 
-from glasslog.pasted_text import clean_lines
+from glasslog.text.pasted_text import clean_lines
 
 # Byte order marks that Windows editors and shells add. UTF-32's comes first because UTF-16's is its prefix.
 MARKS = (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from glasslog.policy import Policy, select_validators
+from glasslog.trust.policy import Policy, select_validators
 
 
 def skip_witnesses(policy: Policy, path: Path, reason: str) -> Policy:

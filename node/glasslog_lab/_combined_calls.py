@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from threading import Condition
 
-from glasslog.statement import Statement
+from glasslog.encoding.statement import Statement
 from glasslog_host.errors import OperatingError
 from glasslog_lab._node_connection import ClientError
 from glasslog_lab._receipts import Receipt

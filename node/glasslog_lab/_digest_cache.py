@@ -20,7 +20,7 @@ from typing import Any
 
 from blake3 import blake3
 
-from glasslog_host.file_io import HAS_MODES, NOFOLLOW, PLAIN
+from glasslog_host.files.file_io import HAS_MODES, NOFOLLOW, PLAIN
 from glasslog_lab._file_listing import READ_ONLY, PlainKey
 
 MAGIC = b"glasslog weights cache 3\n"  # increment whenever a reader's results change

@@ -17,7 +17,7 @@ from operator import attrgetter, itemgetter
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, TypeAlias
 
-from glasslog_host.file_io import NOFOLLOW, NONBLOCK, PLAIN
+from glasslog_host.files.file_io import NOFOLLOW, NONBLOCK, PLAIN
 from glasslog_lab._file_names import is_utf8
 
 if TYPE_CHECKING:

@@ -6,9 +6,9 @@ from collections.abc import Mapping
 
 import httpx
 
-from glasslog_host.http_client import SILENCE_SECONDS
-from glasslog_host.http_connection import read_retry_after
-from glasslog_host.http_messages import HttpResponse, NoResponseError
+from glasslog_host.http.http_client import SILENCE_SECONDS
+from glasslog_host.http.http_connection import read_retry_after
+from glasslog_host.http.http_messages import HttpResponse, NoResponseError
 from glasslog_host.node_address import UNIX_PREFIX
 
 

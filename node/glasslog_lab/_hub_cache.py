@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import write_durably
+from glasslog_host.files.file_io import write_durably
 from glasslog_lab._file_names import escapes_folder
 from glasslog_lab._hub_addresses import FULL_COMMIT, HubPin, Kind
 from glasslog_lab._hub_errors import Foreign, import_hub

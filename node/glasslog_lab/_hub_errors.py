@@ -12,10 +12,10 @@ from typing import Any, TypeAlias
 from urllib.request import getproxies, proxy_bypass
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import describe_os_error
-from glasslog_host.http_connection import read_retry_after
-from glasslog_host.http_messages import TEMPORARY, blame_proxy
-from glasslog_host.http_routes import AUTHORITY_VARIABLES, find_unusable_authorities
+from glasslog_host.files.file_io import describe_os_error
+from glasslog_host.http.http_connection import read_retry_after
+from glasslog_host.http.http_messages import TEMPORARY, blame_proxy
+from glasslog_host.http.http_routes import AUTHORITY_VARIABLES, find_unusable_authorities
 
 Foreign: TypeAlias = Any
 """The lazily imported module ``huggingface_hub``, or one of its objects."""

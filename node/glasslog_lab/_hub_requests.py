@@ -17,7 +17,7 @@ from time import monotonic, sleep
 from typing import NamedTuple, TypedDict, Unpack
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import describe_os_error
+from glasslog_host.files.file_io import describe_os_error
 from glasslog_lab._hub_errors import (
     Failure,
     Foreign,

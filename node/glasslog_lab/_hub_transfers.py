@@ -10,8 +10,8 @@ from pathlib import Path
 from threading import Lock
 from typing import Any
 
-from glasslog_host.file_io import cannot_write
-from glasslog_host.temporary_files import temporary_folder
+from glasslog_host.files.file_io import cannot_write
+from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_lab._hub_addresses import HubPin
 from glasslog_lab._hub_errors import Failure, Foreign
 from glasslog_lab._hub_requests import asking_hub

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, TypeAlias
 
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import cannot_read, open_plain, write_atomically
+from glasslog_host.files.file_io import cannot_read, open_plain, write_atomically
 from glasslog_host.text_files import quote
 from glasslog_lab._hub_addresses import FULL_COMMIT, Choose, HubPin, Kind
 

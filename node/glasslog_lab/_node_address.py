@@ -46,7 +46,7 @@ def format_node_command(*words: object, **options: object) -> str:
 
 
 def _read_token(path: Path) -> str:
-    from glasslog_host.key_files import read_token
+    from glasslog_host.keys.key_files import read_token
 
     try:
         return read_token(path)

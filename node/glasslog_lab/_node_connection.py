@@ -11,11 +11,11 @@ import tenacity
 
 from glasslog.gate.rejections_and_waivers import format_query
 from glasslog.rule_versions import FIRST
-from glasslog_host.admin_socket import prefers_admin_socket, shorten_socket_path
 from glasslog_host.errors import OperatingError
-from glasslog_host.http_client import WAIT_SECONDS_MAX, ConnectionPool
-from glasslog_host.http_messages import TEMPORARY, HttpResponse, NoResponseError
-from glasslog_host.http_routes import check_address, hide_login
+from glasslog_host.http.admin_socket import prefers_admin_socket, shorten_socket_path
+from glasslog_host.http.http_client import WAIT_SECONDS_MAX, ConnectionPool
+from glasslog_host.http.http_messages import TEMPORARY, HttpResponse, NoResponseError
+from glasslog_host.http.http_routes import check_address, hide_login
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.on_demand_node import using_node
 from glasslog_lab._node_address import NodeAddress

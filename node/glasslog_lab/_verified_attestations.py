@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from glasslog.bundle.verifier import Verified, read_policy, verify_bundle
+from glasslog.encoding.statement import Statement
 from glasslog.errors import ProtocolError
-from glasslog.policy import POLICY_BYTES_MAX, Policy
-from glasslog.statement import Statement
-from glasslog.timestamps import day_of
+from glasslog.ledger.timestamps import day_of
+from glasslog.trust.policy import POLICY_BYTES_MAX, Policy
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import pasted_lines
 
 

@@ -25,12 +25,12 @@ from pathlib import Path
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Self
 
+from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.errors import ProtocolError
 from glasslog.gate.rejections_and_waivers import LISTED_MAX, Fault, GateError, Waive, format_waivers, read_waivers
 from glasslog.gate.submission_check import GATE
-from glasslog.plurals import count_of
 from glasslog.rule_versions import FIRST, Rules
-from glasslog.statement import Statement, encode_statement
+from glasslog.text.plurals import count_of
 from glasslog_host.contexts import resolve_publisher
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_lab._combined_calls import Combiner, Submitted

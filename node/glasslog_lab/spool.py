@@ -26,17 +26,17 @@ from dataclasses import dataclass, replace
 from hashlib import sha256
 from pathlib import Path
 
-from glasslog.codec import read_item
-from glasslog.cose import parse_signed_statement
+from glasslog.crypto.cose import parse_signed_statement
+from glasslog.encoding.codec import read_item
+from glasslog.encoding.statement import decode_statement, encode_statement, from_json
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.gate.rejections_and_waivers import Fault, read_waivers
 from glasslog.gate.submission_check import GATE
 from glasslog.rule_versions import FIRST, SECOND, Rules
 from glasslog.sealing.commitments import SEALED_ITEM
-from glasslog.statement import decode_statement, encode_statement, from_json
 from glasslog_host.entry_preview import AS_IS_ENDING
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import describe_os_error, open_plain, sync_folder, write_durably
+from glasslog_host.files.file_io import describe_os_error, open_plain, sync_folder, write_durably
 from glasslog_host.text_files import in_utf8
 
 ArtifactError = OperatingError  # the name in 0.1.0, which programs import from here

@@ -18,10 +18,10 @@ from typing import Annotated, Any, Literal, get_args
 from pydantic import AfterValidator, AwareDatetime, BaseModel, ConfigDict, Field, ValidationError
 from pydantic_core import ErrorDetails
 
-from glasslog.codec import is_name
-from glasslog_host.admin_socket import UNIX_PATH_BYTES_MAX
+from glasslog.encoding.codec import is_name
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
+from glasslog_host.http.admin_socket import UNIX_PATH_BYTES_MAX
 from glasslog_host.node_address import (
     UNIX_PREFIX,
     anchor_bind,

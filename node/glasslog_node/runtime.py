@@ -15,8 +15,6 @@ from hashlib import sha256
 import structlog
 import trio
 
-from glasslog.block_body import Block
-from glasslog.checkpoint import Checkpoint, CosignerKeys
 from glasslog.consensus.closing_statement import ClosingStatement
 from glasslog.consensus.config import ReplicaConfig, Timing
 from glasslog.consensus.cosigning import Cosigners
@@ -50,12 +48,14 @@ from glasslog.consensus.equivocation_evidence import decode_evidence
 from glasslog.consensus.messages import LINK_VERSION, ApprovedChange, BlockBody, Cosignature, Message
 from glasslog.consensus.replica import Replica
 from glasslog.consensus.wire import decode_message
-from glasslog.entry import Member
+from glasslog.crypto.checkpoint import Checkpoint, CosignerKeys
+from glasslog.crypto.identity import verify_ed25519
+from glasslog.encoding.statement import encode_statement
 from glasslog.errors import DecodeError, ProtocolError
-from glasslog.identity import verify_ed25519
-from glasslog.membership import read_members
+from glasslog.ledger.block_body import Block
+from glasslog.ledger.entry import Member
+from glasslog.ledger.membership import read_members
 from glasslog.predicates.misbehaviour import evidence_statement
-from glasslog.statement import encode_statement
 from glasslog_host.errors import OperatingError, RequestError, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_node.effect_executor import Outbox

@@ -8,12 +8,12 @@ from pathlib import Path
 
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, entry_bundle, is_bundle
 from glasslog.bundle.model_proof import PROOF_HEAD, ModelProof
-from glasslog.checkpoint import Checkpoint
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import Note
 from glasslog.errors import MissingError, ProtocolError
-from glasslog.signed_note import Note
-from glasslog.tlog_proof import FIRST_LINE, PROOF_BYTES_MAX, TlogProof
+from glasslog.trust.tlog_proof import FIRST_LINE, PROOF_BYTES_MAX, TlogProof
 from glasslog_host.errors import StoreError
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import pasted_lines
 
 _DASH = "\u2014".encode()  # begins a signature line

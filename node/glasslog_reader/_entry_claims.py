@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.attestation_reader import ClaimsReader
-from glasslog.claims.claim_store import Height, MemoryClaimStore
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.attestation_reader import ClaimsReader
+from glasslog.claims.index.claim_store import Height, MemoryClaimStore
 from glasslog.publishers.registry import Registry
 from glasslog_reader._searching.log_entry import Entry
 

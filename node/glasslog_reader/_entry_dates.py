@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from glasslog.clock_rule import ClockRuleTracker
+from glasslog.ledger.clock_rule import ClockRuleTracker
+from glasslog.ledger.timestamps import ClockDeclaration, Voting, read_clock_declaration
 from glasslog.reconfiguration.epoch_history import EpochHistory
-from glasslog.timestamps import ClockDeclaration, Voting, read_clock_declaration
 
 
 def track_dates(

@@ -16,14 +16,18 @@ from heapq import merge
 from itertools import chain, takewhile
 from typing import TypeVar
 
-from glasslog import codec, merkle
 from glasslog.audit.tile_check import TrustedTiles
-from glasslog.block import decode_header_leaf
 from glasslog.bundle.builder import read_epoch_history
-from glasslog.claims.digest_search import SEALED_ENTRY, SIGNED_STATEMENT
-from glasslog.clock_rule import ClockRuleTracker
-from glasslog.cose import parse_signed_statement
-from glasslog.entry import (
+from glasslog.claims.index.digest_search import SEALED_ENTRY, SIGNED_STATEMENT
+from glasslog.crypto import merkle
+from glasslog.crypto.cose import parse_signed_statement
+from glasslog.crypto.tiles import TILE_WIDTH, entries_path, split_entries, tile_width
+from glasslog.encoding import codec
+from glasslog.encoding.statement import ENVELOPE_TYPE, Statement, decode_statement
+from glasslog.errors import DecodeError, MissingError, ProofError
+from glasslog.ledger.block import decode_header_leaf
+from glasslog.ledger.clock_rule import ClockRuleTracker
+from glasslog.ledger.entry import (
     ENDING_START,
     HEADER_START,
     MEMBERSHIP_START,
@@ -35,9 +39,9 @@ from glasslog.entry import (
     entry_prefix,
     read_prefix,
 )
-from glasslog.errors import DecodeError, MissingError, ProofError
-from glasslog.independence import EpochLabels
-from glasslog.membership import Membership, read_genesis
+from glasslog.ledger.independence import EpochLabels
+from glasslog.ledger.membership import Membership, read_genesis
+from glasslog.ledger.timestamps import Date
 from glasslog.predicates.base import Subject, read_subjects
 from glasslog.predicates.examiner_results import Finding, GradedFinding, WeightWatermarkFinding
 from glasslog.predicates.pin import Pin
@@ -46,9 +50,6 @@ from glasslog.publishers.statements import OUTER_TYPES
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 from glasslog.reconfiguration.epoch_reader import find_epochs
 from glasslog.scitt.transparent_statement import CWT_CLAIMS, SUB
-from glasslog.statement import ENVELOPE_TYPE, Statement, decode_statement
-from glasslog.tiles import TILE_WIDTH, entries_path, split_entries, tile_width
-from glasslog.timestamps import Date
 from glasslog_reader._entry_credit import CheckedEntry, EntryChecker
 from glasslog_reader._entry_dates import track_dates
 from glasslog_reader._searching.log_entry import is_publisher

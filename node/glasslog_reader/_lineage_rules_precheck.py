@@ -8,13 +8,13 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, cast
 
 from glasslog.claims import CUSTODY_RULES, Claims, Outcome, Question, Severity
-from glasslog.claims.rule_engine import Case, CustodyRule, RuleInstance
-from glasslog.entry import number_entry
+from glasslog.claims.rules.rule_engine import Case, CustodyRule, RuleInstance
+from glasslog.encoding.statement import ENVELOPE_TYPE, Statement, decode_statement, encode_statement
+from glasslog.ledger.entry import number_entry
 from glasslog.predicates.training import TrainingSegment
 from glasslog.publishers.registry import Credit
 from glasslog.publishers.statements import check_relayable, sponsor_of
 from glasslog.rule_versions import NEWEST
-from glasslog.statement import ENVELOPE_TYPE, Statement, decode_statement, encode_statement
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._searching.related_attestations import RelatedEntries, find_related

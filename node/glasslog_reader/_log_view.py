@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, TypeAlias, TypedDict, Unpack
 
 from glasslog.errors import ProtocolError
-from glasslog.policy import Policy, select_validators
+from glasslog.trust.policy import Policy, select_validators
 from glasslog_host.contexts import find_selected, resolve_publisher
 from glasslog_host.errors import ForkedError, OperatingError, as_operating, refuse
 from glasslog_host.shell_commands import format_command
@@ -33,7 +33,7 @@ from glasslog_reader.light._trust_root import read_trust_root
 if TYPE_CHECKING:
     from glasslog.audit import Listener, Report
     from glasslog.claims import Claims, Search
-    from glasslog.claims.name_search import NameSearch
+    from glasslog.claims.index.name_search import NameSearch
     from glasslog_reader._auditing.auditor import AuditOptions, Auditor
 
 Progress: TypeAlias = Callable[[], AbstractContextManager[Callable[[str, int, int], None] | None]]

@@ -23,10 +23,13 @@ from pathlib import Path
 from string import ascii_lowercase, ascii_uppercase
 from typing import TYPE_CHECKING, TypeAlias
 
-from glasslog import codec
 from glasslog.bundle.builder import DatedBundles, make_publisher_bundle, read_epoch_history, read_founders
 from glasslog.bundle.model_proof import TRANSITIONS_MAX
-from glasslog.entry import MEMBERSHIP_START, SEALED_START
+from glasslog.crypto.tiles import TILE_WIDTH, tile_width
+from glasslog.encoding import codec
+from glasslog.encoding.statement import ENVELOPE_TYPE
+from glasslog.ledger.entry import MEMBERSHIP_START, SEALED_START
+from glasslog.ledger.timestamps import format_timestamp
 from glasslog.light.epoch_transitions import EpochTransitionProof, read_ending
 from glasslog.light.trusted_state import TrustedLog
 from glasslog.predicates.base import Predicate
@@ -35,9 +38,6 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.publishers.statements import ID_BYTES
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_at
 from glasslog.search_index.search_keys import Role, list_words
-from glasslog.statement import ENVELOPE_TYPE
-from glasslog.tiles import TILE_WIDTH, tile_width
-from glasslog.timestamps import format_timestamp
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.shell_commands import format_command
@@ -51,9 +51,9 @@ from glasslog_reader._witnessing.witnessed_log import WitnessedLog
 from glasslog_reader.light._trust_root import follow_log
 
 if TYPE_CHECKING:
-    from glasslog.claims.attestation_index import Claims
+    from glasslog.claims.index.attestation_index import Claims
     from glasslog.publishers.registry import Credit
-    from glasslog_host.http_client import ConnectionPool
+    from glasslog_host.http.http_client import ConnectionPool
     from glasslog_reader._searching.entry_table import EntryTable
 
 __all__ = ["Entry", "Lookup", "Progress", "PublisherRecord"]

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
-from glasslog.claims.pinned_sources import digest_base
-from glasslog.claims.typed_attestation import digest_of
+from glasslog.claims.index.typed_attestation import digest_of
+from glasslog.claims.lineage.pinned_sources import digest_base
+from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import GIT_COMMIT, STATEMENT, TENSORS, Resource
@@ -13,7 +14,6 @@ from glasslog.predicates.model import Model, list_with_ancestors, read_card
 from glasslog.predicates.pin import Pin, digest_source
 from glasslog.predicates.training import TrainingRun
 from glasslog.search_index.search_keys import Role
-from glasslog.tiles import TILE_WIDTH
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._searching.log_entry import Entry, select
 from glasslog_reader._searching.query import SUBJECT_ROLES, Query

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from glasslog.bundle.builder import LedgerReader, make_publisher_bundle
-from glasslog.statement import ENVELOPE_TYPE
+from glasslog.encoding.statement import ENVELOPE_TYPE
 
 if TYPE_CHECKING:
     from glasslog.publishers.registry import Credit

@@ -14,8 +14,10 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any, NoReturn, TypeAlias
 
-from glasslog.checkpoint import Checkpoint
-from glasslog.claims.typed_attestation import digest_of
+from glasslog.claims.index.typed_attestation import digest_of
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import Note
+from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.predicates.base import read_subjects
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.predicates.model import Model
@@ -25,8 +27,6 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal, list_targets
 from glasslog.publishers.registry import Credit
 from glasslog.search_index.search_keys import Role
-from glasslog.signed_note import Note
-from glasslog.tiles import TILE_WIDTH
 from glasslog_host.errors import OperatingError
 from glasslog_host.shell_commands import format_command, join_words
 from glasslog_reader._lookup import Lookup

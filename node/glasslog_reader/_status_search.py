@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.compromised_keys import find_signing_key
-from glasslog.claims.file_listing import NO_DOWNLOAD, LocalFiles
-from glasslog.claims.typed_attestation import digest_of, list_mentions
-from glasslog.claims.weights_identity import Weights
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.compromised_keys import find_signing_key
+from glasslog.claims.index.file_listing import NO_DOWNLOAD, LocalFiles
+from glasslog.claims.index.typed_attestation import digest_of, list_mentions
+from glasslog.claims.index.weights_identity import Weights
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examiner_results import GradedFinding, Replay
 from glasslog.predicates.field_types import STATEMENT

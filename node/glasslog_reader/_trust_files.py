@@ -8,9 +8,9 @@ from pathlib import Path
 
 from glasslog.bundle.verifier import read_policy
 from glasslog.errors import ProtocolError
-from glasslog.policy import POLICY_BYTES_MAX, Policy
+from glasslog.trust.policy import POLICY_BYTES_MAX, Policy
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import pasted_lines
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 
-from glasslog.claims.typed_attestation import digest_of
-from glasslog.claims.weights_identity import Weights, digest_variant
+from glasslog.claims.index.typed_attestation import digest_of
+from glasslog.claims.index.weights_identity import Weights, digest_variant
 from glasslog.predicates.field_types import GIT_COMMIT, STATEMENT
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin

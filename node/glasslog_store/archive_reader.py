@@ -15,12 +15,12 @@ from pathlib import Path
 from threading import Thread
 from typing import TypeVar
 
+from glasslog.crypto.merkle import hash_leaves
+from glasslog.crypto.tiles import TILE_WIDTH, entries_path, split_entries
 from glasslog.errors import DecodeError
 from glasslog.limits import LEAF_BYTES_MAX
-from glasslog.merkle import hash_leaves
-from glasslog.tiles import TILE_WIDTH, entries_path, split_entries
 from glasslog_host.errors import StoreError
-from glasslog_host.file_io import describe_os_error, open_plain
+from glasslog_host.files.file_io import describe_os_error, open_plain
 from glasslog_host.shell_commands import format_command
 
 PATIENCE_SECONDS = 20.0  # per file: long enough for a disk to spin up, shorter than a service manager's stop timeout

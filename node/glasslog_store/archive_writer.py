@@ -14,14 +14,14 @@ from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from pathlib import Path
 
-from glasslog.checkpoint import Checkpoint
-from glasslog.entry import Genesis, decode_leaf
-from glasslog.tiles import TILE_WIDTH, entries_path, split_entries
-from glasslog.timestamps import read_clock_declaration
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.tiles import TILE_WIDTH, entries_path, split_entries
+from glasslog.ledger.entry import Genesis, decode_leaf
+from glasslog.ledger.timestamps import read_clock_declaration
 from glasslog_host.errors import StoreError
-from glasslog_host.file_io import cannot_write, sync_folder
-from glasslog_host.node_owner import share_owner
-from glasslog_host.static_log_files import LogFolder
+from glasslog_host.files.file_io import cannot_write, sync_folder
+from glasslog_host.files.node_owner import share_owner
+from glasslog_host.files.static_log_files import LogFolder
 from glasslog_store import schema
 from glasslog_store.archive_reader import Archive, match_tile
 from glasslog_store.consensus_records import raise_schema

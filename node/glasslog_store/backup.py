@@ -17,14 +17,14 @@ from dataclasses import dataclass
 from itertools import islice
 from pathlib import Path
 
-from glasslog.block import Ref
 from glasslog.consensus.effects import CosignIntent, Record, StateRecovered
 from glasslog.consensus.wire import decode_proposal
-from glasslog.tiles import join_entries, split_entries
+from glasslog.crypto.tiles import join_entries, split_entries
+from glasslog.ledger.block import Ref
 from glasslog_host.errors import StoreError
-from glasslog_host.file_io import hold_lock, sync_folder
-from glasslog_host.node_owner import give_to_node_owner, make_folder
-from glasslog_host.temporary_files import temporary_folder
+from glasslog_host.files.file_io import hold_lock, sync_folder
+from glasslog_host.files.node_owner import give_to_node_owner, make_folder
+from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_store import schema
 from glasslog_store.consensus_records import apply_records
 from glasslog_store.epoch_history import read_epochs

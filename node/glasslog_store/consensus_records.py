@@ -8,8 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from glasslog.block import Ref
-from glasslog.codec import read_head
 from glasslog.consensus.closing_statement import decode_closing
 from glasslog.consensus.durable_state import DurableState, Epoch, LastFinalized, finalized_at_genesis
 from glasslog.consensus.effects import (
@@ -37,14 +35,16 @@ from glasslog.consensus.wire import (
     encode_certificate,
     encode_message,
 )
+from glasslog.crypto.identity import ED25519_SIGNATURE_BYTES
+from glasslog.crypto.signed_note import Note
+from glasslog.crypto.tiles import Edge, Tile, join_entries, split_entries
+from glasslog.encoding.codec import read_head
 from glasslog.errors import DecodeError
-from glasslog.identity import ED25519_SIGNATURE_BYTES
-from glasslog.ledger import Tip
-from glasslog.membership import read_genesis
+from glasslog.ledger.block import Ref
+from glasslog.ledger.ledger import Tip
+from glasslog.ledger.membership import read_genesis
+from glasslog.ledger.timestamps import day_of
 from glasslog.rule_versions import ONLINE_CHANGES_FROM
-from glasslog.signed_note import Note
-from glasslog.tiles import Edge, Tile, join_entries, split_entries
-from glasslog.timestamps import day_of
 from glasslog_store import epoch_history, schema, spool
 from glasslog_store.lmdb_environment import Database, Databases, Environment, ReadTxn, WriteTxn
 from glasslog_store.spool import AdoptTip, CloseBlock, SpoolRecord

@@ -9,10 +9,10 @@ from __future__ import annotations
 from glasslog.consensus.durable_state import Epoch
 from glasslog.consensus.messages import EndingRun, NextMembers
 from glasslog.consensus.wire import decode_proposal
+from glasslog.crypto.tiles import split_entries
+from glasslog.ledger.membership import Membership, read_genesis, read_members
 from glasslog.limits import RUN_HEIGHTS_MAX
-from glasslog.membership import Membership, read_genesis, read_members
 from glasslog.reconfiguration.approvals import Decision, decode_decision
-from glasslog.tiles import split_entries
 from glasslog_store import schema
 from glasslog_store.lmdb_environment import LedgerDatabases, ReadTxn
 

@@ -12,7 +12,6 @@ from functools import cached_property
 
 import lmdb
 
-from glasslog.block import Ref, decode_header_leaf
 from glasslog.bundle.builder import read_epoch_history
 from glasslog.consensus.durable_state import Epoch
 from glasslog.consensus.effects import PublishedNote
@@ -27,13 +26,14 @@ from glasslog.consensus.messages import (
     VoteKind,
 )
 from glasslog.consensus.wire import decode_certificate, decode_proposal
-from glasslog.date_list import DateList
+from glasslog.crypto.tiles import join_entries, split_entries
+from glasslog.ledger.block import Ref, decode_header_leaf
+from glasslog.ledger.date_list import DateList
+from glasslog.ledger.membership import list_validators
+from glasslog.ledger.timestamps import read_clock_declaration
 from glasslog.limits import MESSAGE_BYTES_MAX, RUN_HEIGHTS_MAX
-from glasslog.membership import list_validators
 from glasslog.reconfiguration.approvals import Decision
 from glasslog.reconfiguration.epoch_history import EpochHistory
-from glasslog.tiles import join_entries, split_entries
-from glasslog.timestamps import read_clock_declaration
 from glasslog_store import schema
 from glasslog_store.epoch_history import find_ending, read_decision, read_epochs, read_handover
 from glasslog_store.leaf_reader import LeafReader, seek

@@ -14,10 +14,10 @@ from functools import cached_property, lru_cache
 
 import lmdb
 
-from glasslog.block import Ref
-from glasslog.ledger import Tip
+from glasslog.crypto.tiles import TILE_WIDTH, Edge, HashReader, join_entries, split_entries
+from glasslog.ledger.block import Ref
+from glasslog.ledger.ledger import Tip
 from glasslog.limits import BLOCK_ENTRIES_MAX
-from glasslog.tiles import TILE_WIDTH, Edge, HashReader, join_entries, split_entries
 from glasslog_host.errors import StoreError
 from glasslog_store import schema
 from glasslog_store.archive_reader import Archive

@@ -19,8 +19,8 @@ from lmdb import _Database as Handle  # pyright: ignore[reportPrivateUsage] - th
 
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import StoreError
-from glasslog_host.file_io import is_held
-from glasslog_host.node_owner import give_to_node_owner, make_folder, share_owner
+from glasslog_host.files.file_io import is_held
+from glasslog_host.files.node_owner import give_to_node_owner, make_folder, share_owner
 from glasslog_store import schema
 from glasslog_store.map_size import choose_map_bytes, read_address_space_limit
 from glasslog_store.rollback_guard import default_guard_path

@@ -23,13 +23,13 @@ from glasslog.consensus.messages import ApprovedChange, Cosignature
 from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.consensus.wire import decode_message, encode_message
 from glasslog.errors import ProtocolError
+from glasslog.ledger.membership import read_members
 from glasslog.limits import MESSAGE_BYTES_MAX
-from glasslog.membership import read_members
 from glasslog.reconfiguration.approvals import Decision
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import cannot_write, make_private_folder, read_small, sync_folder, write_private
-from glasslog_host.key_files import read_private_file
-from glasslog_host.reconfiguration_file import load_change, write_change
+from glasslog_host.files.file_io import cannot_write, make_private_folder, read_small, sync_folder, write_private
+from glasslog_host.files.reconfiguration_file import load_change, write_change
+from glasslog_host.keys.key_files import read_private_file
 
 _TOKEN = re.compile(r"(\d{1,9}) ([0-9a-f]{64})")
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
+from glasslog.crypto.tiles import TILE_WIDTH, TilePath, tile_width
 from glasslog.errors import ProtocolError
 from glasslog.light.epoch_transitions import EpochTransitionProof
-from glasslog.tiles import TILE_WIDTH, TilePath, tile_width
 from glasslog_host.errors import RequestError
 from glasslog_store.finalized_log_reader import Ledger
 

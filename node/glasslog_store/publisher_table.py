@@ -11,7 +11,7 @@ from pathlib import Path
 
 import lmdb
 
-from glasslog_host.node_owner import make_folder
+from glasslog_host.files.node_owner import make_folder
 from glasslog_store import schema
 from glasslog_store.finalized_log_reader import Ledger
 from glasslog_store.lmdb_environment import open_lmdb, store_errors

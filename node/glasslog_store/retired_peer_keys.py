@@ -9,8 +9,8 @@ import logging
 import os
 from pathlib import Path
 
-from glasslog_host.file_io import sync_folder
-from glasslog_host.node_owner import make_folder, open_or_create
+from glasslog_host.files.file_io import sync_folder
+from glasslog_host.files.node_owner import make_folder, open_or_create
 
 log = logging.getLogger(__name__)
 

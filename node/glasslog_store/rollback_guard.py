@@ -12,8 +12,8 @@ from hashlib import sha256
 from pathlib import Path
 
 from glasslog_host.errors import StoreError
-from glasslog_host.file_io import sync_folder, write_durably, write_private
-from glasslog_host.node_owner import open_or_create
+from glasslog_host.files.file_io import sync_folder, write_durably, write_private
+from glasslog_host.files.node_owner import open_or_create
 
 NEW_KEYS = bytes(32)
 """The placeholder genesis hash in the rollback guard of keys that have not joined a network."""

@@ -11,9 +11,9 @@ import struct
 from dataclasses import dataclass
 from pathlib import Path
 
-from glasslog import codec
-from glasslog.block import Ref
-from glasslog.ledger import Tip
+from glasslog.encoding import codec
+from glasslog.ledger.block import Ref
+from glasslog.ledger.ledger import Tip
 
 SCHEMA_FIRST = 1  # until the first epoch is closed, so that older versions can read the store
 SCHEMA_CHANGED = 2

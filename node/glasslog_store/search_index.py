@@ -21,11 +21,11 @@ from typing import Any
 import cbor2
 import lmdb
 
-from glasslog.block import Ref
-from glasslog.entry import SIGNED_START, STATEMENT_START
-from glasslog.statement import ENVELOPE_TYPE
-from glasslog.tiles import split_entries
-from glasslog_host.node_owner import make_folder
+from glasslog.crypto.tiles import split_entries
+from glasslog.encoding.statement import ENVELOPE_TYPE
+from glasslog.ledger.block import Ref
+from glasslog.ledger.entry import SIGNED_START, STATEMENT_START
+from glasslog_host.files.node_owner import make_folder
 from glasslog_store import schema
 from glasslog_store.leaf_reader import LeafReader, Span
 from glasslog_store.lmdb_environment import Database, open_lmdb, store_errors

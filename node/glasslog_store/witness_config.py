@@ -7,10 +7,10 @@ from urllib.parse import urlsplit
 
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, model_validator
 
-from glasslog.codec import is_name
+from glasslog.crypto.identity import VerifierKey
+from glasslog.encoding.codec import is_name
 from glasslog.errors import DecodeError
-from glasslog.identity import VerifierKey
-from glasslog.policy import WITNESS_TYPES
+from glasslog.trust.policy import WITNESS_TYPES
 
 WITNESSES_MAX = 16  # so that two keys each, plus the largest quorum, fit in a checkpoint that standard clients accept
 KEYS_MAX = 2

@@ -15,16 +15,16 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from glasslog.codec import is_name
-from glasslog.entry import Role
+from glasslog.encoding.codec import is_name
+from glasslog.ledger.entry import Role
 from glasslog.limits import HEIGHT_BYTES_MAX, HEIGHT_ENTRIES_MAX, VALIDATORS_MIN
 from glasslog.reconfiguration.bootstrap import Card, list_founders
 from glasslog.scitt.receipt_keys import format_keyring
 from glasslog_api.publishers.creation import create_publisher
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import cannot_write
+from glasslog_host.files.file_io import cannot_write
+from glasslog_host.files.genesis_file import NetworkGenesis, load_genesis
 from glasslog_host.free_ports import find_free_ports
-from glasslog_host.genesis_file import NetworkGenesis, load_genesis
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._publisher.folder import PublisherFolder
 from glasslog_node.config import NodeConfig, load_config

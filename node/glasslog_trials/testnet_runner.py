@@ -19,7 +19,7 @@ import httpx
 import trio
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.http_client import NO_TLS
+from glasslog_host.http.http_client import NO_TLS
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_node.config import NodeConfig
 from glasslog_trials.testnet import Testnet, TestnetNode

@@ -11,12 +11,12 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple, NoReturn, cast
 
-from glasslog.claims.objections import LEVELS, Code, Level
+from glasslog.claims.verdict.objections import LEVELS, Code, Level
 from glasslog.errors import DecodeError
 from glasslog.predicates.licences import check_licence, correct_case
 from glasslog.predicates.name_suggestions import find_near
 from glasslog.predicates.pin import Pin, is_on_hub
-from glasslog.quoting import quote_text
+from glasslog.text.quoting import quote_text
 
 ALLOWLIST_BYTES_MAX = 1 << 20
 RULES_MAX = 1_000

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from glasslog.predicates.field_types import RECORDS, TENSORS
-from glasslog.tensors import content_root
+from glasslog.weights.tensors import content_root
 from glasslog_api.attest.dataset import attest_dataset, index_dataset
 from glasslog_api.attest.model import attest_model
 from glasslog_host.errors import OperatingError

@@ -9,8 +9,8 @@ import typer
 
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.detection.watermark.key_commitment_proof import CaseFile
-from glasslog.policy import Policy
 from glasslog.sealing.openings import encode_openings
+from glasslog.trust.policy import Policy
 from glasslog_cli.command_dispatch import build_app
 from glasslog_lab.recorder import Recorder
 from glasslog_trials.testnet import new_testnet

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 import glasslog
+from glasslog.encoding.statement import from_json
 from glasslog.predicates.base import list_subjects
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
-from glasslog.statement import from_json
 from glasslog_api.arguments import ignore_progress
 from glasslog_api.model_argument_resolution import identify_weights
 from glasslog_api.pin.reading import SelectedFiles, add_files

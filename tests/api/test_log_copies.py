@@ -8,8 +8,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from glasslog.timestamps import AHEAD_SECONDS_MAX
-from glasslog.witness_protocol import demand_witnesses
+from glasslog.ledger.timestamps import AHEAD_SECONDS_MAX
+from glasslog.trust.witness_protocol import demand_witnesses
 from glasslog_api.verify.rules import checkpoint_age
 from glasslog_reader.light._state_file import StateFile
 from support.approved_models import ApprovedModels, codes

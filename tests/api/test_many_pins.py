@@ -7,10 +7,10 @@ import pytest
 
 import glasslog
 from explorer.indexed_logs import bundles_of, export, make_blocks, vouch
-from glasslog.entry import number_entry
+from glasslog.encoding.statement import encode_statement
+from glasslog.ledger.entry import number_entry
 from glasslog.predicates.base import list_subjects
 from glasslog.search_index.shards import SMALL
-from glasslog.statement import encode_statement
 from glasslog_explorer.search_index import update_index
 from support.approved_models import COMMIT, make_pin, weights
 from support.audit_ledger import LAB, World, make_statement

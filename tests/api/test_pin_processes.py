@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 import glasslog
+from glasslog.encoding.statement import from_json, to_json
 from glasslog.predicates.training import TrainingRun
-from glasslog.statement import from_json, to_json
 from glasslog_api.parts import model_cards
 from glasslog_api.pin import relatives
 from glasslog_api.pin.renames import Renames

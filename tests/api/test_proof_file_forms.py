@@ -15,16 +15,16 @@ import pytest
 
 import glasslog
 from api.test_verdict import release, scene
-from glasslog import codec
 from glasslog.bundle.encoding import Bundle, DateProof, PlacedLeaf
 from glasslog.bundle.model_proof import DOMAIN, ModelProof
+from glasslog.encoding import codec
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import statement_id
-from glasslog.tensor_proofs import LIST_LABEL, decode_list, encode_list
-from glasslog.tensors import Tensor
+from glasslog.weights.tensor_proofs import LIST_LABEL, decode_list, encode_list
+from glasslog.weights.tensors import Tensor
 from glasslog_api.publishers.creation import SECRET_PREFIX, decode_secret
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_lab._publisher.folder import SETTINGS_FILE, PublisherFolder
 from glasslog_reader._checkpoint_files import read_note_file
 from glasslog_reader._log_view import open_lookup

@@ -5,18 +5,18 @@ from hashlib import sha256
 
 import pytest
 
-from glasslog import codec
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.verifier import read_policy, verify_bundle
+from glasslog.crypto.signed_note import Note
+from glasslog.encoding import codec
 from glasslog.errors import ProtocolError, UndecidedError
 from glasslog.light.epoch_transitions import Epoch
 from glasslog.light.errors import LightError
-from glasslog.policy import EARLIER_KEYWORD, Policy
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import Commitment
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.reconfiguration import validation
-from glasslog.signed_note import Note
+from glasslog.trust.policy import EARLIER_KEYWORD, Policy
 from support.audit_ledger import LAB, World, flip, make_single_operator, make_validator
 from support.command_line import run_cli
 from support.independent_policy import judge

@@ -12,7 +12,7 @@ import pytest
 import glasslog
 from glasslog.bundle.encoding import Bundle
 from glasslog.bundle.model_proof import ModelProof
-from glasslog.entry import MembershipLeaf, decode_leaf
+from glasslog.ledger.entry import MembershipLeaf, decode_leaf
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import Commitment
 from glasslog.predicates.network_members import CompromiseNotice

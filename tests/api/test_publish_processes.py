@@ -20,12 +20,12 @@ from hypothesis import strategies as st
 
 import glasslog
 from glasslog.bundle.model_proof import ModelProof
+from glasslog.encoding.statement import Statement, from_json
 from glasslog.predicates.base import Subject, list_subjects, statement_id
 from glasslog.predicates.examiner_results import Replay, ReplayedSegment
 from glasslog.predicates.field_types import HEAD, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
-from glasslog.statement import Statement, from_json
 from glasslog_api.publish import plan
 from glasslog_cli.__main__ import run
 from glasslog_trials.testnet import Testnet as Network

@@ -16,7 +16,7 @@ from glasslog_lab.recorder import Recorder
 from glasslog_lab.recorder._artifact_locations import add_inputs, read_inputs
 from glasslog_lab.recorder._checkpoint_files import hash_file
 from glasslog_lab.recorder._kit import Kit
-from glasslog_lab.recorder._kit_staging import list_data_files
+from glasslog_lab.recorder._replay.kit_staging import list_data_files
 from lab.recorder.test_replay_processes import BEACON, honest, state
 from support.command_line import run_cli
 

@@ -10,7 +10,7 @@ import glasslog
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.verifier import read_policy
 from glasslog.errors import ProofError, UndecidedError
-from glasslog.witness_protocol import check_witnesses, drop_witness_lines
+from glasslog.trust.witness_protocol import check_witnesses, drop_witness_lines
 from glasslog_reader._trust_files import load_policy
 from glasslog_reader._witnessing.witnessed_bundles import load_policy_for_bundles
 from glasslog_reader.light import LightClient, LightError

@@ -9,9 +9,9 @@ from zlib import crc32
 import pytest
 
 import glasslog
+from glasslog.encoding.statement import from_json
 from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.predicates.pin import Pin
-from glasslog.statement import from_json
 from glasslog_api.pin.reading import SelectedFiles, fit_files
 from glasslog_lab import _hub_transfers
 from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation

@@ -13,6 +13,7 @@ from types import SimpleNamespace
 import pytest
 
 import glasslog
+from glasslog.encoding.statement import from_json
 from glasslog.predicates.base import Subject, list_subjects, statement_id
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model
@@ -21,7 +22,6 @@ from glasslog.predicates.publishers import Admission, Quota
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.publishers.statements import make_admission
-from glasslog.statement import from_json
 from glasslog_api.verify.rules import checkpoint_age as verifying
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import key_of

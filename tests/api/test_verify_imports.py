@@ -13,8 +13,8 @@ from parts import CORE, find_part
 import glasslog
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.model_proof import ModelProof, merge_bundles
+from glasslog.encoding.statement import from_json
 from glasslog.predicates.base import statement_id
-from glasslog.statement import from_json
 from support.audit_ledger import LAB
 from support.published_models import save_model
 from support.publisher_log import PublisherLog

@@ -10,12 +10,12 @@ import glasslog
 from glasslog.bundle.builder import make_dated_bundle, make_publisher_bundle
 from glasslog.bundle.model_proof import ModelProof, merge_bundles
 from glasslog.bundle.verifier import verify_bundle
+from glasslog.encoding.statement import from_json, to_json
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.examiner_results import Replay, ReplayedSegment
 from glasslog.predicates.field_types import HEAD, STATEMENT, Commitment, Resource
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.statement import from_json, to_json
 from glasslog_api.proof_bundles import make_from_log, write_proofs
 from glasslog_reader._log_view import LogView
 from glasslog_reader._trust_files import load_policy

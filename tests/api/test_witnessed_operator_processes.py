@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.policy import Policy
+from glasslog.trust.policy import Policy
 from support.published_models import save_model
 from support.single_operator import OPERATOR, init_log
 from support.waiting import PATIENCE

@@ -15,8 +15,8 @@ from typing import Any
 import pytest
 
 from glasslog.consensus.effects import PublishedNote
+from glasslog.encoding.statement import decode_statement, to_json
 from glasslog.errors import DecodeError, ProtocolError
-from glasslog.statement import decode_statement, to_json
 from glasslog_cli.__main__ import run
 from glasslog_cli.command_table import COMMANDS
 from glasslog_cli.output import EXIT_BROKEN, EXIT_BUG, EXIT_INTERRUPTED, EXIT_UNABLE, EXIT_UNREAD

@@ -23,7 +23,7 @@ from glasslog_cli.command_dispatch import build_app
 from glasslog_cli.context_defaults import DEFAULTS, Default, find_decisions
 from glasslog_host import contexts
 from glasslog_host.contexts import Setting
-from glasslog_host.file_io import write_private
+from glasslog_host.files.file_io import write_private
 from glasslog_trials.bench.synthetic_log import make_replica
 from glasslog_trials.demo import cli_driver
 from glasslog_trials.testnet import new_testnet

@@ -157,7 +157,7 @@ class Scenario:
 
     def before_attest_run(self) -> None:
         from glasslog_lab.recorder._digests import content_root
-        from glasslog_lab.recorder._replay import Replayed
+        from glasslog_lab.recorder._replay.segments import Replayed
 
         def state(step: int) -> list[Memory]:
             return [Memory("w", "F32", (16,), memoryview(bytes([step]) + bytes(63)))]

@@ -19,17 +19,25 @@ from pkcs11.exceptions import TemplateInconsistent
 
 from glasslog.consensus.closing_statement import ClosingStatement
 from glasslog.consensus.reconfiguration_file import ChangeFile
-from glasslog.identity import Ed25519Key
+from glasslog.crypto.identity import Ed25519Key
 from glasslog.reconfiguration.approvals import check_approvals
-from glasslog_host import passphrases
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import hold_lock
-from glasslog_host.key_files import KeyEncryption, Purpose, decode_key, is_encrypted, key_path, read_key, reencrypt_keys
+from glasslog_host.files.file_io import hold_lock
+from glasslog_host.files.reconfiguration_file import load_change, write_change
+from glasslog_host.keys import passphrases
+from glasslog_host.keys.key_files import (
+    KeyEncryption,
+    Purpose,
+    decode_key,
+    is_encrypted,
+    key_path,
+    read_key,
+    reencrypt_keys,
+)
+from glasslog_host.keys.passphrases import KdfParams
+from glasslog_host.keys.pkcs11_keys import Token
+from glasslog_host.keys.pkcs11_uri import TokenUri
 from glasslog_host.member_cards import read_bootstrap_files
-from glasslog_host.passphrases import KdfParams
-from glasslog_host.pkcs11_keys import Token
-from glasslog_host.pkcs11_uri import TokenUri
-from glasslog_host.reconfiguration_file import load_change, write_change
 from support.command_line import run_command
 
 MODULES = [Path("/usr/lib/softhsm/libsofthsm2.so"), Path("/usr/lib64/pkcs11/libsofthsm2.so")]

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.statement import to_json
+from glasslog.encoding.statement import to_json
 from glasslog_trials import testnet as testnets
 from glasslog_trials.digits.perceptron import Perceptron
 from glasslog_trials.digits.weights_file import write_tensors

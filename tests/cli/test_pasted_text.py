@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.pasted_text import clean_lines, clean_value
-from glasslog_host.genesis_file import load_genesis
-from glasslog_host.key_files import read_token
+from glasslog.text.pasted_text import clean_lines, clean_value
+from glasslog_host.files.genesis_file import load_genesis
+from glasslog_host.keys.key_files import read_token
 from glasslog_reader._checkpoint_files import read_note_file
 from support.command_line import run_cli
 from support.running_publishers import Machine

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.codec import INT_MAX
-from glasslog.identity import Ed25519Key
+from glasslog.crypto.identity import Ed25519Key
+from glasslog.encoding.codec import INT_MAX
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.model import Model
@@ -16,7 +16,7 @@ from glasslog.predicates.publishers import Admission
 from glasslog.predicates.release import Release
 from glasslog.publishers.request import decode_request
 from glasslog.publishers.statements import make_admission, sign_key_set
-from glasslog_host.key_files import decode_key
+from glasslog_host.keys.key_files import decode_key
 from glasslog_lab._publisher.folder import PublisherFolder
 from glasslog_lab.client import Client
 from support.audit_ledger import LAB, OTHER_LAB

@@ -9,9 +9,9 @@ import httpx
 import psutil
 import pytest
 
-from glasslog import codec
+from glasslog.encoding import codec
+from glasslog.encoding.statement import decode_statement, encode_statement, to_json
 from glasslog.publishers.statements import sign_envelope
-from glasslog.statement import decode_statement, encode_statement, to_json
 from glasslog_lab._publisher.folder import PublisherFolder
 from glasslog_lab.client import Client, ClientError
 from glasslog_lab.spool import Spool, pack

@@ -13,6 +13,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from glasslog._moved_modules import CURRENT_PATHS
 from glasslog_cli.__main__ import run
 from glasslog_lab._node_address import NodeAddress
 from glasslog_lab.client import Client, ClientError
@@ -88,7 +89,8 @@ def test_command_loads_nothing_heavy_that_it_does_not_use(words: str, unused: st
     assert done.returncode == 0, done.stderr
     loaded, read = json.loads(done.stdout.splitlines()[-1])
     assert "glasslog_cli.command_dispatch" in loaded
-    assert {*loaded} & {*(NEVER + unused).split()} == set()
+    forbidden = {CURRENT_PATHS.get(name, name) for name in (NEVER + unused).split()}
+    assert {*loaded} & forbidden == set()
     assert not any(name.endswith("codes.toml") for name in read), "the table of codes is for refusals"
 
 

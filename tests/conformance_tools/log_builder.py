@@ -12,7 +12,7 @@ from pathlib import Path
 
 import cbor2
 
-from glasslog.identity import Ed25519Key, MlDsa44Key
+from glasslog.crypto.identity import Ed25519Key, MlDsa44Key
 
 NETWORK, ORIGIN = "test", "log.example/test"
 LAB, OTHER_LAB = "lab-1.example", "lab-2.example"

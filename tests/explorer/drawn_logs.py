@@ -7,12 +7,12 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.examiner_results import ReplayedSegment
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
 from glasslog.predicates.model import pin_base
 from glasslog.predicates.training import LossPoint
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.statement import Statement
 from support.audit_ledger import LAB, OTHER_LAB, World, make_author
 from support.claims_ledger import (
     Said,

@@ -7,12 +7,12 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from explorer.mirrors import write_mirror
-from glasslog.block_body import Block
-from glasslog.entry import number_entry
-from glasslog.ledger import Tip
+from glasslog.encoding.statement import encode_statement
+from glasslog.ledger.block_body import Block
+from glasslog.ledger.entry import number_entry
+from glasslog.ledger.ledger import Tip
 from glasslog.limits import BLOCK_ENTRIES_MAX
 from glasslog.search_index.shards import SMALL
-from glasslog.statement import encode_statement
 from glasslog_explorer.search_index import IndexState, ReadBundle, attest_index, update_index
 from glasslog_lab._weights.attestation import make_model, make_model_attestation
 from glasslog_lab._weights.model_digests import measure

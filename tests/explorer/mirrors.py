@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from glasslog.date_list import DATES, DateList, find_clock_declarations
+from glasslog.ledger.date_list import DATES, DateList, find_clock_declarations
 from glasslog.light.epoch_transitions import change_path, hand_over_path
 from support.audit_ledger import World, write_tiles_folder
 

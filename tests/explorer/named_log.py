@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import RECORDS, STATEMENT, TENSORS, Organisation, Resource
 from glasslog.predicates.network_members import Author
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.statement import Statement
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Story, dataset, key_of, model, root
 from support.publisher_log import PublisherLog

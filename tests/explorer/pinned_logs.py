@@ -7,7 +7,7 @@ from random import Random
 
 from explorer.published_folders import write_files
 from explorer.sites import lengthen, write_site
-from glasslog.claims.weights_identity import cite_variant
+from glasslog.claims.index.weights_identity import cite_variant
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment, File, Resource
 from glasslog.predicates.fingerprint import WeightFingerprint

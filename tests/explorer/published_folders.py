@@ -15,7 +15,7 @@ from typing import Any
 from explorer.browser import Reader
 from explorer.sites import write_site
 from glasslog.bundle.model_proof import ModelProof, merge_bundles
-from glasslog.checkpoint import Checkpoint
+from glasslog.crypto.checkpoint import Checkpoint
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.network_members import CompromiseNotice

@@ -10,30 +10,32 @@ from hashlib import sha256
 from typing import Any, NamedTuple, TypeVar
 
 from explorer.javascript import ask
-from glasslog import codec, cose, entry, merkle, tiles
-from glasslog.block import decode_header_leaf
 from glasslog.bundle.disclosure import check_openings
 from glasslog.bundle.encoding import Bundle, PlacedLeaf
 from glasslog.bundle.signers import find_signers
 from glasslog.bundle.verifier import Finalizer, read_policy, verify_bundle
-from glasslog.checkpoint import Checkpoint
+from glasslog.crypto import cose, merkle, tiles
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.identity import VerifierKey, verify_ed25519, verify_mldsa44
+from glasslog.crypto.signed_note import Note
+from glasslog.encoding import codec
+from glasslog.encoding.lenient_cbor import decode_wellformed
+from glasslog.encoding.statement import Statement, decode_statement
 from glasslog.errors import ProofError, ProtocolError
-from glasslog.identity import VerifierKey, verify_ed25519, verify_mldsa44
-from glasslog.independence import Independence
-from glasslog.lenient_cbor import decode_wellformed
+from glasslog.ledger import entry
+from glasslog.ledger.block import decode_header_leaf
+from glasslog.ledger.independence import Independence
+from glasslog.ledger.membership import read_genesis
+from glasslog.ledger.timestamps import Date, read_clock_declaration
 from glasslog.light.epoch_transitions import Epoch, EpochTransitionProof, verify_checkpoint
-from glasslog.membership import read_genesis
-from glasslog.policy import Bft, Policy, make_policy
 from glasslog.predicates.base import read_subjects
 from glasslog.rule_versions import NEWEST, Rules
 from glasslog.scitt.receipt import INCLUSION, CoseReceipt, count_signers
 from glasslog.scitt.receipt_keys import parse_keyring
 from glasslog.scitt.transparent_statement import TransparentStatement
 from glasslog.sealing.openings import RevealedContent, decode_openings, read_openings
-from glasslog.signed_note import Note
-from glasslog.statement import Statement, decode_statement
-from glasslog.timestamps import Date, read_clock_declaration
-from glasslog.tlog_proof import TlogProof
+from glasslog.trust.policy import Bft, Policy, make_policy
+from glasslog.trust.tlog_proof import TlogProof
 from support.complete_blocks import verify_block
 
 T = TypeVar("T")

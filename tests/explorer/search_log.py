@@ -10,9 +10,9 @@ from hashlib import sha256
 from typing import Any
 
 from explorer.indexed_logs import grow, make_blocks
-from glasslog import codec
-from glasslog.entry import LeafKind, SealedEntry, StatementEntry, decode_leaf, entry_prefix, number_entry
-from glasslog.statement import STATEMENT_TYPE, decode_statement, encode_statement, from_json, to_json
+from glasslog.encoding import codec
+from glasslog.encoding.statement import STATEMENT_TYPE, decode_statement, encode_statement, from_json, to_json
+from glasslog.ledger.entry import LeafKind, SealedEntry, StatementEntry, decode_leaf, entry_prefix, number_entry
 from support.audit_ledger import LAB, OTHER_LAB, World
 
 INSTITUTES = [f"institute-{number}.example" for number in range(4)]

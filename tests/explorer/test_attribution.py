@@ -16,13 +16,13 @@ import pytest
 from explorer.competing_logs import AUTHORS, VECTORS, WEIGHTS, Json, generate, make_story
 from explorer.page_content import Question, tell
 from glasslog.claims import Judgement
-from glasslog.claims.lineage import Lineage, trace
-from glasslog.claims.model_cards import list_notices
-from glasslog.claims.model_summary import answer_about
-from glasslog.claims.release_status import list_statuses
+from glasslog.claims.assessment.model_cards import list_notices
+from glasslog.claims.assessment.model_summary import answer_about
+from glasslog.claims.lineage.lineage import Lineage, trace
+from glasslog.claims.verdict.release_status import list_statuses
 from glasslog.errors import ProtocolError
 from glasslog.predicates.field_types import TENSORS
-from glasslog.sentences import say
+from glasslog.text.sentences import say
 from support.claims_ledger import Story, root
 
 LOGS = {vector["name"]: vector["log"] for vector in VECTORS}

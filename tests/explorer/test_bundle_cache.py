@@ -3,13 +3,13 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog import codec
-from glasslog.entry import SealedEntry, check_entry, encode_leaf, number_entry, read_entry, read_valid_entry
+from glasslog.crypto.tiles import TILE_WIDTH
+from glasslog.encoding import codec
+from glasslog.encoding.statement import STATEMENT_TYPE
 from glasslog.errors import DecodeError
+from glasslog.ledger.entry import SealedEntry, check_entry, encode_leaf, number_entry, read_entry, read_valid_entry
 from glasslog.rule_versions import NEWEST
 from glasslog.search_index.shards import LARGE, SMALL
-from glasslog.statement import STATEMENT_TYPE
-from glasslog.tiles import TILE_WIDTH
 from glasslog_explorer import bundle_cache
 from glasslog_explorer.bundle_cache import BundleCache
 from glasslog_explorer.search_index import update_index

@@ -15,9 +15,9 @@ import pytest
 
 from explorer.indexed_logs import bundles_of, export, grow, vouch
 from explorer.javascript import ask
-from glasslog.entry import number_entry
-from glasslog.sentences import say
-from glasslog.statement import Statement, encode_statement
+from glasslog.encoding.statement import Statement, encode_statement
+from glasslog.ledger.entry import number_entry
+from glasslog.text.sentences import say
 from glasslog_explorer.search_index import update_index
 from glasslog_lab._detection.fingerprint.attestations import (
     LoggedFingerprint,

@@ -12,19 +12,19 @@ from explorer.javascript import ask
 from explorer.mirrors import write_mirror
 from explorer.python_verifier import compare, plain, tell_date, tell_independence
 from explorer.sites import write_site
-from glasslog import codec
 from glasslog.audit import audit
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.encoding import Bundle
 from glasslog.bundle.verifier import verify_bundle
-from glasslog.checkpoint import Checkpoint, cosignature_v1_message
-from glasslog.entry import Genesis, MembershipLeaf, encode_leaf, member_value
-from glasslog.identity import TYPE_COSIGNATURE_V1, Ed25519Key, VerifierKey
-from glasslog.merkle import hash_leaves, root
-from glasslog.policy import EarlierEpoch
-from glasslog.sentences import say
-from glasslog.signed_note import Note, NoteLine
-from glasslog.witness_protocol import demand_witnesses
+from glasslog.crypto.checkpoint import Checkpoint, cosignature_v1_message
+from glasslog.crypto.identity import TYPE_COSIGNATURE_V1, Ed25519Key, VerifierKey
+from glasslog.crypto.merkle import hash_leaves, root
+from glasslog.crypto.signed_note import Note, NoteLine
+from glasslog.encoding import codec
+from glasslog.ledger.entry import Genesis, MembershipLeaf, encode_leaf, member_value
+from glasslog.text.sentences import say
+from glasslog.trust.policy import EarlierEpoch
+from glasslog.trust.witness_protocol import demand_witnesses
 from glasslog_explorer.mirror_site_builder import read_page_policy
 from glasslog_explorer.page import make_page
 from support.audit_ledger import LAB, NETWORK, ORIGIN, START, World, make_author, make_validator, write_tiles_folder

@@ -15,16 +15,16 @@ from explorer.mirrors import write_mirror
 from explorer.python_verifier import plain, tell_cosigners, tell_date, tell_independence, tell_member, tell_statement
 from explorer.varied_log import VariedLog
 from glasslog.audit import audit
-from glasslog.block_body import build_block
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.verifier import read_finalizers, verify_bundle
-from glasslog.checkpoint import Checkpoint
-from glasslog.date_list import DATES, DateList, find_clock_declarations
-from glasslog.entry import ENDING_START, HEADER_START, number_entry
-from glasslog.merkle import hash_leaves, root
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.merkle import hash_leaves, root
+from glasslog.crypto.signed_note import Note, NoteLine
+from glasslog.crypto.tiles import entries_path
+from glasslog.ledger.block_body import build_block
+from glasslog.ledger.date_list import DATES, DateList, find_clock_declarations
+from glasslog.ledger.entry import ENDING_START, HEADER_START, number_entry
 from glasslog.rule_versions import FIRST_TERM
-from glasslog.signed_note import Note, NoteLine
-from glasslog.tiles import entries_path
 from support.audit_ledger import LAB, OTHER_LAB, World, flip, make_keys, make_statement, make_world
 from support.forked_ledger import make_branches
 from support.light_logs import another_network, sign_by

@@ -11,15 +11,15 @@ import pytest
 
 from explorer.page_content import list_edges, list_said, tell
 from glasslog.claims import Judgement
-from glasslog.claims.finding_descriptions import list_examinations
-from glasslog.claims.lineage import trace
-from glasslog.claims.model_assessment import assess
-from glasslog.claims.model_summary import answer_about
+from glasslog.claims.assessment.model_assessment import assess
+from glasslog.claims.assessment.model_summary import answer_about
+from glasslog.claims.disputes.finding_descriptions import list_examinations
+from glasslog.claims.lineage.lineage import trace
 from glasslog.predicates.coverage import Coverage
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
 from glasslog.predicates.model import Operation, RecordedState
 from glasslog.predicates.training import Seam
-from glasslog.sentences import say
+from glasslog.text.sentences import say
 from support.audit_ledger import LAB, OTHER_LAB
 from support.budgeted_runs import make_budgeted
 from support.claims_ledger import Step, Story, dataset, fixes, model, names, root, subject, withdrawal, withdrawal_of

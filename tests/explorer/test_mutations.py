@@ -16,15 +16,17 @@ import pytest
 from explorer.python_verifier import Case, compare
 from explorer.test_vectors import READERS, as_text, list_cases
 from explorer.varied_log import BY_FIELDS, SECRET, WHOLE, VariedLog
-from glasslog import codec, cose, merkle
-from glasslog.block import decode_header_leaf, encode_header_leaf
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.bundle.disclosure import open_bundle
 from glasslog.bundle.encoding import Bundle, DateProof, PlacedLeaf
-from glasslog.checkpoint import Checkpoint
-from glasslog.date_list import find_clock_declarations
+from glasslog.crypto import cose, merkle
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.identity import MLDSA44_SIGNATURE_BYTES
+from glasslog.crypto.signed_note import Note
+from glasslog.encoding import codec
 from glasslog.errors import ProtocolError
-from glasslog.identity import MLDSA44_SIGNATURE_BYTES
+from glasslog.ledger.block import decode_header_leaf, encode_header_leaf
+from glasslog.ledger.date_list import find_clock_declarations
 from glasslog.rule_versions import FIRST, NEWEST
 from glasslog.scitt.receipt import CONSISTENCY, INCLUSION, sign_root, with_proof
 from glasslog.scitt.receipt_keys import EdDsaSigner, Es256Signer, format_keyring
@@ -32,7 +34,6 @@ from glasslog.scitt.transparent_statement import TransparentStatement
 from glasslog.sealing.commitments import Opening
 from glasslog.sealing.field_commitments import FieldContent, list_fields
 from glasslog.sealing.openings import encode_openings
-from glasslog.signed_note import Note
 from support.audit_ledger import make_keys
 from support.golden_log import vary
 from system.fuzz.mutators import mutate_bytes, mutate_cbor

@@ -15,7 +15,7 @@ import pytest
 from explorer.indexed_logs import bundles_of, grow
 from explorer.javascript import ask
 from explorer.named_log import attest_model, make_named_log
-from glasslog.entry import number_entry, read_entry
+from glasslog.ledger.entry import number_entry, read_entry
 from glasslog.search_index.name_lists import Named, collect_names, list_name_paths, make_name_list, post_names
 from glasslog.search_index.name_matching import Grade, parse_query
 from glasslog.search_index.shards import LARGE, Range

@@ -9,8 +9,9 @@ from typing import Any
 import pytest
 
 from explorer.page_content import Question, list_said, outline, tell
-from glasslog.claims.attestation_index import Claims
-from glasslog.entry import number_entry
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.encoding.statement import Statement, decode_statement, encode_statement
+from glasslog.ledger.entry import number_entry
 from glasslog.predicates.base import Predicate, Subject
 from glasslog.predicates.dataset import Consent
 from glasslog.predicates.field_types import RECORDS, TENSORS, File, Organisation, Resource
@@ -20,7 +21,6 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.network_members import Author, CompromiseNotice
 from glasslog.predicates.training import TrainingSegment
 from glasslog.report.summary import describe_claim
-from glasslog.statement import Statement, decode_statement, encode_statement
 from support.audit_ledger import LAB, OTHER_LAB, World, make_author, make_statement
 from support.claims_ledger import (
     LAB_ORG,

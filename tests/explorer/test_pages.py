@@ -12,9 +12,9 @@ from playwright.sync_api import Browser, expect
 from explorer.browser import Host, Reader, host, read
 from explorer.javascript import SOURCES, prepare_node
 from explorer.sites import DATASET, MODEL, list_places, tell, write_site
+from glasslog.encoding.statement import STATEMENT_TYPE, Statement
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import TENSORS, Organisation
-from glasslog.statement import STATEMENT_TYPE, Statement
 from glasslog_explorer.page import Copy
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Step, Story, root, withdrawal_of

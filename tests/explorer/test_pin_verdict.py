@@ -7,7 +7,7 @@ import os
 
 from explorer.javascript import ask
 from explorer.pinned_logs import GeneratedLog, fix, make_pin, make_release, make_withdrawal
-from glasslog.claims.weights_identity import cite_variant
+from glasslog.claims.index.weights_identity import cite_variant
 from glasslog.predicates.model import CardClaims, add_cards
 from glasslog.predicates.pin import Pin, refer_to_source
 from support.audit_ledger import LAB

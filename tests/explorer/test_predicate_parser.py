@@ -11,17 +11,17 @@ from importlib.resources import files
 from typing import Any
 
 from explorer.javascript import ask
-from glasslog import codec
-from glasslog.codec import Map, Value
 from glasslog.codes import list_families
 from glasslog.detection.finding_text import describe_finding, describe_grade
 from glasslog.detection.grading import recompute_grade
+from glasslog.encoding import codec
+from glasslog.encoding.codec import Map, Value
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.examiner_results import GradedFinding, Share, SuspectSource, Tries
 from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.schema import dump_record, load_record
-from glasslog.sentences import say
+from glasslog.text.sentences import say
 from support.graded_findings import GRADED, LEAK, NEGATIVE, OF_DATA, OF_WEIGHTS, UNABLE, UNTESTED, rule, say_bound
 from support.predicate_values import SPOILT, generate, leis, list_paths, spoil
 
@@ -115,7 +115,7 @@ def test_both_work_findings_out_to_the_same_grades_and_words() -> None:
 
 
 def test_acceptance_11_the_explorer_gives_a_leaks_caveats_in_every_language() -> None:
-    folder = files("glasslog.sentences")
+    folder = files("glasslog.text.sentences")
     catalogues = {
         file.name[:-5]: json.loads(file.read_text("utf-8")) for file in folder.iterdir() if file.name.endswith(".json")
     }

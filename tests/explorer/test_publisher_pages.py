@@ -14,11 +14,11 @@ from explorer.page_content import list_said, outline, tell
 from explorer.sites import write_page
 from explorer.test_pages import SIDEWAYS, find_barriers
 from glasslog.bundle.verifier import verify_bundle
-from glasslog.entry import StatementEntry, decode_leaf, number_entry
+from glasslog.encoding.statement import decode_statement
+from glasslog.ledger.entry import StatementEntry, decode_leaf, number_entry
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.statement import decode_statement
 from support.audit_ledger import LAB, OTHER_LAB, make_statement
 from support.claims_ledger import Story, evaluation, evidence, model, names, replay, root, run, segment
 from support.graded_findings import GRADED

@@ -8,12 +8,12 @@ from explorer.javascript import ask
 from explorer.python_verifier import ask_library
 from explorer.test_predicate_parser import vary
 from glasslog.bundle.verifier import read_policy, verify_bundle
+from glasslog.encoding.statement import decode_statement, encode_statement
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import PUBLISHER
 from glasslog.publishers.registry import Registry
 from glasslog.publishers.statements import VerifiedEnvelope, encode_key, verify_publisher_entry
-from glasslog.statement import decode_statement, encode_statement
 from support.audit_ledger import LAB, OTHER_LAB, make_statement
 from support.publisher_bundles import read_vectors
 from support.publisher_log import PublisherLog

@@ -7,7 +7,7 @@ import pytest
 
 import glasslog
 from explorer.page_content import tell
-from glasslog.statement import from_json
+from glasslog.encoding.statement import from_json
 from glasslog_api.model_argument_resolution import identify_weights
 from support.audit_ledger import LAB, OTHER_LAB
 from support.publisher_log import PublisherLog

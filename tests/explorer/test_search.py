@@ -14,8 +14,9 @@ import pytest
 from explorer.indexed_logs import bundles_of, export, grow, make_long_mirror, vouch, write_model
 from explorer.javascript import ask
 from explorer.search_log import DIGESTS, INSTITUTES, TEXTS, TYPES, Scanned, fill, fits, make_sealed, scan
-from glasslog import codec, merkle
-from glasslog.entry import read_entry
+from glasslog.crypto import merkle
+from glasslog.encoding import codec
+from glasslog.ledger.entry import read_entry
 from glasslog.search_index.attested_index_lists import IndexHead
 from glasslog.search_index.search_keys import list_terms
 from glasslog.search_index.shards import LARGE, SMALL, make_paths

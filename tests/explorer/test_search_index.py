@@ -17,9 +17,9 @@ import pytest
 
 from explorer.indexed_logs import bundles_of, vouch
 from explorer.search_log import INSTITUTES, fill
-from glasslog import codec
-from glasslog.codec import Tagged
-from glasslog.entry import LeafKind, leaf_kind
+from glasslog.encoding import codec
+from glasslog.encoding.codec import Tagged
+from glasslog.ledger.entry import LeafKind, leaf_kind
 from glasslog.search_index.attested_index_lists import IndexHead, list_path
 from glasslog.search_index.search_keys import list_words
 from glasslog.search_index.shards import LARGE, SMALL, Range, cut_ranges

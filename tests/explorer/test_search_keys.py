@@ -10,10 +10,10 @@ from hypothesis import strategies as st
 
 from explorer.javascript import ask
 from explorer.search_log import fill
-from glasslog.entry import number_entry, read_entry
+from glasslog.encoding.statement import STATEMENT_TYPE, encode_statement, from_json
+from glasslog.ledger.entry import number_entry, read_entry
 from glasslog.rule_versions import NEWEST
 from glasslog.search_index.search_keys import list_terms, list_words
-from glasslog.statement import STATEMENT_TYPE, encode_statement, from_json
 from support.audit_ledger import LAB, World
 
 ODD = "aZbY09 -_.éÉßİ\u0131\u017f\u00d7Σςάёй\u0301\u200f\ufeff\uff21\uff41通ー・한\U00020000\U0001f917"

@@ -13,7 +13,7 @@ from explorer.indexed_logs import grow
 from explorer.named_log import attest_model, make_named_log
 from explorer.sites import tell, write_page, write_site
 from explorer.test_pages import SIDEWAYS, find_barriers
-from glasslog.entry import number_entry
+from glasslog.ledger.entry import number_entry
 from glasslog.predicates.field_types import RECORDS, Resource
 from support.audit_ledger import LAB, OTHER_LAB, make_statement
 from support.claims_ledger import Story, root

@@ -13,10 +13,10 @@ import pytest
 
 from explorer.attested_log import COPIES, LISTED, list_files, make_indexed_world, state
 from explorer.mirrors import write_mirror
-from glasslog.policy import write_addresses
+from glasslog.trust.policy import write_addresses
 from glasslog_explorer.page import find_network, make_page
 from glasslog_explorer.search_index import IndexState
-from glasslog_host.static_log_files import LogFolder
+from glasslog_host.files.static_log_files import LogFolder
 from glasslog_reader._mirror.explorer_site import SiteOptions
 from glasslog_reader._mirror.sync import sync_mirror
 from glasslog_reader._sources.static_tiles import TilesFolder

@@ -15,10 +15,10 @@ from structlog.testing import capture_logs
 
 from explorer.attested_log import COPIES, LISTED, list_files, make_indexed_world, state
 from explorer.indexed_logs import bundles_of
-from glasslog.entry import StatementEntry, decode_leaf
-from glasslog.membership import read_genesis
+from glasslog.encoding.statement import encode_statement
+from glasslog.ledger.entry import StatementEntry, decode_leaf
+from glasslog.ledger.membership import read_genesis
 from glasslog.search_index.attested_index_lists import IndexHead, read_attested_tail
-from glasslog.statement import encode_statement
 from glasslog_explorer.mirror_site_builder import attest_site
 from glasslog_explorer.page import find_network
 from glasslog_explorer.search_index import IndexState, check_index

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.entry import Role
+from glasslog.ledger.entry import Role
 from glasslog_explorer.page import BUILT, Copy, Network, find_network, make_page, parse_copies, read_copies
 from glasslog_host.errors import OperatingError
 from glasslog_node.operations.bootstrap import MemberDetails, _list_copies, create_member

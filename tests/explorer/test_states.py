@@ -14,7 +14,7 @@ from playwright.sync_api import Browser, expect
 
 from explorer.browser import Host, Reader, host, read
 from explorer.sites import MODEL, list_places, tell, write_page, write_site
-from glasslog.checkpoint import Checkpoint
+from glasslog.crypto.checkpoint import Checkpoint
 from glasslog_explorer.page import Copy
 from support.audit_ledger import LAB, World, flip
 from support.claims_ledger import Story

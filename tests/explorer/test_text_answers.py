@@ -17,10 +17,10 @@ import pytest
 from explorer.indexed_logs import export
 from explorer.javascript import ask
 from explorer.text_questions import Attested, attest, command, given
+from glasslog.encoding.statement import from_json
 from glasslog.errors import ProtocolError
 from glasslog.records import Exclusion, Inclusion, encode_proof
 from glasslog.records.text_lookup_messages import TextAnswer, encode_answer, parse_answer, parse_question
-from glasslog.statement import from_json
 from support import audit_ledger
 from support.audit_ledger import LAB, OTHER_LAB
 

@@ -17,11 +17,11 @@ from explorer.browser import Host, Reader, host, read
 from explorer.sites import tell, write_site
 from explorer.test_pages import SIDEWAYS, find_barriers
 from explorer.text_questions import command
+from glasslog.encoding.statement import Statement, from_json
 from glasslog.predicates.base import Subject, list_subjects
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import RECORDS, TENSORS, Organisation, Resource
 from glasslog.predicates.network_members import Author, Key
-from glasslog.statement import Statement, from_json
 from support.articles import ARTICLE, HEADLINE, JSONL, PARAGRAPHS, TYPESET, UNRELATED, URL
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Step, Story, root, withdrawal

@@ -14,11 +14,12 @@ from unittest import mock
 
 from explorer.javascript import ask
 from explorer.python_verifier import Case, compare
-from glasslog import codec, merkle, tiles
+from glasslog.crypto import merkle, tiles
+from glasslog.encoding import codec
 from glasslog.errors import DecodeError
-from glasslog.membership import Membership
+from glasslog.ledger.membership import Membership
 from glasslog.sealing.openings import OPENINGS_DOMAIN
-from glasslog.tlog_proof import TlogProof
+from glasslog.trust.tlog_proof import TlogProof
 from support import golden_log
 from support.vector_files import find_vectors
 from system.fuzz import specimens

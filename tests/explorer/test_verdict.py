@@ -10,12 +10,12 @@ from dataclasses import replace
 import pytest
 
 from explorer.javascript import ask
-from glasslog.claims.finding_descriptions import list_examinations
-from glasslog.claims.headline import decide_headline
-from glasslog.claims.lineage import trace
-from glasslog.claims.model_cards import list_notices
-from glasslog.claims.release_status import list_statuses
-from glasslog.timestamps import Date
+from glasslog.claims.assessment.model_cards import list_notices
+from glasslog.claims.disputes.finding_descriptions import list_examinations
+from glasslog.claims.disputes.headline import decide_headline
+from glasslog.claims.lineage.lineage import trace
+from glasslog.claims.verdict.release_status import list_statuses
+from glasslog.ledger.timestamps import Date
 from verdict.generator import make_log
 from verdict.oracle import CODES, NOTES, REFUSALS, WARNINGS, Oracle
 from verdict.oracle_lineage import is_searchable

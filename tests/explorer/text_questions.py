@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from glasslog.statement import encode_statement, from_json
+from glasslog.encoding.statement import encode_statement, from_json
 from support.command_line import run_cli
 
 

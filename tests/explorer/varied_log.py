@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from glasslog.block_body import Block
-from glasslog.entry import LeafKind, leaf_kind
+from glasslog.encoding.statement import Statement, decode_statement
+from glasslog.ledger.block_body import Block
+from glasslog.ledger.entry import LeafKind, leaf_kind
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, Resource
 from glasslog.predicates.network_members import state_rules
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.sealing.commitments import seal_item
 from glasslog.sealing.field_commitments import FieldContent, WholeContent, list_fields
-from glasslog.statement import Statement, decode_statement
 from support.audit_ledger import LAB, OTHER_LAB, World, make_sealed_entry, make_validator
 from system.fuzz.specimens import signed_statements, statements
 

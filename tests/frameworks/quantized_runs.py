@@ -12,8 +12,8 @@ from typing import Any
 
 import torch
 
-from glasslog_lab.recorder import _weight_hashing
 from glasslog_lab.recorder._digests import content_root
+from glasslog_lab.recorder._pytorch import weight_hashing
 from glasslog_lab.recorder.torch import attach, list_tensors
 
 bitsandbytes: Any = import_module("bitsandbytes")
@@ -42,7 +42,7 @@ def train(case: str) -> dict[str, Any]:
     model, hashed, roots = Adapted(case), list[list[str]](), list[str]()
     optimizer, attached = torch.optim.SGD(model.adapter.parameters(), 0.125), attach(case, model)
     saves, save = list[int](), model.base._save_to_state_dict  # it calls ``item``, which would wait for a GPU
-    read_state = _weight_hashing.read_state
+    read_state = weight_hashing.read_state
 
     def count_save(*arguments: Any) -> None:
         saves[-1] += 1
@@ -56,10 +56,10 @@ def train(case: str) -> dict[str, Any]:
     for step in range(1, STEPS + 1):
         saves.append(0)
         hashed.append([])
-        model.base._save_to_state_dict, _weight_hashing.read_state = count_save, note_hashed
+        model.base._save_to_state_dict, weight_hashing.read_state = count_save, note_hashed
         model(torch.randn(2, 64)).square().mean().backward()
         optimizer.step()
-        model.base._save_to_state_dict, _weight_hashing.read_state = save, read_state
+        model.base._save_to_state_dict, weight_hashing.read_state = save, read_state
         if case == "repacked" and step > 2:
             break  # neither a forward pass nor ``state_dict`` would leave the weights packed
         roots.append(content_root(list_tensors(model.state_dict())).hex())
@@ -82,8 +82,8 @@ def change(case: str, model: Any) -> None:
 
 
 def main() -> None:
-    _weight_hashing.SMALL_BYTES = 0  # as for a real model, digests of frozen tensors are reused
-    _weight_hashing.has_spare_core = lambda _: False  # each step is then hashed before it returns
+    weight_hashing.SMALL_BYTES = 0  # as for a real model, digests of frozen tensors are reused
+    weight_hashing.has_spare_core = lambda _: False  # each step is then hashed before it returns
     for case in CASES:
         truth = train(case)
         Path(case, "truth.json").write_text(json.dumps(truth))

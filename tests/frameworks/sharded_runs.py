@@ -16,8 +16,9 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
-from glasslog import codec
-from glasslog_lab.recorder import _rank_messages, _ranks, _shard_layout, _weight_hashing
+from glasslog.encoding import codec
+from glasslog_lab.recorder._pytorch import rank_messages, shard_layout, weight_hashing
+from glasslog_lab.recorder._pytorch import ranks as _ranks
 from glasslog_lab.recorder.torch import attach
 
 torch: Any = import_module("torch")
@@ -147,7 +148,7 @@ def alone(job: Job) -> None:
 
 def stopped(job: Job) -> None:
     """Rank 1's hashing thread stands still until all of the first 20 steps are done."""
-    go_on, summarize, collect = threading.Event(), _shard_layout.summarize_part, _rank_messages.Mailbox._collect
+    go_on, summarize, collect = threading.Event(), shard_layout.summarize_part, rank_messages.Mailbox._collect
     waiting = job.seen["waiting"] = []
 
     def stand(*given: Any, **options: Any) -> Any:
@@ -161,9 +162,9 @@ def stopped(job: Job) -> None:
 
     job.attach().begin()
     with (
-        patch.multiple(_weight_hashing, SMALL_BYTES=0, has_spare_core=lambda _: True),
+        patch.multiple(weight_hashing, SMALL_BYTES=0, has_spare_core=lambda _: True),
         patch.multiple(_ranks, summarize_part=stand, WAIT_SECONDS=1.0),
-        patch.object(_rank_messages.Mailbox, "_collect", note),
+        patch.object(rank_messages.Mailbox, "_collect", note),
     ):
         job.train(20)
         waiting.append("trained")
@@ -189,7 +190,7 @@ def resumed(job: Job) -> None:
 
 
 def unrecorded(job: Job) -> None:
-    with patch.object(_rank_messages, "_JOIN_SECONDS", 0.2):
+    with patch.object(rank_messages, "_JOIN_SECONDS", 0.2):
         if not job.rank:
             job.attach(budget=100)
         job.train(2)
@@ -208,7 +209,7 @@ def dead(job: Job) -> None:
     if job.rank:
         os._exit(0)
     torch.distributed.destroy_process_group()
-    with patch.object(_ranks, "WAIT_SECONDS", 0.2), patch.object(_rank_messages, "_JOIN_SECONDS", 0.2):
+    with patch.object(_ranks, "WAIT_SECONDS", 0.2), patch.object(rank_messages, "_JOIN_SECONDS", 0.2):
         job.hooks.close()
 
 
@@ -223,10 +224,10 @@ SCENARIOS: dict[str, tuple[str, Callable[[Job], None]]] = {
 
 def main(folder: Path, rank: int) -> None:
     torch.distributed.init_process_group("gloo", (folder / "store").as_uri(), rank=rank, world_size=2)
-    store, send = torch.distributed.distributed_c10d._get_default_store(), _rank_messages.Mailbox.send
+    store, send = torch.distributed.distributed_c10d._get_default_store(), rank_messages.Mailbox.send
     sent = dict[str, int]()
     patch.multiple(_ranks, WAIT_SECONDS=PATIENCE, _START_SECONDS=PATIENCE).start()
-    patch.multiple(_rank_messages, WAIT_SECONDS=PATIENCE, _JOIN_SECONDS=PATIENCE).start()
+    patch.multiple(rank_messages, WAIT_SECONDS=PATIENCE, _JOIN_SECONDS=PATIENCE).start()
 
     def measure(mailbox: Any, tag: str, message: Any) -> None:
         pieces = message[2] if isinstance(message, list) else []
@@ -237,7 +238,7 @@ def main(folder: Path, rank: int) -> None:
         job = Job(folder / name, rank, kind, frozen=name == "frozen")
         sent = job.seen["sent"] = {}
         torch.distributed.barrier()
-        with patch.object(_rank_messages.Mailbox, "send", measure):
+        with patch.object(rank_messages.Mailbox, "send", measure):
             run(job)
             job.seen["line"] = job.hooks.close() if hasattr(job, "hooks") else ""
         job.seen["keys"] = [key for key in store.list_keys() if "glasslog" in key]

@@ -14,11 +14,11 @@ import pytest
 
 from glasslog.custody import Event, EventKind, Record
 from glasslog.custody.run_records import LOSS
-from glasslog_lab.recorder import _devices
 from glasslog_lab.recorder._budget import Budget
-from glasslog_lab.recorder._devices import Snapshot, read_later, rng_digest
 from glasslog_lab.recorder._digests import content_root, new_hasher
 from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder._pytorch import devices
+from glasslog_lab.recorder._pytorch.devices import Snapshot, read_later, rng_digest
 from glasslog_lab.recorder.torch import attach, list_tensors
 from support.waiting import PATIENCE
 
@@ -149,7 +149,7 @@ def test_without_room_for_a_snapshot_only_level_2_waits(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, budget: int | None
 ) -> None:
     monkeypatch.setattr(Budget, "allows_commitment", lambda _: True)
-    monkeypatch.setattr(_devices, "_find_free_memory", lambda: 0)
+    monkeypatch.setattr(devices, "_find_free_memory", lambda: 0)
     run = train(tmp_path, budget=budget)
     assert bool(run.synchronisations) == (budget is None)
     assert [event.params for event in run.steps] == (run.roots if budget is None else [None] * STEPS)
@@ -245,7 +245,7 @@ def test_the_fake_sees_operations_during_a_capture(tmp_path: Path, monkeypatch: 
 
 
 def test_no_thread_waits_for_the_device_during_a_capture(gpu: Any) -> None:
-    stop, graph = _devices.watch_graph_replays(print), torch.cuda.CUDAGraph()
+    stop, graph = devices.watch_graph_replays(print), torch.cuda.CUDAGraph()
     read, found = read_later(fake.OnGpu(torch.tensor(3.0))), list[float]()
     graph.capture_begin()
     reader = threading.Thread(target=lambda: found.append(read().item()))
@@ -280,7 +280,7 @@ def test_a_capture_begins_only_after_frozen_tensors_are_read(tmp_path: Path, gpu
         attached.recorder.flush()
         graph.capture_end()
     attached.close()
-    assert [thread.name for thread in threads] == [_devices.READER_THREAD]
+    assert [thread.name for thread in threads] == [devices.READER_THREAD]
     assert gpu.captured == []
     assert read_events(tmp_path)[0].params == find_model_root(model)
 
@@ -362,7 +362,7 @@ def test_a_snapshot_keeps_every_layout_in_one_buffer(gpu: Any, *, on_gpu: bool) 
 
 
 def test_large_buffers_take_no_device_memory(gpu: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_devices, "_CLONED_MAX", 16)
+    monkeypatch.setattr(devices, "_CLONED_MAX", 16)
     named = {"small": fake.OnGpu(torch.ones(4)), "large": fake.OnGpu(torch.ones(5))}
     root, read = find_root(named), Snapshot().take(named)
     named["large"].add_(1)
@@ -373,7 +373,7 @@ def test_large_buffers_take_no_device_memory(gpu: Any, monkeypatch: pytest.Monke
 def test_a_snapshot_fits_in_a_rank_s_share_of_the_container(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for name, text in {"max": "9000\n", "used": "2000\n", "memory.stat": "anon 1000\ninactive_file 1000\n"}.items():
         (tmp_path / name).write_text(text, encoding="ascii")
-    monkeypatch.setattr(_devices, "_CGROUP_FILES", [(str(tmp_path), "max", "used", "inactive_file")])
+    monkeypatch.setattr(devices, "_CGROUP_FILES", [(str(tmp_path), "max", "used", "inactive_file")])
     monkeypatch.setenv("LOCAL_WORLD_SIZE", "4")
     assert [Snapshot.fits(size) for size in (1000, 1001)] == [True, False]
     with fake.plug_in():

@@ -14,8 +14,8 @@ from typer.testing import Result
 
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.detection.grading import recompute_grade
+from glasslog.encoding.statement import from_json
 from glasslog.predicates.examiner_results import GradedFinding
-from glasslog.statement import from_json
 from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_lab.watermark.huggingface import WatermarkProcessor
 from support.bigram_models import SIZE, WORDS, draw_chances, save_model

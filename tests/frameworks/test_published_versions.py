@@ -12,8 +12,8 @@ from random import Random
 import pytest
 
 from glasslog.detection.watermark.g_value_scoring import derive_key
+from glasslog.encoding.statement import from_json
 from glasslog.sealing.openings import encode_openings
-from glasslog.statement import from_json
 from glasslog_cli.__main__ import run
 from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_lab._detection.watermark.measurement_plan import describe_plan, read_plan

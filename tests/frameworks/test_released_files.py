@@ -14,9 +14,9 @@ from typing import Any
 
 import pytest
 
+from glasslog.encoding.statement import from_json
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
-from glasslog.statement import from_json
 from glasslog_lab._derivation.model_linking import Weights, redo
 from glasslog_lab._weights.model_digests import measure
 from glasslog_lab.recorder._journal import read_journal

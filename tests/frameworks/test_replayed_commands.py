@@ -17,8 +17,8 @@ from glasslog.predicates.field_types import RECORDS
 from glasslog_lab.recorder._artifact_locations import read_inputs
 from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._kit import kit_path, read_kit
-from glasslog_lab.recorder._replay import draw_sample
-from glasslog_lab.recorder._replay_command import CommandReplay
+from glasslog_lab.recorder._replay.command import CommandReplay
+from glasslog_lab.recorder._replay.segments import draw_sample
 from support.bubblewrap import find_obstacle
 from support.command_line import run_cli
 from support.waiting import PATIENCE
@@ -82,7 +82,7 @@ PREFERENCES = """
 import os, torch
 
 if os.path.exists("as-released"):  # record as 0.3.0 did; a replay does not get this file
-    from glasslog_lab.recorder import _batches, _torch_loaders
+    from glasslog_lab.recorder._pytorch import batches as _batches, loaders as _torch_loaders
     _batches.Inputs.describe = lambda _: {"batch-format": _batches.FORMAT}
     _torch_loaders.Loaded.tokens = property(lambda _: None, lambda *_: None)
 

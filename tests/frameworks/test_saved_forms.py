@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 import glasslog
-from glasslog_lab.recorder import _averaged_copies, _moving_average
+from glasslog_lab.recorder._pytorch import averaged_copies, moving_average
 from glasslog_lab.recorder.torch import attach
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed")
@@ -258,7 +258,7 @@ def test_an_average_that_the_journal_does_not_commit_to_is_ignored(start):
 
 
 def test_averaging_may_begin_late_and_recomputed_statistics_are_self_reported(start, monkeypatch):
-    monkeypatch.setattr(_averaged_copies, "IDLE_STEPS", 2)
+    monkeypatch.setattr(averaged_copies, "IDLE_STEPS", 2)
     script = start()
     update, finish = average_module(script.model)
     script.train(steps=5)
@@ -270,9 +270,9 @@ def test_averaging_may_begin_late_and_recomputed_statistics_are_self_reported(st
 
 
 def test_a_reference_copy_costs_no_memory_for_long_and_is_never_committed(start, monkeypatch, capsys):
-    monkeypatch.setattr(_averaged_copies, "IDLE_STEPS", 2)
-    checks, check = list[object](), _moving_average.MovingAverage.check
-    monkeypatch.setattr(_moving_average.MovingAverage, "check", lambda *args: checks.append(1) or check(*args))
+    monkeypatch.setattr(averaged_copies, "IDLE_STEPS", 2)
+    checks, check = list[object](), moving_average.MovingAverage.check
+    monkeypatch.setattr(moving_average.MovingAverage, "check", lambda *args: checks.append(1) or check(*args))
     gc.collect()  # the copies of earlier tests
     script = start()
     reference = copy.deepcopy(script.model)
@@ -286,8 +286,8 @@ def test_a_reference_copy_costs_no_memory_for_long_and_is_never_committed(start,
 
 @pytest.mark.parametrize("is_large", [False, True])
 def test_an_average_with_a_late_first_update_is_followed_or_else_reported(start, monkeypatch, capsys, is_large):
-    monkeypatch.setattr(_averaged_copies, "IDLE_STEPS", 2)
-    monkeypatch.setattr(_averaged_copies, "_RESTING_BYTES_MAX", 0 if is_large else 1 << 20)
+    monkeypatch.setattr(averaged_copies, "IDLE_STEPS", 2)
+    monkeypatch.setattr(averaged_copies, "_RESTING_BYTES_MAX", 0 if is_large else 1 << 20)
     script = start()
     update, averaged = average_deep_copy(script.model)
     script.train(steps=5)

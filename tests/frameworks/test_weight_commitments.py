@@ -21,10 +21,11 @@ import pytest
 
 from glasslog.custody import Event, EventKind, Record
 from glasslog.custody.run_records import FROZEN_READ, LOSS
-from glasslog_lab.recorder import Memory, _budget, _recording, _torch_model_tracker, _weight_hashing
-from glasslog_lab.recorder._devices import Snapshot
+from glasslog_lab.recorder import Memory, _budget, _recording
 from glasslog_lab.recorder._digests import State, content_root, read_state
 from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder._pytorch import model_tracker, weight_hashing
+from glasslog_lab.recorder._pytorch.devices import Snapshot
 from glasslog_lab.recorder._tensor_lists import read_states
 from glasslog_lab.recorder.huggingface import callback
 from glasslog_lab.recorder.torch import attach, list_tensors
@@ -85,9 +86,9 @@ class Hashing:
 
 def treat_as_large(patch: pytest.MonkeyPatch, counted: Hashing) -> None:
     """Treat tiny models as large ones, on a slow machine without a spare core and without time for rereads."""
-    patch.setattr(_weight_hashing, "SMALL_BYTES", 100)
-    patch.setattr(_weight_hashing, "has_spare_core", lambda _: False)
-    patch.setattr(_weight_hashing, "read_state", counted)
+    patch.setattr(weight_hashing, "SMALL_BYTES", 100)
+    patch.setattr(weight_hashing, "has_spare_core", lambda _: False)
+    patch.setattr(weight_hashing, "read_state", counted)
     patch.setattr(_budget, "_REREADS", 0)
     patch.setattr(_recording, "FLUSH_SECONDS", PATIENCE)
     patch.setattr(_recording, "CLOSE_SECONDS", PATIENCE)
@@ -102,7 +103,7 @@ def hashing(monkeypatch: pytest.MonkeyPatch) -> Iterator[Hashing]:
 
 @pytest.fixture
 def spare_core(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_weight_hashing, "has_spare_core", lambda _: True)
+    monkeypatch.setattr(weight_hashing, "has_spare_core", lambda _: True)
 
 
 def read_events(folder: Path, *kinds: EventKind) -> list[Event]:
@@ -157,7 +158,7 @@ def test_acceptance_3_a_write_through_data_is_declared_by_the_next_reread(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, rereads: bool, step: int, within: int, background: bool
 ) -> None:
     monkeypatch.setattr(_budget.Budget, "allows_reread", lambda *_: rereads)
-    monkeypatch.setattr(_weight_hashing, "has_spare_core", lambda _: background)
+    monkeypatch.setattr(weight_hashing, "has_spare_core", lambda _: background)
     trained = Trained()
     attached = attach(tmp_path, trained.model, strict=True, every=3)
     trained.fit(4)
@@ -248,7 +249,7 @@ def test_a_hash_that_never_ends_costs_its_commitment(
     tmp_path: Path, hashing: Hashing, monkeypatch: pytest.MonkeyPatch, budget: float | None
 ) -> None:
     monkeypatch.setattr(_budget, "_AIM", 1e9)
-    monkeypatch.setattr(_weight_hashing, "WAIT_SECONDS", 0.0)
+    monkeypatch.setattr(weight_hashing, "WAIT_SECONDS", 0.0)
     trained = Trained()
     attached = attach(tmp_path, trained.model, strict=True, budget=budget)
     hashing.running.clear()
@@ -292,7 +293,7 @@ def train_until_killed(folder: Path) -> None:
     """Save at step 2 with and without a budget, and die while step 3 is being hashed."""
     patch, hashing = pytest.MonkeyPatch(), Hashing()
     treat_as_large(patch, hashing)
-    patch.setattr(_weight_hashing, "has_spare_core", lambda _: True)
+    patch.setattr(weight_hashing, "has_spare_core", lambda _: True)
     for budget in (NOTHING, None):
         trained = Trained()
         attached = attach(folder / str(budget), trained.model, strict=True, budget=budget)
@@ -348,7 +349,7 @@ def test_an_update_that_ctrl_c_keeps_from_its_record_is_declared(
         if place == "optimizer":
             undo.enter_context(trained.optimizer.register_step_post_hook(interrupt))
         else:
-            patch.setattr(_torch_model_tracker, "rng_digest", interrupt)
+            patch.setattr(model_tracker, "rng_digest", interrupt)
         with pytest.raises(KeyboardInterrupt):
             trained.fit(1)
     trained.fit(int(continues))
@@ -410,7 +411,7 @@ def test_time_before_the_run_does_not_delay_the_first_reread(
     now = [0.0]
     before_the_run = _budget.Budget(None, lambda: now[0])
     now[0] += 3_600
-    monkeypatch.setattr(_weight_hashing, "Budget", lambda _: before_the_run)
+    monkeypatch.setattr(weight_hashing, "Budget", lambda _: before_the_run)
     monkeypatch.setattr(_budget, "_REREADS", 1e9)
     trained = Trained()
     attached = attach(tmp_path, trained.model, strict=True, every=3)

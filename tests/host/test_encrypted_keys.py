@@ -12,7 +12,7 @@ from typer.testing import CliRunner
 
 from glasslog_cli.command_dispatch import build_app
 from glasslog_host.errors import OperatingError
-from glasslog_host.key_files import (
+from glasslog_host.keys.key_files import (
     KeyEncryption,
     Purpose,
     SecretKey,
@@ -24,7 +24,7 @@ from glasslog_host.key_files import (
     read_key,
     reencrypt_keys,
 )
-from glasslog_host.passphrases import KdfParams
+from glasslog_host.keys.passphrases import KdfParams
 from glasslog_node.scitt.receipt_keys import make_signer, replace_key
 
 OWNER = "institute-de.example"

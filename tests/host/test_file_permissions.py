@@ -10,10 +10,10 @@ import sys
 
 import pytest
 
-from glasslog_host import file_permissions
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_permissions import is_private
-from glasslog_host.key_files import Purpose, check_private_folder, key_path, read_token
+from glasslog_host.files import file_permissions
+from glasslog_host.files.file_permissions import is_private
+from glasslog_host.keys.key_files import Purpose, check_private_folder, key_path, read_token
 from support.waiting import PATIENCE
 
 TOKEN = "a" * 32
@@ -57,7 +57,7 @@ def test_advice_for_a_read_only_volume_works_there(tmp_path):
     sandbox = [bubblewrap, "--dev-bind", "/", "/", "--ro-bind", volume, volume]
     if subprocess.run([*sandbox, "true"], capture_output=True, check=False).returncode:
         pytest.skip("bwrap may not create a namespace here")
-    program = "import pathlib, sys, glasslog_host.key_files as keys; keys.read_token(pathlib.Path(sys.argv[1]))"
+    program = "import pathlib, sys, glasslog_host.keys.key_files as keys; keys.read_token(pathlib.Path(sys.argv[1]))"
     command = [*sandbox, sys.executable, "-c", program, write_token(volume, 0o644)]
     advice = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False).stderr
     copy, _, alternative = advice.partition("use a private copy: ")[2].partition(". In Kubernetes")

@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from glasslog_host import file_io
 from glasslog_host.errors import OperatingError
+from glasslog_host.files import file_io
 
 HOLDER = """
 import sys, time
 from pathlib import Path
-from glasslog_host import file_io as files
+from glasslog_host.files import file_io as files
 if sys.argv[2] == "sqlite":
     files._flock = None
 with files.hold_lock(Path(sys.argv[1]), wait=False):

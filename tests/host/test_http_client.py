@@ -8,10 +8,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from glasslog_host import http_client
-from glasslog_host.http_client import TRIES, ask
-from glasslog_host.http_messages import NoResponseError
-from glasslog_host.http_routes import is_local_host
+from glasslog_host.http import http_client
+from glasslog_host.http.http_client import TRIES, ask
+from glasslog_host.http.http_messages import NoResponseError
+from glasslog_host.http.http_routes import is_local_host
 from glasslog_host.text_files import plain_lines
 from support.waiting import FOREVER, PATIENCE
 from support.web_server import PAGE, Reply, serve

@@ -20,8 +20,8 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from glasslog_host.http_client import ConnectionPool, ask
-from glasslog_host.http_messages import NoResponseError
+from glasslog_host.http.http_client import ConnectionPool, ask
+from glasslog_host.http.http_messages import NoResponseError
 from support.web_server import run_server
 
 LOGIN = f"Basic {b64encode(b'me:p@ss').decode()}"

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.key_files import (
+from glasslog_host.keys.key_files import (
     Purpose,
     SecretKey,
     check_private_folder,

@@ -4,9 +4,9 @@ import os
 
 import pytest
 
-from glasslog_host.file_io import hold_lock, make_private_folder, write_private
+from glasslog_host.files.file_io import hold_lock, make_private_folder, write_private
+from glasslog_host.files.static_log_files import LogFolder
 from glasslog_host.node_address import read_config
-from glasslog_host.static_log_files import LogFolder
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
 USER = 12_345

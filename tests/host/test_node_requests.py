@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from glasslog_host.http_client import ConnectionPool
-from glasslog_host.http_messages import BrokenOffError, NoResponseError
+from glasslog_host.http.http_client import ConnectionPool
+from glasslog_host.http.http_messages import BrokenOffError, NoResponseError
 from support.waiting import PATIENCE
 
 WHOLE = b"HTTP/1.1 413 Large\r\nRetry-After: 3\r\ncontent-length: 2\r\n\r\n{}"

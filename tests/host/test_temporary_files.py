@@ -6,14 +6,14 @@ import sys
 
 import pytest
 
-from glasslog_host.file_io import write_atomically
-from glasslog_host.temporary_files import temporary_file, temporary_folder
+from glasslog_host.files.file_io import write_atomically
+from glasslog_host.files.temporary_files import temporary_file, temporary_folder
 
 KILLED = """
 import os, sys
 from pathlib import Path
-from glasslog_host.file_io import write_atomically
-from glasslog_host.temporary_files import temporary_folder
+from glasslog_host.files.file_io import write_atomically
+from glasslog_host.files.temporary_files import temporary_folder
 with temporary_folder(sys.argv[1]) as folder:
     (folder / "copy").write_text("secret")
     write_atomically(Path(sys.argv[1], "file"), map(os._exit, [0]))

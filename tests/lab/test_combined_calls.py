@@ -6,8 +6,8 @@ from threading import Event
 
 import pytest
 
+from glasslog.encoding.statement import STATEMENT_TYPE, encode_statement
 from glasslog.predicates.base import statement_id
-from glasslog.statement import STATEMENT_TYPE, encode_statement
 from glasslog_host.errors import OperatingError
 from glasslog_lab._combined_calls import Combiner
 from glasslog_lab.client import Client, ClientError, Receipt

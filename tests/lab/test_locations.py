@@ -12,7 +12,7 @@ from pathlib import Path
 import huggingface_hub
 import pytest
 
-from glasslog.tensors import content_root
+from glasslog.weights.tensors import content_root
 from glasslog_host.errors import OperatingError
 from glasslog_host.install_command_hints import advise_extra
 from glasslog_lab._datasets.dataset_digests import measure_dataset

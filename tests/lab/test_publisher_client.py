@@ -7,8 +7,8 @@ from dataclasses import replace
 
 import pytest
 
+from glasslog.encoding.statement import encode_statement
 from glasslog.predicates.base import statement_id
-from glasslog.statement import encode_statement
 from glasslog_host.errors import OperatingError
 from glasslog_lab._publisher import relay
 from glasslog_lab.client import Client, ClientError

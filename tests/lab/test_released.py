@@ -11,10 +11,10 @@ import pytest
 from typer.testing import CliRunner, Result
 
 from glasslog.custody import Chain, Event, EventKind, Level, RunStart
+from glasslog.encoding.statement import from_json
 from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog.predicates.model import Model
-from glasslog.statement import from_json
-from glasslog.tensors import content_root
+from glasslog.weights.tensors import content_root
 from glasslog_cli.command_dispatch import build_app
 from glasslog_host.errors import OperatingError
 from glasslog_lab._derivation.model_linking import Weights, link_start, redo

@@ -19,6 +19,7 @@ from glasslog.audit import Verdict, audit
 from glasslog.bundle.builder import make_bundle
 from glasslog.bundle.disclosure import check_openings, open_bundle
 from glasslog.bundle.verifier import verify_bundle
+from glasslog.encoding.statement import Statement, decode_statement, from_json, to_json
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.evaluation import EvaluationBar
@@ -27,11 +28,10 @@ from glasslog.sealing.commitments import decode_item, seal_item
 from glasslog.sealing.disclosure_encryption import ReaderKey
 from glasslog.sealing.openings import decode_openings, open_member, read_openings
 from glasslog.sealing.sealed_evaluation_thresholds import LoggedAttestation, ThresholdState, list_thresholds
-from glasslog.statement import Statement, decode_statement, from_json, to_json
 from glasslog_cli.publish import vault as cli
 from glasslog_host.entry_preview import show_entry
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import destroy, make_private_folder, write_private
+from glasslog_host.files.file_io import destroy, make_private_folder, write_private
 from glasslog_lab._sealing import encryption_and_escrow, periodic_commitments
 from glasslog_lab._sealing.periodic_commitments import ClockState, Move, next_move, queue_item, tick
 from glasslog_lab._sealing.vault import Vault, name_item

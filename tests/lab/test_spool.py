@@ -19,8 +19,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog.cose import TAG
-from glasslog.statement import Statement, encode_statement, to_json
+from glasslog.crypto.cose import TAG
+from glasslog.encoding.statement import Statement, encode_statement, to_json
 from glasslog_host.errors import OperatingError
 from glasslog_lab.client import Client, ClientError, Receipt
 from glasslog_lab.spool import BATCH_BYTES_MAX, BATCH_STATEMENTS_MAX, Spool, pack, read_submissions, write_whole

@@ -13,10 +13,10 @@ from typing import Any
 import httpx
 import trio
 
-from glasslog.merkle import hash_leaf, root
-from glasslog.tiles import TilePath, join_entries, tile_width
+from glasslog.crypto.merkle import hash_leaf, root
+from glasslog.crypto.tiles import TilePath, join_entries, tile_width
 from glasslog_host.errors import RequestError
-from glasslog_host.http_client import NO_TLS
+from glasslog_host.http.http_client import NO_TLS
 from glasslog_node.api.access import Access
 from glasslog_node.api.app import node_app, open_listener, public_app, serve
 from glasslog_node.api.audit_log import AuditLog

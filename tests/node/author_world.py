@@ -8,10 +8,10 @@ from pathlib import Path
 
 import trio
 
-from glasslog.block_body import Block
 from glasslog.consensus.effects import HeldBlock, PublishedNote
-from glasslog.identity import Ed25519Key, Verify, verify_ed25519
-from glasslog.ledger import Tip
+from glasslog.crypto.identity import Ed25519Key, Verify, verify_ed25519
+from glasslog.ledger.block_body import Block
+from glasslog.ledger.ledger import Tip
 from glasslog.rule_versions import FIRST_TERM, EpochRules
 from glasslog_node.operations.telemetry import Metrics
 from glasslog_node.submission.service import Author, AuthorLimits, Signer
@@ -95,6 +95,6 @@ async def until(condition: Callable[[], bool]) -> None:
 
 def numbers(entries: Sequence[bytes]) -> list[int]:
     """Return the entries' own numbers."""
-    from glasslog.entry import read_prefix
+    from glasslog.ledger.entry import read_prefix
 
     return [read_prefix(entry)[2] for entry in entries]

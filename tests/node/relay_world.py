@@ -7,11 +7,11 @@ from dataclasses import dataclass, replace
 import httpx
 import trio
 
-from glasslog.block_body import build_block
-from glasslog.entry import number_entry
-from glasslog.ledger import Tip
+from glasslog.encoding.statement import encode_statement
+from glasslog.ledger.block_body import build_block
+from glasslog.ledger.entry import number_entry
+from glasslog.ledger.ledger import Tip
 from glasslog.publishers.request import encode_request
-from glasslog.statement import encode_statement
 from glasslog_node.api.access import ON_ADMIN_SOCKET, Access
 from glasslog_node.api.app import node_app, public_app
 from glasslog_node.api.audit_log import AuditLog

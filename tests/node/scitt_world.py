@@ -11,10 +11,10 @@ import httpx
 import trio
 from starlette.types import ASGIApp
 
-from glasslog import codec
-from glasslog.codec import Tagged, Value
+from glasslog.encoding import codec
+from glasslog.encoding.codec import Tagged, Value
 from glasslog.scitt.receipt_keys import Es256Signer, ReceiptSigner
-from glasslog_host.http_client import NO_TLS
+from glasslog_host.http.http_client import NO_TLS
 from glasslog_node.api.app import node_app, public_app, serve
 from glasslog_node.api.private_routes import NodeServices
 from glasslog_node.api.request_validation import BodyLimits

@@ -6,19 +6,19 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from hashlib import sha256, sha512
 
-from glasslog.block import Ref
-from glasslog.block_body import Block, build_block
 from glasslog.consensus.durable_state import LastFinalized
 from glasslog.consensus.effects import EpochBegun, FinalHeight, HeldBlock, Record, SavedCertificate
 from glasslog.consensus.epoch_transition import build_transition_height
 from glasslog.consensus.messages import Certificate, Proposal, SignedProposal, Vote, VoteKind
-from glasslog.entry import Genesis, Member, MembershipLeaf, Role, encode_leaf, number_entry
-from glasslog.ledger import BlockSummary, HeightPosition, LedgerState, Tip, extend, genesis_state
-from glasslog.membership import Membership
-from glasslog.merkle import hash_leaf, root
+from glasslog.crypto.merkle import hash_leaf, root
+from glasslog.encoding.statement import encode_statement
+from glasslog.ledger.block import Ref
+from glasslog.ledger.block_body import Block, build_block
+from glasslog.ledger.entry import Genesis, Member, MembershipLeaf, Role, encode_leaf, number_entry
+from glasslog.ledger.ledger import BlockSummary, HeightPosition, LedgerState, Tip, extend, genesis_state
+from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.approvals import Decision
 from glasslog.reconfiguration.messages import Change
-from glasslog.statement import encode_statement
 
 AUTHORS = ("lab-a", "lab-b")
 
@@ -154,14 +154,14 @@ class World:
 
 def genesis_members(leaves: Sequence[bytes]) -> tuple[Member, ...]:
     """Return the members that the genesis leaves state."""
-    from glasslog.membership import read_genesis
+    from glasslog.ledger.membership import read_genesis
 
     return read_genesis(leaves)[1].members
 
 
 def split(block: Block) -> list[bytes]:
     """Return a block's leaves in log order."""
-    from glasslog.tiles import split_entries
+    from glasslog.crypto.tiles import split_entries
 
     return [*split_entries(block.entries), block.leaf]
 

@@ -13,9 +13,9 @@ from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.light.epoch_transitions import EpochTransitionProof
 from glasslog.reconfiguration.approvals import Approval, Stopped, approval_bytes
 from glasslog_host.errors import OperatingError
-from glasslog_host.governance_approval import find_governance_key
-from glasslog_host.key_files import Purpose, key_path
-from glasslog_host.membership_requests import MEMBER_KEYS, MemberRequest, create_candidate, signing_key
+from glasslog_host.keys.governance_approval import find_governance_key
+from glasslog_host.keys.key_files import Purpose, key_path
+from glasslog_host.keys.membership_requests import MEMBER_KEYS, MemberRequest, create_candidate, signing_key
 from glasslog_node import startup as node_module
 from glasslog_node.operations.reconfiguration import ReconfigurationService, decide_change
 from glasslog_node.runtime import Runtime

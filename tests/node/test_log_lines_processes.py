@@ -12,11 +12,11 @@ import httpx
 import pytest
 import trio
 
-from glasslog.checkpoint import Checkpoint
-from glasslog.policy import Policy
-from glasslog.signed_note import Note
-from glasslog_host.http_client import NO_TLS
-from glasslog_host.key_files import read_token
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import Note
+from glasslog.trust.policy import Policy
+from glasslog_host.http.http_client import NO_TLS
+from glasslog_host.keys.key_files import read_token
 from glasslog_trials import testnet as testnets
 from glasslog_trials.bench.synthetic_log import StatementMaker
 from glasslog_trials.testnet_runner import open_client

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import write_atomically
+from glasslog_host.files.file_io import write_atomically
 
 
 def test_a_pipe_is_written_into_and_a_link_stays(tmp_path: Path) -> None:

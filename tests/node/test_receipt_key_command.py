@@ -10,7 +10,7 @@ import pytest
 from glasslog.scitt.receipt_keys import EDDSA, ES256, parse_keyring
 from glasslog_cli.node.keys import manage_receipt_key
 from glasslog_host.errors import OperatingError, RequestError
-from glasslog_host.key_files import Purpose, key_path
+from glasslog_host.keys.key_files import Purpose, key_path
 from glasslog_node.scitt.receipt_keys import read_signers
 from glasslog_trials import testnet as testnets
 

@@ -13,7 +13,6 @@ import trio
 import trio.lowlevel
 import trio.testing
 
-from glasslog.block import Ref
 from glasslog.bundle.builder import make_bundle
 from glasslog.bundle.verifier import read_policy, verify_bundle
 from glasslog.consensus.effects import (
@@ -29,8 +28,9 @@ from glasslog.consensus.effects import (
 )
 from glasslog.consensus.messages import ChainRequest, Have, RunRequest, Status, Vote, VoteKind
 from glasslog.consensus.wire import decode_message, encode_message
-from glasslog.cose import sign1
-from glasslog.ledger import Tip
+from glasslog.crypto.cose import sign1
+from glasslog.ledger.block import Ref
+from glasslog.ledger.ledger import Tip
 from glasslog_host.errors import StoreError
 from glasslog_node.effect_executor import Outbox
 from glasslog_node.network.transport import Lane, MessageReceived, TransportEvent

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.statement import encode_statement, to_json
+from glasslog.encoding.statement import encode_statement, to_json
 from node.scitt_world import signed_statement
 from support.command_line import run_command
 from support.gate_cases import make_faulty, make_run

@@ -9,16 +9,17 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog import codec, cose, merkle
-from glasslog.block import Header, Ref, decode_header_leaf, encode_header_leaf, verify_header
-from glasslog.block_body import Block, build_block
-from glasslog.entry import SealedEntry, encode_leaf, number_entry
+from glasslog.crypto import cose, merkle
+from glasslog.crypto.identity import Ed25519Key, verify_ed25519
+from glasslog.crypto.tiles import join_entries, split_entries
+from glasslog.encoding import codec
+from glasslog.encoding.statement import STATEMENT_TYPE, encode_statement
 from glasslog.errors import AdmissionError, DecodeError, ProtocolError, SignatureError
-from glasslog.identity import Ed25519Key, verify_ed25519
+from glasslog.ledger.block import Header, Ref, decode_header_leaf, encode_header_leaf, verify_header
+from glasslog.ledger.block_body import Block, build_block
+from glasslog.ledger.entry import SealedEntry, encode_leaf, number_entry
+from glasslog.ledger.validation_cache import ShapeCache
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, HEADER_LEAF_BYTES_MAX
-from glasslog.statement import STATEMENT_TYPE, encode_statement
-from glasslog.tiles import join_entries, split_entries
-from glasslog.validation_cache import ShapeCache
 from support.complete_blocks import verify_block
 from support.example_counts import few
 from support.wire_values import close, code_of, hashes, header_leaves, headers, mutations, statement_bytes

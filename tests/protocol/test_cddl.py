@@ -13,13 +13,16 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from glasslog import block, codec, cose
 from glasslog.consensus import messages as m
 from glasslog.consensus import wire
 from glasslog.consensus.closing_statement import ClosingStatement, decode_closing
 from glasslog.consensus.equivocation_evidence import Evidence, Fault, decode_evidence
 from glasslog.consensus.reconfiguration_file import AdoptedProposal
-from glasslog.entry import (
+from glasslog.crypto import cose
+from glasslog.encoding import codec
+from glasslog.encoding.statement import STATEMENT_TYPE, encode_statement
+from glasslog.ledger import block
+from glasslog.ledger.entry import (
     ChangeLeaf,
     Genesis,
     HeaderLeaf,
@@ -47,7 +50,6 @@ from glasslog.reconfiguration.approvals import (
 from glasslog.reconfiguration.bootstrap import Card, founding_bytes
 from glasslog.reconfiguration.messages import NO_NETWORK, Candidate, Change, candidate_bytes
 from glasslog.rule_versions import KNOWN, NEWEST, Rules
-from glasslog.statement import STATEMENT_TYPE, encode_statement
 from support.change_files import EMPTY, PRESENT, decide
 from support.example_counts import few
 from support.golden_log import vary

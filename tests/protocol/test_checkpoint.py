@@ -9,7 +9,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from glasslog.checkpoint import (
+from glasslog.crypto.checkpoint import (
     TIME_MAX,
     Checkpoint,
     check_line,
@@ -18,10 +18,10 @@ from glasslog.checkpoint import (
     format_checkpoint,
     subtree_v1_message,
 )
+from glasslog.crypto.identity import TYPE_ED25519, TYPE_SUBTREE_V1, VerifierKey
+from glasslog.crypto.merkle import EMPTY_ROOT
+from glasslog.crypto.signed_note import Note, NoteLine, verify_note
 from glasslog.errors import DecodeError
-from glasslog.identity import TYPE_ED25519, TYPE_SUBTREE_V1, VerifierKey
-from glasslog.merkle import EMPTY_ROOT
-from glasslog.signed_note import Note, NoteLine, verify_note
 from support.small_log import ORIGIN, TIME, make_checkpoint, make_policy, make_validator, make_validators
 from support.vector_files import find_vectors
 

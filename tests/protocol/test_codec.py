@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog import codec
-from glasslog.codec import ArrayReader, Tagged, Value
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader, Tagged, Value
 from glasslog.errors import DecodeError
 from support.wire_values import code_of, finite, integers, mutations, texts
 

@@ -6,8 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog import codec, cose
-from glasslog.codec import Tagged, Value
+from glasslog.crypto import cose
+from glasslog.encoding import codec
+from glasslog.encoding.codec import Tagged, Value
 from glasslog.errors import DecodeError
 from glasslog.rule_versions import FIRST, KNOWN, NEWEST, Rules
 from support.vector_files import find_vectors

@@ -8,8 +8,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog import codec
-from glasslog.entry import (
+from glasslog.encoding import codec
+from glasslog.encoding.statement import STATEMENT_TYPE, encode_statement
+from glasslog.errors import DecodeError
+from glasslog.ledger.entry import (
     Genesis,
     HeightEnd,
     Leaf,
@@ -28,9 +30,7 @@ from glasslog.entry import (
     number_entry,
     read_prefix,
 )
-from glasslog.errors import DecodeError
 from glasslog.limits import LEAF_BYTES_MAX, STATEMENT_BYTES_MAX
-from glasslog.statement import STATEMENT_TYPE, encode_statement
 from support.wire_values import (
     code_of,
     hashes,

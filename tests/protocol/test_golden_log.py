@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from glasslog.audit import audit
-from glasslog.membership import read_genesis
-from glasslog.merkle import hash_leaves
-from glasslog.tiles import join_entries, split_entries
+from glasslog.crypto.merkle import hash_leaves
+from glasslog.crypto.tiles import join_entries, split_entries
+from glasslog.ledger.membership import read_genesis
 from support.audit_ledger import MemorySource
 from support.golden_log import VECTORS, format_verdicts, judge_block, judge_copies, list_blocks, write_log
 

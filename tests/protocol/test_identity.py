@@ -11,8 +11,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from glasslog.errors import DecodeError
-from glasslog.identity import (
+from glasslog.crypto.identity import (
     TYPE_COSIGNATURE_V1,
     TYPE_ED25519,
     TYPE_SUBTREE_V1,
@@ -24,6 +23,7 @@ from glasslog.identity import (
     verify_ed25519,
     verify_mldsa44,
 )
+from glasslog.errors import DecodeError
 from support.vector_files import find_vectors
 
 ED = Ed25519Key(bytes(32))
@@ -78,7 +78,7 @@ BASE = decompress((4 * pow(5, -1, P) % P).to_bytes(32, "little"))
 
 
 def accept_by_the_rule(public: bytes, message: bytes, signature: bytes) -> bool:
-    """The rule in the docstring of ``glasslog.identity``."""
+    """The rule in the docstring of ``glasslog.crypto.identity``."""
     r_bytes, s = signature[:32], int.from_bytes(signature[32:], "little")
     a, r = decompress(public), decompress(r_bytes)
     if s >= ORDER or a is None or r is None or multiply(8, a) == (0, 1) or multiply(8, r) == (0, 1):

@@ -8,13 +8,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.block import Ref
-from glasslog.block_body import Block, build_block
 from glasslog.consensus.block_pool import BlockPool, Support
-from glasslog.entry import HeightEnd, encode_leaf
+from glasslog.crypto.tiles import split_entries
 from glasslog.errors import AdmissionError
-from glasslog.ledger import BlockSummary, HeightPlan, HeightPosition, LedgerState, Tip, extend, genesis_state
-from glasslog.tiles import split_entries
+from glasslog.ledger.block import Ref
+from glasslog.ledger.block_body import Block, build_block
+from glasslog.ledger.entry import HeightEnd, encode_leaf
+from glasslog.ledger.ledger import BlockSummary, HeightPlan, HeightPosition, LedgerState, Tip, extend, genesis_state
 from system.simulation.invariants import tree_root
 from system.simulation.suite import QUOTA_ENTRIES, make_block, make_entries, make_network, signer
 

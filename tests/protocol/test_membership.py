@@ -8,10 +8,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.entry import Genesis, MembershipLeaf, Role, decode_leaf, encode_leaf
 from glasslog.errors import AdmissionError, ProtocolError
-from glasslog.independence import faults_tolerated
-from glasslog.membership import Membership, quorum_size, read_genesis
+from glasslog.ledger.entry import Genesis, MembershipLeaf, Role, decode_leaf, encode_leaf
+from glasslog.ledger.independence import faults_tolerated
+from glasslog.ledger.membership import Membership, quorum_size, read_genesis
 from system.simulation.suite import make_member, make_network
 
 COUNTS = range(4, 65)

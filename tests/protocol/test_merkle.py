@@ -12,7 +12,7 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from glasslog import merkle
+from glasslog.crypto import merkle
 from glasslog.errors import ProofError
 from support.vector_files import find_vectors
 

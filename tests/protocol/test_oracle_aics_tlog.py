@@ -15,9 +15,9 @@ from typing import Any
 
 import pytest
 
-from glasslog.policy import Policy
-from glasslog.signed_note import Note
-from glasslog.tlog_proof import TlogProof
+from glasslog.crypto.signed_note import Note
+from glasslog.trust.policy import Policy
+from glasslog.trust.tlog_proof import TlogProof
 from support.aics_oracle import install_oracle
 from support.small_log import SmallLog, make_checkpoint, make_policy, make_validators
 from support.waiting import PATIENCE

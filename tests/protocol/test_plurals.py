@@ -1,6 +1,6 @@
 """Counts agree with their nouns."""
 
-from glasslog.plurals import count_of
+from glasslog.text.plurals import count_of
 
 
 def test_only_one_takes_the_singular() -> None:

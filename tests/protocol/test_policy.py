@@ -9,13 +9,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog.checkpoint import Checkpoint, check_line
 from glasslog.codes import list_families
+from glasslog.crypto.checkpoint import Checkpoint, check_line
+from glasslog.crypto.identity import TYPE_COSIGNATURE_V1, TYPE_ED25519, Ed25519Key, VerifierKey
+from glasslog.crypto.signed_note import Note, verify_note
 from glasslog.errors import DecodeError, ProofError, ProtocolError
-from glasslog.identity import TYPE_COSIGNATURE_V1, TYPE_ED25519, Ed25519Key, VerifierKey
-from glasslog.membership import quorum_size
-from glasslog.policy import Group, Policy
-from glasslog.signed_note import Note, verify_note
+from glasslog.ledger.membership import quorum_size
+from glasslog.trust.policy import Group, Policy
 from support.example_counts import few
 from support.small_log import NETWORK, ORIGIN, make_checkpoint, make_policy, make_validator, make_validators, seed
 from support.vector_files import find_vectors

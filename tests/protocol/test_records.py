@@ -12,7 +12,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog import codec, merkle
+from glasslog.crypto import merkle
+from glasslog.encoding import codec
 from glasslog.errors import DecodeError, ProofError
 from glasslog.records import (
     BUCKETS,

@@ -9,21 +9,22 @@ from typing import Any
 
 import pytest
 
-from glasslog import codec, cose
 from glasslog.audit.listeners import AuditedBlock
-from glasslog.block import decode_header_leaf, encode_header_leaf
-from glasslog.block_body import Block, build_block
-from glasslog.claims.attestation_index import ClaimsReader
-from glasslog.entry import number_entry
+from glasslog.claims.index.attestation_index import ClaimsReader
+from glasslog.crypto import cose
+from glasslog.crypto.identity import Ed25519Key, verify_ed25519
+from glasslog.crypto.tiles import split_entries
+from glasslog.encoding import codec
+from glasslog.encoding.statement import STATEMENT_TYPE, Statement, encode_statement
 from glasslog.errors import AdmissionError, ProtocolError
-from glasslog.identity import Ed25519Key, verify_ed25519
-from glasslog.membership import Membership
+from glasslog.ledger.block import decode_header_leaf, encode_header_leaf
+from glasslog.ledger.block_body import Block, build_block
+from glasslog.ledger.entry import number_entry
+from glasslog.ledger.membership import Membership
+from glasslog.ledger.timestamps import read_clock_declaration
 from glasslog.predicates.base import Subject, list_subjects, statement_id
 from glasslog.predicates.network_members import state_rules
 from glasslog.rule_versions import FIRST_TERM, KNOWN, NEWEST, EpochRules, Rules
-from glasslog.statement import STATEMENT_TYPE, Statement, encode_statement
-from glasslog.tiles import split_entries
-from glasslog.timestamps import read_clock_declaration
 from support.complete_blocks import verify_block
 from support.reconfigurations import key_of, make_governed
 

@@ -10,10 +10,10 @@ from fnmatch import fnmatchcase, translate
 
 import pytest
 
-from glasslog.sentences import format_log_indices, say
+from glasslog.text.sentences import format_log_indices, say
 from support.paths import ROOT
 
-FILE = ROOT / "protocol" / "glasslog" / "sentences" / "en.json"
+FILE = ROOT / "protocol" / "glasslog" / "text" / "sentences" / "en.json"
 ENGLISH: dict[str, str | dict[str, str]] = json.loads(FILE.read_text("utf-8"))
 CATEGORIES = {"zero", "one", "two", "few", "many", "other"}  # CLDR's
 
@@ -22,7 +22,7 @@ def calls() -> Iterator[tuple[str, set[str] | None]]:
     """Every ``say(NAME, ...)``: the name, ``*`` for what is filled in, and the names given, None where not all show."""
     for path in [*(ROOT / "protocol").rglob("*.py"), *(ROOT / "node").rglob("*.py")]:
         source = path.read_text("utf-8")
-        if "glasslog.sentences import" not in source and path.parent != FILE.parent:
+        if "glasslog.text.sentences import" not in source and path.parent != FILE.parent:
             continue
         for node in ast.walk(ast.parse(source)):
             if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id == "say":

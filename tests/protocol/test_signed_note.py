@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from glasslog.crypto.identity import TYPE_COSIGNATURE_V1, TYPE_ED25519, Ed25519Key, VerifierKey, is_key_name
+from glasslog.crypto.signed_note import NOTE_BYTES_MAX, Note, NoteLine, check_ed25519, verify_note
 from glasslog.errors import DecodeError, SignatureError
-from glasslog.identity import TYPE_COSIGNATURE_V1, TYPE_ED25519, Ed25519Key, VerifierKey, is_key_name
-from glasslog.signed_note import NOTE_BYTES_MAX, Note, NoteLine, check_ed25519, verify_note
 
 SPEC_KEY = VerifierKey.parse("example.com/foo+530d903a+AekyeRrm56hApGFkyQR4ZCbV54Id2LKaANYcrnKv3U2k")
 SPEC_NOTE = (

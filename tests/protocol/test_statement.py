@@ -9,11 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog import codec
-from glasslog.errors import DecodeError
-from glasslog.limits import STATEMENT_BYTES_MAX
-from glasslog.rule_versions import FIRST, KNOWN, NEWEST, Rules
-from glasslog.statement import (
+from glasslog.encoding import codec
+from glasslog.encoding.statement import (
     JSON_BYTES_MAX,
     STATEMENT_TYPE,
     Statement,
@@ -22,6 +19,9 @@ from glasslog.statement import (
     from_json,
     to_json,
 )
+from glasslog.errors import DecodeError
+from glasslog.limits import STATEMENT_BYTES_MAX
+from glasslog.rule_versions import FIRST, KNOWN, NEWEST, Rules
 from support.wire_values import later_statement_bytes, later_statements, mutations, statement_bytes, statements
 
 DIGEST = "ab" * 32

@@ -9,9 +9,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog import codec, merkle
+from glasslog.crypto import merkle
+from glasslog.encoding import codec
 from glasslog.errors import DecodeError, ProofError, ProtocolError
-from glasslog.tensor_proofs import (
+from glasslog.weights.tensor_proofs import (
     LIST_LABEL,
     PROOF_LABEL,
     TensorProof,
@@ -20,7 +21,7 @@ from glasslog.tensor_proofs import (
     prove_tensor,
     verify_tensor,
 )
-from glasslog.tensors import TENSOR_DOMAIN, Tensor, content_root
+from glasslog.weights.tensors import TENSOR_DOMAIN, Tensor, content_root
 
 tensors = st.lists(
     st.builds(

@@ -9,12 +9,12 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from glasslog import merkle, tiles
-from glasslog.checkpoint import Checkpoint
+from glasslog.crypto import merkle, tiles
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.identity import VerifierKey
+from glasslog.crypto.signed_note import Note, verify_note
+from glasslog.crypto.tiles import Edge, HashReader, Tile, TilePath, entries_path, parse_tile_path, tile_path
 from glasslog.errors import DecodeError, ProofError
-from glasslog.identity import VerifierKey
-from glasslog.signed_note import Note, verify_note
-from glasslog.tiles import Edge, HashReader, Tile, TilePath, entries_path, parse_tile_path, tile_path
 from support.small_log import SmallLog
 from support.vector_files import find_vectors
 from support.wire_values import mutations

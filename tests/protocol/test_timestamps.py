@@ -8,16 +8,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.clock_rule import CHANGES_MAX, ClockRuleTracker
-from glasslog.entry import SealedEntry, StatementEntry, encode_leaf
+from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.errors import DecodeError
-from glasslog.predicates.base import Predicate, Subject, statement_id
-from glasslog.predicates.field_types import STATEMENT, Resource
-from glasslog.predicates.model import Model
-from glasslog.predicates.network_members import ValidatorRules, state_rules
-from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.statement import Statement, encode_statement
-from glasslog.timestamps import (
+from glasslog.ledger.clock_rule import CHANGES_MAX, ClockRuleTracker
+from glasslog.ledger.entry import SealedEntry, StatementEntry, encode_leaf
+from glasslog.ledger.timestamps import (
     ClockDeclaration,
     Date,
     day_of,
@@ -25,6 +20,11 @@ from glasslog.timestamps import (
     read_clock_declaration,
     read_clock_declarer,
 )
+from glasslog.predicates.base import Predicate, Subject, statement_id
+from glasslog.predicates.field_types import STATEMENT, Resource
+from glasslog.predicates.model import Model
+from glasslog.predicates.network_members import ValidatorRules, state_rules
+from glasslog.predicates.withdrawal import Withdrawal
 
 VALIDATORS = ("a", "b", "c", "d")
 QUORUM = 3

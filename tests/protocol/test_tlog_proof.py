@@ -8,10 +8,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog import merkle, tiles
+from glasslog.crypto import merkle, tiles
 from glasslog.errors import DecodeError, ProofError, ProtocolError
-from glasslog.policy import Policy
-from glasslog.tlog_proof import TlogProof
+from glasslog.trust.policy import Policy
+from glasslog.trust.tlog_proof import TlogProof
 from support.example_counts import few
 from support.small_log import SmallLog, make_checkpoint, make_policy, make_validators
 from support.vector_files import find_vectors

@@ -6,13 +6,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog import codec, entry, validation_cache
-from glasslog.codec import Value
-from glasslog.entry import SealedEntry, check_entry, encode_leaf, number_entry
+from glasslog.encoding import codec
+from glasslog.encoding.codec import Value
+from glasslog.encoding.statement import STATEMENT_TYPE, Statement, encode_statement
 from glasslog.errors import DecodeError
+from glasslog.ledger import entry, validation_cache
+from glasslog.ledger.entry import SealedEntry, check_entry, encode_leaf, number_entry
+from glasslog.ledger.validation_cache import ShapeCache
 from glasslog.rule_versions import FIRST, KNOWN, NEWEST, Rules
-from glasslog.statement import STATEMENT_TYPE, Statement, encode_statement
-from glasslog.validation_cache import ShapeCache
 from support.example_counts import few
 from support.wire_values import (
     code_of,

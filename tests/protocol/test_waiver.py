@@ -4,14 +4,14 @@ from dataclasses import replace
 
 import pytest
 
-from glasslog import codec
-from glasslog.clock_rule import ClockRuleTracker
-from glasslog.entry import Genesis, MembershipLeaf, decode_leaf, encode_leaf, member_value
+from glasslog.encoding import codec
 from glasslog.errors import AdmissionError, DecodeError
-from glasslog.membership import Membership, read_genesis
+from glasslog.ledger.clock_rule import ClockRuleTracker
+from glasslog.ledger.entry import Genesis, MembershipLeaf, decode_leaf, encode_leaf, member_value
+from glasslog.ledger.membership import Membership, read_genesis
+from glasslog.ledger.timestamps import ClockDeclaration, Voting
 from glasslog.reconfiguration.messages import Change
 from glasslog.reconfiguration.validation import check_change, decide_members
-from glasslog.timestamps import ClockDeclaration, Voting
 from support.reconfigurations import candidate_of, make_governed, make_governed_member
 
 

@@ -10,21 +10,21 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog.checkpoint import (
+from glasslog.codes import list_families
+from glasslog.crypto.checkpoint import (
     Checkpoint,
     cosignature_v1_message,
     subtree_v1_message,
 )
-from glasslog.codes import list_families
+from glasslog.crypto.identity import TYPE_COSIGNATURE_V1, TYPE_SUBTREE_V1, Ed25519Key, MlDsa44Key, VerifierKey
+from glasslog.crypto.merkle import hash_leaf
+from glasslog.crypto.signed_note import NOTE_LINES_MAX, Note, NoteLine
 from glasslog.errors import DecodeError, ProofError, ProtocolError, SignatureError
-from glasslog.identity import TYPE_COSIGNATURE_V1, TYPE_SUBTREE_V1, Ed25519Key, MlDsa44Key, VerifierKey
+from glasslog.ledger.membership import quorum_size
 from glasslog.limits import VALIDATORS_MAX
-from glasslog.membership import quorum_size
-from glasslog.merkle import hash_leaf
-from glasslog.policy import Policy, select_validators
-from glasslog.signed_note import NOTE_LINES_MAX, Note, NoteLine
-from glasslog.tlog_proof import TlogProof
-from glasslog.witness_protocol import (
+from glasslog.trust.policy import Policy, select_validators
+from glasslog.trust.tlog_proof import TlogProof
+from glasslog.trust.witness_protocol import (
     PROOF_HASHES_MAX,
     REQUEST_BYTES_MAX,
     add_cosignatures,

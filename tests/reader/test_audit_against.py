@@ -14,9 +14,9 @@ from glasslog.bundle.builder import make_bundle
 from glasslog.bundle.encoding import Bundle
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.consensus.equivocation_evidence import decode_evidence, verify_evidence
-from glasslog.identity import verify_ed25519
-from glasslog.merkle import hash_leaf
-from glasslog.tlog_proof import TlogProof
+from glasslog.crypto.identity import verify_ed25519
+from glasslog.crypto.merkle import hash_leaf
+from glasslog.trust.tlog_proof import TlogProof
 from support.audit_ledger import World, write_tiles_folder
 from support.command_line import run_cli
 from support.forked_ledger import Branch, make_branches

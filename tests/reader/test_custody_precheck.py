@@ -11,10 +11,10 @@ import pytest
 from explorer.mirrors import write_mirror
 from glasslog.bundle.verifier import verify_bundle
 from glasslog.claims import Judgement, Outcome, Question, trace
-from glasslog.claims.logged_releases import list_releases
-from glasslog.claims.release_status import release_status
+from glasslog.claims.index.logged_releases import list_releases
+from glasslog.claims.verdict.release_status import release_status
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS
-from glasslog.statement import Statement
 from glasslog_api.verify.start.facts import list_weights_claims
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lineage_rules_precheck import Problem, find_problems, precheck

@@ -12,8 +12,8 @@ import trio
 from glasslog.bundle.builder import make_bundle
 from glasslog.bundle.encoding import is_dated
 from glasslog.bundle.verifier import Verified, verify_bundle
-from glasslog.date_list import DateList
 from glasslog.errors import ProofError
+from glasslog.ledger.date_list import DateList
 from glasslog_api.proof_bundles import make_from_log
 from glasslog_cli.__main__ import run
 from glasslog_node.api.app import public_app, serve

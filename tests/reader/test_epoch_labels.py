@@ -10,10 +10,10 @@ from explorer.mirrors import write_mirror
 from glasslog.audit import audit
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.claims import Claims
-from glasslog.claims.claim_store import MemoryClaimStore
-from glasslog.claims.release_status import list_statuses
+from glasslog.claims.index.claim_store import MemoryClaimStore
+from glasslog.claims.verdict.release_status import list_statuses
 from glasslog.report.attestation import make_statement
-from glasslog.sentences import say
+from glasslog.text.sentences import say
 from support.audit_ledger import LAB, make_world
 from support.claims_ledger import root
 from support.command_line import run_cli

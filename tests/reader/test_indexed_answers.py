@@ -7,14 +7,14 @@ import pytest
 
 import glasslog
 from explorer.indexed_logs import bundles_of, export, grow, vouch
-from glasslog.entry import number_entry
+from glasslog.crypto.tiles import TILE_WIDTH, entries_path, join_entries
+from glasslog.encoding.statement import from_json
+from glasslog.ledger.entry import number_entry
 from glasslog.predicates.dataset import Reservation
 from glasslog.predicates.field_types import TENSORS, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
 from glasslog.search_index.shards import SMALL
-from glasslog.statement import from_json
-from glasslog.tiles import TILE_WIDTH, entries_path, join_entries
 from glasslog_cli.verify import audit
 from glasslog_explorer.search_index import update_index
 from glasslog_host.errors import OperatingError

@@ -16,8 +16,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from starlette.requests import Request
 
-from glasslog.tiles import TilePath, entries_path, split_entries, tile_path
-from glasslog_host.http_connection import gunzip, read_encoded
+from glasslog.crypto.tiles import TilePath, entries_path, split_entries, tile_path
+from glasslog_host.http.http_connection import gunzip, read_encoded
 from glasslog_node.api import public_routes
 from glasslog_node.api.public_routes import EntryBundleCache, prefers_gzip
 from glasslog_reader._sources.http_log import LogAddress
@@ -241,7 +241,7 @@ def test_our_reader_asks_for_gzip_and_gets_the_entries(office: Office, monkeypat
         codings.append(encoding)
         return read_encoded(body, encoding, size_max)
 
-    monkeypatch.setattr("glasslog_host.http_connection.read_encoded", noted)
+    monkeypatch.setattr("glasslog_host.http.http_connection.read_encoded", noted)
 
     async def work(api: Api) -> None:
         size = await publish(api, 300)

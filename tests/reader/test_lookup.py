@@ -14,10 +14,12 @@ import pytest
 
 from explorer.indexed_logs import bundles_of, export, grow, make_blocks, vouch
 from explorer.mirrors import write_mirror
-from glasslog import codec
 from glasslog.bundle.builder import make_dated_bundle
-from glasslog.checkpoint import Checkpoint
-from glasslog.entry import number_entry
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.tiles import entries_path, join_entries
+from glasslog.encoding import codec
+from glasslog.encoding.statement import Statement, encode_statement
+from glasslog.ledger.entry import number_entry
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model
@@ -26,8 +28,6 @@ from glasslog.search_index.attested_index_lists import HEAD_PATH, IndexHead, lis
 from glasslog.search_index.search_keys import Role, make_key
 from glasslog.search_index.shard_and_list_parser import shard_number
 from glasslog.search_index.shards import SMALL, Range
-from glasslog.statement import Statement, encode_statement
-from glasslog.tiles import entries_path, join_entries
 from glasslog_cli.__main__ import run
 from glasslog_explorer.search_index import update_index
 from glasslog_host.errors import OperatingError

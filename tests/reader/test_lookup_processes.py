@@ -9,8 +9,8 @@ from hashlib import sha256
 from pathlib import Path
 
 from glasslog.bundle.verifier import read_policy, verify_bundle
+from glasslog.encoding.statement import decode_statement, to_json
 from glasslog.search_index.shards import SMALL
-from glasslog.statement import decode_statement, to_json
 from glasslog_host.node_address import ConfiguredNode
 from glasslog_reader._log_view import open_lookup
 from glasslog_trials import testnet as testnets

@@ -7,6 +7,8 @@ from types import SimpleNamespace
 import pytest
 
 from glasslog.bundle.verifier import verify_bundle
+from glasslog.crypto.tiles import TILE_WIDTH
+from glasslog.encoding.statement import ENVELOPE_TYPE
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
@@ -14,8 +16,6 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.publishers.registry import Registry
 from glasslog.publishers.statements import OUTER_TYPES, verify_publisher_entry
-from glasslog.statement import ENVELOPE_TYPE
-from glasslog.tiles import TILE_WIDTH
 from glasslog_host.errors import OperatingError
 from glasslog_reader import _lookup as lookup_module
 from glasslog_reader._log_view import open_lookup

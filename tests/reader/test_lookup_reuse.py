@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from explorer.indexed_logs import export, grow
-from glasslog.entry import number_entry
-from glasslog.tiles import TILE_WIDTH, entries_path
+from glasslog.crypto.tiles import TILE_WIDTH, entries_path
+from glasslog.ledger.entry import number_entry
 from glasslog_reader._log_view import open_lookup
 from glasslog_reader._searching import bundle_cache
 from support.audit_ledger import LAB, OTHER_LAB, World, make_statement

@@ -6,10 +6,10 @@ from dataclasses import replace
 import pytest
 
 from explorer.indexed_logs import bundles_of, export, grow, vouch
-from glasslog.entry import number_entry
+from glasslog.encoding.statement import encode_statement
+from glasslog.ledger.entry import number_entry
 from glasslog.search_index.attested_index_lists import HEAD_PATH, IndexHead, TailRoot
 from glasslog.search_index.shards import SMALL, Range
-from glasslog.statement import encode_statement
 from glasslog_explorer.search_index import check_index, update_index
 from glasslog_host.errors import OperatingError
 from glasslog_reader._log_view import open_lookup

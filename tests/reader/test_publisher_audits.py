@@ -7,9 +7,9 @@ import pytest
 
 from glasslog.audit import audit
 from glasslog.claims import Claims, Outcome, check_claims
-from glasslog.claims.claim_store import MemoryClaimStore
-from glasslog.claims.model_assessment import assess
-from glasslog.claims.publisher_records import UNWEIGHED_MAX
+from glasslog.claims.assessment.model_assessment import assess
+from glasslog.claims.index.claim_store import MemoryClaimStore
+from glasslog.claims.lineage.publisher_records import UNWEIGHED_MAX
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model
 from glasslog.publishers.statements import RESTATED_FORMAT

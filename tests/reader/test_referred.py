@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from glasslog.entry import LeafKind, leaf_kind, number_entry
-from glasslog.statement import Statement, encode_statement
+from glasslog.encoding.statement import Statement, encode_statement
+from glasslog.ledger.entry import LeafKind, leaf_kind, number_entry
 from glasslog_api.attest.attestation_lookup import read_statements
 from glasslog_cli.command_dispatch import build_app
 from glasslog_lab.recorder import Memory, Recorder

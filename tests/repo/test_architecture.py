@@ -7,6 +7,8 @@ which does not exist fails too.
 from __future__ import annotations
 
 import ast
+import pkgutil
+import re
 import shutil
 import subprocess
 import sys
@@ -15,6 +17,7 @@ from pathlib import Path
 import networkx as nx
 import pytest
 
+from glasslog import consensus
 from support.paths import ROOT
 from surface.modules import MODULES, NAMES
 
@@ -30,9 +33,17 @@ PURE = {
     "glasslog",
 }  # fmt: skip
 # The tables of codes and of sentences are files beside their modules, and read as these are.
-OWN_FILES = {f"protocol/glasslog/{name}/__init__.py": ["import importlib.resources"] for name in ("codes", "sentences")}
+OWN_FILES = {
+    f"protocol/glasslog/{name}/__init__.py": ["import importlib.resources"] for name in ("codes", "text/sentences")
+}
 OWN_FILES["protocol/glasslog/predicates/registry.py"] = ["import importlib"]  # its own modules, when they are needed
 OWN_FILES["protocol/glasslog/lazy_exports.py"] = ["import importlib"]
+OWN_FILES["protocol/glasslog/_moved_modules.py"] = [
+    "import sys",
+    "import importlib",
+    "import importlib.machinery",
+    "import importlib.util",
+]
 # The Python API: a lazy table of names from the layers above. One of them is also the name of a subpackage.
 OWN_FILES["protocol/glasslog/audit/__init__.py"] = ["import sys"]
 API_TABLE = "protocol/glasslog/__init__.py"
@@ -127,8 +138,12 @@ def test_impurity_is_found(planted: str) -> None:
 @pytest.mark.parametrize(
     ("importer", "imported"),
     [
-        ("glasslog.codec", "glasslog.ledger"),
-        ("glasslog.merkle", "time"),
+        pytest.param("glasslog.encoding.codec", "glasslog.ledger", id="glasslog.codec-glasslog.ledger"),
+        pytest.param("glasslog.crypto.merkle", "time", id="glasslog.merkle-time"),
+        ("glasslog.ledger.entry", "glasslog.ledger.block"),
+        ("glasslog.claims.index", "glasslog.claims.verdict"),
+        ("glasslog_host.files", "glasslog_host.http"),
+        ("glasslog_lab.recorder._recording", "glasslog_lab.recorder._pytorch"),
         ("glasslog.errors", "glasslog_lab"),
         ("glasslog_host", "glasslog_node"),
         ("glasslog_lab", "glasslog_node"),
@@ -179,3 +194,10 @@ def test_only_the_view_opens_a_log_and_applies_its_witnesses() -> None:
         "glasslog_reader/_auditing/parallel.py",  # the workers of the view's audit
         "glasslog_trials/bench/audit.py",  # a baseline that only hashes leaves
     }
+
+
+def test_the_tour_of_consensus_names_only_code_that_exists() -> None:
+    names = re.findall(r"``([\w.]+)``", consensus.__doc__)
+    assert "vote_tally.Tally.add_vote" in names
+    for name in names:
+        assert pkgutil.resolve_name(name if name.startswith("glasslog") else f"glasslog.consensus.{name}")

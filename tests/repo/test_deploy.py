@@ -201,7 +201,7 @@ def test_script_is_posix_shell_and_executable(script: str) -> None:
 
 
 def test_an_editable_installation_compiles_the_checkout(tmp_path):
-    sources = ["protocol/glasslog/merkle.py", "node/glasslog_cli/__main__.py"]
+    sources = ["protocol/glasslog/crypto/merkle.py", "node/glasslog_cli/__main__.py"]
     for name in ("pyproject.toml", "README.md", "LICENSE", "deploy/bundle_libp2p.py", *sources):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(ROOT / name, tmp_path / name)

@@ -20,13 +20,13 @@ from starlette.applications import Starlette
 from glasslog.bundle.builder import read_epoch_history
 from glasslog.consensus.effects import HandoverNote, OwnVote, PublishedNote, Serve
 from glasslog.consensus.messages import BlockBody, BlockRequest, VoteKind
-from glasslog.entry import Member, Role
-from glasslog.ledger import Tip
+from glasslog.crypto.tiles import join_entries
+from glasslog.encoding.statement import encode_statement
+from glasslog.ledger.entry import Member, Role
+from glasslog.ledger.ledger import Tip
 from glasslog.predicates.network_members import state_rules
-from glasslog.statement import encode_statement
-from glasslog.tiles import join_entries
 from glasslog_host.errors import StoreError
-from glasslog_host.static_log_files import LogFolder
+from glasslog_host.files.static_log_files import LogFolder
 from glasslog_node.api.public_routes import read_routes
 from glasslog_node.network import sync_server
 from glasslog_node.network.sync_server import SyncServer

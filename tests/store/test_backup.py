@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 
-from glasslog.block import Ref
 from glasslog.consensus.effects import OwnVote, PublishedNote
 from glasslog.consensus.messages import VoteKind
+from glasslog.ledger.block import Ref
 from glasslog_host.errors import StoreError
 from glasslog_store import Store, backup_replica, create_guard, default_guard_path, open_replica
 from glasslog_store import backup as backup_module

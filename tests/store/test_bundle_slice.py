@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.tiles import join_entries
+from glasslog.crypto.tiles import join_entries
 from glasslog_store.schema import bundle_slice
 
 ENTRIES = [bytes([number % 256]) * (number % 7) for number in range(300)]

@@ -9,15 +9,15 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.block import Ref
-from glasslog.block_body import Block
 from glasslog.consensus.effects import SavedCertificate
 from glasslog.consensus.messages import BlockBody, VoteKind
 from glasslog.consensus.wire import encode_message
+from glasslog.crypto.merkle import hash_leaf, verify_consistency, verify_inclusion
+from glasslog.crypto.tiles import split_entries
 from glasslog.errors import ProofError
+from glasslog.ledger.block import Ref
+from glasslog.ledger.block_body import Block
 from glasslog.limits import RUN_HEIGHTS_MAX
-from glasslog.merkle import hash_leaf, verify_consistency, verify_inclusion
-from glasslog.tiles import split_entries
 from glasslog_host.errors import StoreError
 from glasslog_store import Store, create_guard, default_guard_path
 from glasslog_store.backup import backup_replica, open_replica

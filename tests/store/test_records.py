@@ -11,7 +11,6 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from glasslog.block_body import Block
 from glasslog.consensus.closing_statement import ClosingStatement
 from glasslog.consensus.durable_state import DurableState
 from glasslog.consensus.effects import (
@@ -29,6 +28,7 @@ from glasslog.consensus.effects import (
     StateRecovered,
 )
 from glasslog.consensus.messages import VoteKind
+from glasslog.ledger.block_body import Block
 from glasslog_store import Store, create_guard, default_guard_path
 from node.store_world import AUTHORS, World, certificate, held, key, signed, vote
 from support.example_counts import few

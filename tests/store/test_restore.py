@@ -11,7 +11,7 @@ import pytest
 
 from glasslog.consensus.effects import OwnVote
 from glasslog.consensus.messages import VoteKind
-from glasslog.ledger import Tip
+from glasslog.ledger.ledger import Tip
 from glasslog_host.errors import StoreError
 from glasslog_host.node_address import read_config
 from glasslog_store import Store, backup_replica, create_guard, default_guard_path

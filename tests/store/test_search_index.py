@@ -11,7 +11,7 @@ from pathlib import Path
 import lmdb
 import pytest
 
-from glasslog.entry import read_prefix
+from glasslog.ledger.entry import read_prefix
 from glasslog_host.errors import StoreError
 from glasslog_store import SearchIndex, Store, create_guard, default_guard_path
 from glasslog_store import search_index as index_module

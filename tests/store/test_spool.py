@@ -12,10 +12,10 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from glasslog.block_body import Block, build_block
 from glasslog.consensus.effects import HeldBlock
-from glasslog.entry import number_entry
-from glasslog.ledger import Tip
+from glasslog.ledger.block_body import Block, build_block
+from glasslog.ledger.entry import number_entry
+from glasslog.ledger.ledger import Tip
 from glasslog_host.errors import RequestError, StoreError
 from glasslog_store import Store, create_guard, default_guard_path
 from glasslog_store.spool import AdoptTip, CloseBlock, SpoolBatch, Stage

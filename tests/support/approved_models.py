@@ -7,12 +7,12 @@ from dataclasses import replace
 from pathlib import Path
 
 import glasslog
+from glasslog.encoding.statement import from_json
 from glasslog.predicates.base import list_subjects, statement_id
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin, refer_to_source
 from glasslog.predicates.release import Release
-from glasslog.statement import from_json
 from glasslog_api.verify.files.model_files import cite_main
 from glasslog_lab._model_layout import is_metadata
 from glasslog_lab._weights.attestation import make_model

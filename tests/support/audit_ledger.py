@@ -13,10 +13,7 @@ from hashlib import sha256
 from pathlib import Path
 
 from glasslog.audit import Archive, LeafRun
-from glasslog.block import Ref, decode_header_leaf
-from glasslog.block_body import Block, build_block
 from glasslog.bundle.encoding import PlacedLeaf
-from glasslog.checkpoint import Checkpoint, CosignerKeys
 from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.durable_state import LastFinalized
 from glasslog.consensus.effects import (
@@ -31,19 +28,31 @@ from glasslog.consensus.effects import (
 from glasslog.consensus.epoch_transition import build_transition_height
 from glasslog.consensus.messages import NO_DIGEST, Certificate, Cosignature, Proposal, VoteKind, vote_bytes
 from glasslog.consensus.wire import encode_certificate
-from glasslog.entry import Genesis, HeightEnd, Member, MembershipLeaf, Role, SealedEntry, encode_leaf, number_entry
-from glasslog.identity import Ed25519Key, MlDsa44Key
-from glasslog.ledger import BlockSummary, HeightPosition, LedgerState, Tip, extend, genesis_state
+from glasslog.crypto.checkpoint import Checkpoint, CosignerKeys
+from glasslog.crypto.identity import Ed25519Key, MlDsa44Key
+from glasslog.crypto.merkle import hash_leaf, root, split_path
+from glasslog.crypto.tiles import Edge, HashReader, entries_path, join_entries, split_entries, tile_path
+from glasslog.encoding.statement import Statement, encode_statement, from_json
+from glasslog.ledger.block import Ref, decode_header_leaf
+from glasslog.ledger.block_body import Block, build_block
+from glasslog.ledger.entry import (
+    Genesis,
+    HeightEnd,
+    Member,
+    MembershipLeaf,
+    Role,
+    SealedEntry,
+    encode_leaf,
+    number_entry,
+)
+from glasslog.ledger.ledger import BlockSummary, HeightPosition, LedgerState, Tip, extend, genesis_state
+from glasslog.ledger.membership import read_genesis
 from glasslog.light.epoch_transitions import EpochTransitionProof
-from glasslog.membership import read_genesis
-from glasslog.merkle import hash_leaf, root, split_path
-from glasslog.policy import Policy, PolicyMember
 from glasslog.predicates.network_members import state_rules
 from glasslog.reconfiguration.approvals import Approval, Decision, Stopped, approval_bytes
 from glasslog.reconfiguration.messages import Candidate, Change, candidate_bytes
 from glasslog.reconfiguration.validation import decide_members, list_new_keys
-from glasslog.statement import Statement, encode_statement, from_json
-from glasslog.tiles import Edge, HashReader, entries_path, join_entries, split_entries, tile_path
+from glasslog.trust.policy import Policy, PolicyMember
 
 ORIGIN = "ledger.example/audited"
 NETWORK = "audited"

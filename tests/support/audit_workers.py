@@ -8,11 +8,11 @@ from functools import cache
 
 import pytest
 
-from glasslog import checkpoint, signed_note
 from glasslog.audit import RangeResult, RangeTask, audit_range, author_forks, finality
 from glasslog.audit.parallel_ranges import is_prefix_of
 from glasslog.bundle import verifier
-from glasslog.identity import verify_ed25519, verify_mldsa44
+from glasslog.crypto import checkpoint, signed_note
+from glasslog.crypto.identity import verify_ed25519, verify_mldsa44
 from support.audit_ledger import MemorySource
 
 

@@ -12,7 +12,7 @@ from glasslog.custody.run_records import BUDGET, FROZEN_READ, ROWS, SHUFFLED
 from glasslog.predicates.coverage import Coverage
 from glasslog.predicates.field_types import RECORDS
 from glasslog.predicates.training import Consumed
-from glasslog.tensors import content_root
+from glasslog.weights.tensors import content_root
 from glasslog_lab.recorder._data_order import FORMAT
 from glasslog_lab.recorder._environment import BATCH_FORMAT, KIT
 from glasslog_lab.recorder._journal import BOUNDARY, MAGIC, RECORD, START, frame

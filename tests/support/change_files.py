@@ -8,8 +8,8 @@ from hashlib import sha256
 from glasslog.consensus.closing_statement import ClosingStatement
 from glasslog.consensus.messages import Certificate, Proposal, VoteKind, vote_bytes
 from glasslog.consensus.reconfiguration_file import ChangeFile
-from glasslog.entry import Genesis, encode_leaf
-from glasslog.membership import Membership
+from glasslog.ledger.entry import Genesis, encode_leaf
+from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.messages import Candidate
 from support.reconfigurations import key_of, make_governed
 

@@ -12,11 +12,12 @@ from hashlib import sha256
 from typing import Any, TypeAlias
 
 from glasslog.audit import audit
-from glasslog.block_body import build_block
 from glasslog.claims import Claims, Judgement, check_claims
-from glasslog.claims.claim_store import MemoryClaimStore
+from glasslog.claims.index.claim_store import MemoryClaimStore
 from glasslog.consensus.equivocation_evidence import Fault, of_headers
-from glasslog.entry import SealedEntry, encode_leaf, number_entry
+from glasslog.encoding.statement import Statement, encode_statement
+from glasslog.ledger.block_body import build_block
+from glasslog.ledger.entry import SealedEntry, encode_leaf, number_entry
 from glasslog.predicates.base import Predicate, Subject, statement_id
 from glasslog.predicates.dataset import Dataset, Reservation, SizeBand
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
@@ -55,7 +56,6 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.sealing.commitments import decode_item, seal_item
 from glasslog.sealing.field_commitments import seal_statement
 from glasslog.sealing.sealed_evaluation_thresholds import announce_threshold, reveal_threshold
-from glasslog.statement import Statement, encode_statement
 from support.audit_ledger import LAB, OTHER_LAB, START, World, make_keys, make_statement, seed
 
 HOUR = 3_600_000

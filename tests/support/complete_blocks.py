@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from glasslog.block import verify_header
-from glasslog.block_body import Block, verify_body
-from glasslog.identity import Verify
+from glasslog.crypto.identity import Verify
+from glasslog.ledger.block import verify_header
+from glasslog.ledger.block_body import Block, verify_body
+from glasslog.ledger.validation_cache import SHAPES, ShapeCache
 from glasslog.rule_versions import FIRST_TERM, EpochRules
-from glasslog.validation_cache import SHAPES, ShapeCache
 
 
 def verify_block(

@@ -12,12 +12,12 @@ from itertools import count, pairwise
 
 import httpx
 
-from glasslog.entry import StatementEntry, decode_leaf
-from glasslog.statement import decode_statement
+from glasslog.encoding.statement import decode_statement
+from glasslog.ledger.entry import StatementEntry, decode_leaf
 from glasslog_cli.__main__ import run
 from glasslog_host.free_ports import find_free_ports
-from glasslog_host.http_client import NO_TLS
-from glasslog_host.key_files import read_token
+from glasslog_host.http.http_client import NO_TLS
+from glasslog_host.keys.key_files import read_token
 from glasslog_node.config import load_config
 from glasslog_store import Store
 from glasslog_trials.testnet import load_testnet

@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, EllipticCurv
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from glasslog import codec
+from glasslog.encoding import codec
 from glasslog.scitt.receipt import CoseReceipt
 from glasslog.scitt.receipt_keys import ES256, ReceiptKey
 from support.third_party_clients import make_environment, run_python

@@ -9,7 +9,7 @@ import string
 from random import Random
 from typing import Any
 
-from glasslog.statement import STATEMENT_TYPE
+from glasslog.encoding.statement import STATEMENT_TYPE
 
 _LETTERS = string.ascii_letters + string.digits
 

@@ -18,11 +18,16 @@ from itertools import groupby
 from pathlib import Path
 from typing import Any, cast
 
-from glasslog import codec
-from glasslog.block import Ref, encode_header_leaf
-from glasslog.codec import Tagged, Value
-from glasslog.cose import signature_structure
-from glasslog.entry import (
+from glasslog.crypto.cose import signature_structure
+from glasslog.crypto.identity import Ed25519Key, verify_ed25519
+from glasslog.crypto.merkle import hash_leaf, root
+from glasslog.crypto.tiles import join_entries, split_entries
+from glasslog.encoding import codec
+from glasslog.encoding.codec import Tagged, Value
+from glasslog.encoding.statement import encode_statement, from_json
+from glasslog.errors import ProtocolError
+from glasslog.ledger.block import Ref, encode_header_leaf
+from glasslog.ledger.entry import (
     Genesis,
     Member,
     MembershipLeaf,
@@ -32,20 +37,15 @@ from glasslog.entry import (
     encode_leaf,
     number_entry,
 )
-from glasslog.errors import ProtocolError
-from glasslog.identity import Ed25519Key, verify_ed25519
-from glasslog.ledger import BlockSummary, HeightPosition, Tip, extend, genesis_state
-from glasslog.membership import Membership, read_genesis
-from glasslog.merkle import hash_leaf, root
-from glasslog.statement import encode_statement, from_json
-from glasslog.tiles import join_entries, split_entries
+from glasslog.ledger.ledger import BlockSummary, HeightPosition, Tip, extend, genesis_state
+from glasslog.ledger.membership import Membership, read_genesis
 from support.paths import TESTS
 
 try:
-    from glasslog.block_body import Block, build_block
+    from glasslog.ledger.block_body import Block, build_block
     from support.complete_blocks import verify_block  # in two steps today
 except ImportError:
-    from glasslog.block import Block, build_block, verify_block  # where the release has them
+    from glasslog.ledger.block import Block, build_block, verify_block  # where the release has them
 
 VECTORS = TESTS / "vectors" / "rules" / "1"
 START = 1_800_000_000_000

@@ -7,16 +7,16 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import TypeVar
 
-from glasslog.checkpoint import Checkpoint
 from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.effects import PublishedNote
 from glasslog.consensus.messages import Cosignature
-from glasslog.entry import Member
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.merkle import hash_leaves, root
+from glasslog.crypto.signed_note import Note
+from glasslog.crypto.tiles import tile_width
+from glasslog.ledger.entry import Member
+from glasslog.ledger.membership import Membership
 from glasslog.light.errors import LightError
-from glasslog.membership import Membership
-from glasslog.merkle import hash_leaves, root
-from glasslog.signed_note import Note
-from glasslog.tiles import tile_width
 from support.audit_ledger import NETWORK, ORIGIN, World, make_author, make_genesis, make_keys, make_validator
 
 T = TypeVar("T")

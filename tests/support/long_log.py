@@ -16,10 +16,10 @@ from threading import Lock
 
 from explorer.indexed_logs import write_long_mirror
 from glasslog.bundle.model_proof import ModelProof
-from glasslog.entry import StatementEntry, decode_leaf
+from glasslog.encoding.statement import encode_statement
+from glasslog.ledger.entry import StatementEntry, decode_leaf
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import TENSORS
-from glasslog.statement import encode_statement
 from support.claims_ledger import Said, Story, dataset, model, release, run, segment, withdrawal
 from support.web_server import run_server
 

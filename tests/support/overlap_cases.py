@@ -10,12 +10,12 @@ from pathlib import Path
 from typing import Any
 
 from glasslog.bundle.builder import make_dated_bundle
+from glasslog.encoding.statement import Statement, from_json
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, Commitment
 from glasslog.predicates.watermark import Beacon
-from glasslog.statement import Statement, from_json
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import write_private
+from glasslog_host.files.file_io import write_private
 from support.audit_ledger import LAB, OTHER_LAB, World
 from support.command_line import invoke
 

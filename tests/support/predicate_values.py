@@ -10,7 +10,7 @@ from typing import Any
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
-from glasslog.codec import INT_MAX, Map, Value
+from glasslog.encoding.codec import INT_MAX, Map, Value
 from glasslog.gate.credential_patterns import names_secret
 from glasslog.predicates.base import Predicate, Subject
 from glasslog.predicates.evaluation import EvaluationBar, SealedBar

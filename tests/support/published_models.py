@@ -12,10 +12,10 @@ from typing import Any
 import pytest
 
 import glasslog
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import Resource
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.statement import Statement
 from glasslog_lab.client import Client
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_reader._log_view import open_lookup

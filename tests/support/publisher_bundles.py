@@ -9,14 +9,14 @@ from copy import copy, deepcopy
 from dataclasses import replace
 from functools import cache
 
-from glasslog import codec
 from glasslog.bundle.builder import make_bundle, make_dated_bundle, make_publisher_bundle
 from glasslog.bundle.encoding import PUBLISHER_DOMAIN, PublisherBundle, with_opening
+from glasslog.encoding import codec
+from glasslog.encoding.statement import decode_statement, encode_statement
 from glasslog.predicates.base import TYPE_PREFIX, statement_id
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.publishers.statements import commit_as_publisher, encode_key, make_sealed
 from glasslog.sealing.commitments import StatementOpening, compute_commitment, statement_root
-from glasslog.statement import decode_statement, encode_statement
 from support.audit_ledger import LAB, OTHER_LAB, World, make_sealed_entry, make_statement
 from support.paths import ROOT
 from support.publishers import FakePublisher

@@ -3,7 +3,7 @@
 from collections import Counter
 from hashlib import sha256
 
-from glasslog.identity import Ed25519Key
+from glasslog.crypto.identity import Ed25519Key
 from glasslog.predicates.publishers import Admission, Quota
 from glasslog.publishers.statements import make_admission, publisher_id, sign_envelope, sign_key_set
 

@@ -7,9 +7,9 @@ from dataclasses import replace
 from functools import cache
 from hashlib import sha256
 
-from glasslog.entry import Genesis, Member, Role, encode_leaf
-from glasslog.identity import Ed25519Key, MlDsa44Key
-from glasslog.membership import Membership
+from glasslog.crypto.identity import Ed25519Key, MlDsa44Key
+from glasslog.ledger.entry import Genesis, Member, Role, encode_leaf
+from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.messages import Candidate, Change, candidate_bytes
 from glasslog.reconfiguration.validation import decide_members, list_new_keys
 

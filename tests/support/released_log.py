@@ -4,10 +4,10 @@ from dataclasses import replace
 
 from explorer.mirrors import write_mirror
 from glasslog.bundle.model_proof import ModelProof
-from glasslog.policy import replace_validators
 from glasslog.predicates.base import list_subjects, statement_id
 from glasslog.predicates.field_types import STATEMENT, Resource
 from glasslog.predicates.release import Release
+from glasslog.trust.policy import replace_validators
 from glasslog_api.publish.submission import make_proof
 from glasslog_lab._weights.attestation import make_model, make_model_attestation
 from glasslog_reader._log_view import open_lookup

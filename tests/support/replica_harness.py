@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from glasslog.block import Ref
-from glasslog.block_body import Block
 from glasslog.consensus.config import ReplicaConfig, Timing
 from glasslog.consensus.durable_state import DurableState
 from glasslog.consensus.effects import (
@@ -34,8 +32,10 @@ from glasslog.consensus.messages import (
     vote_bytes,
 )
 from glasslog.consensus.replica import Replica
-from glasslog.ledger import BlockSummary, ChainOf, HeightPosition, Tip, extend
-from glasslog.membership import Membership
+from glasslog.ledger.block import Ref
+from glasslog.ledger.block_body import Block
+from glasslog.ledger.ledger import BlockSummary, ChainOf, HeightPosition, Tip, extend
+from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.approvals import Approval, Decision, Stopped, approval_bytes
 from glasslog.reconfiguration.messages import Change
 from system.simulation.node import copy_durable

@@ -12,7 +12,7 @@ from collections.abc import Callable, Generator
 from contextlib import contextmanager
 from pathlib import Path
 
-from glasslog.timestamps import read_clock_declarer
+from glasslog.ledger.timestamps import read_clock_declarer
 from glasslog_host import free_ports
 from glasslog_host.errors import StoreError
 from glasslog_store import Store

@@ -8,12 +8,12 @@ from contextlib import contextmanager, suppress
 from hashlib import sha256
 from http.server import SimpleHTTPRequestHandler
 
+from glasslog.encoding.statement import decode_statement
 from glasslog.errors import ProtocolError
 from glasslog.predicates.publishers import Admission
 from glasslog.publishers.registry import Registry
 from glasslog.publishers.request import decode_request
 from glasslog.publishers.statements import encode_key, make_admission, verify_publisher_entry
-from glasslog.statement import decode_statement
 from glasslog_lab._publisher import verified_log
 from glasslog_lab.spool import MEDIA_TYPES, cut_items
 from glasslog_reader._log_view import open_lookup

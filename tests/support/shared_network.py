@@ -25,7 +25,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.statement import STATEMENT_TYPE, Statement
+from glasslog.encoding.statement import STATEMENT_TYPE, Statement
 from glasslog_trials.testnet import Testnet as Network
 
 

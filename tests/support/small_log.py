@@ -6,12 +6,12 @@ from dataclasses import dataclass, field
 from functools import cache
 from hashlib import sha256
 
-from glasslog import merkle, tiles
-from glasslog.checkpoint import Checkpoint, Cosigner, CosignerKeys, cosignature_lines, format_checkpoint
-from glasslog.identity import Ed25519Key, MlDsa44Key
-from glasslog.policy import Policy, PolicyMember
-from glasslog.signed_note import NoteLine
-from glasslog.tiles import Edge, HashReader, tile_path
+from glasslog.crypto import merkle, tiles
+from glasslog.crypto.checkpoint import Checkpoint, Cosigner, CosignerKeys, cosignature_lines, format_checkpoint
+from glasslog.crypto.identity import Ed25519Key, MlDsa44Key
+from glasslog.crypto.signed_note import NoteLine
+from glasslog.crypto.tiles import Edge, HashReader, tile_path
+from glasslog.trust.policy import Policy, PolicyMember
 
 ORIGIN = "ledger.example/small"
 NETWORK = "small"

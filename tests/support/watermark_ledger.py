@@ -17,17 +17,18 @@ from math import log
 from typing import Any
 
 from glasslog.audit import audit
-from glasslog.block_body import Block
 from glasslog.bundle.disclosure import fits, open_bundle
 from glasslog.claims import Claims
-from glasslog.claims.claim_store import MemoryClaimStore
-from glasslog.claims.watermark_test_inputs import count_attempts, find_case, prove_entry
+from glasslog.claims.disputes.watermark_test_inputs import count_attempts, find_case, prove_entry
+from glasslog.claims.index.claim_store import MemoryClaimStore
 from glasslog.detection.watermark.g_value_scoring import apply_tournament, derive_g_values, derive_key
 from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, WatermarkResult, evaluate, read_digests
 from glasslog.detection.watermark.key_commitment_proof import CaseFile, VerifiedCase, open_case
 from glasslog.detection.watermark.multiple_testing import LogCounts
 from glasslog.detection.watermark.token_pair_score_table import Table, make_table
-from glasslog.entry import SealedEntry, encode_leaf
+from glasslog.encoding.statement import Statement, encode_statement, to_json
+from glasslog.ledger.block_body import Block
+from glasslog.ledger.entry import SealedEntry, encode_leaf
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.examiner_results import GradedFinding, Method
 from glasslog.predicates.field_types import SEALED, STATEMENT, TENSORS, Commitment, Organisation, Resource
@@ -38,7 +39,6 @@ from glasslog.publishers.statements import sponsor_of
 from glasslog.sealing.commitments import Opening, seal_item
 from glasslog.sealing.field_commitments import WholeContent
 from glasslog.sealing.publisher_commitments import attest_item, read_commitment
-from glasslog.statement import Statement, encode_statement, to_json
 from support.audit_ledger import World, make_author, make_keys, seed
 from support.publishers import FakePublisher
 

@@ -13,7 +13,7 @@ from typing import NamedTuple, TypeAlias
 
 from blake3 import blake3
 
-from glasslog.tensors import Tensor
+from glasslog.weights.tensors import Tensor
 
 Sides: TypeAlias = tuple[int, ...]
 BITS = {"F64": 64, "I64": 64, "F32": 32, "I32": 32, "BF16": 16, "F16": 16, "U8": 8, "I8": 8, "BOOL": 8}

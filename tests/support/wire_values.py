@@ -8,11 +8,13 @@ from typing import Any
 
 from hypothesis import strategies as st
 
-from glasslog import codec, cose, statement
-from glasslog.block import Header, Ref, encode_header_leaf
 from glasslog.consensus import messages as m
 from glasslog.consensus.closing_statement import ClosingStatement
-from glasslog.entry import (
+from glasslog.crypto import cose
+from glasslog.encoding import codec, statement
+from glasslog.errors import DecodeError
+from glasslog.ledger.block import Header, Ref, encode_header_leaf
+from glasslog.ledger.entry import (
     ChangeLeaf,
     Genesis,
     HeightEnd,
@@ -25,7 +27,6 @@ from glasslog.entry import (
     StatementEntry,
     decode_leaf,
 )
-from glasslog.errors import DecodeError
 from glasslog.reconfiguration.approvals import Approval, ChangeTerms, Decision, Finality, Stopped
 from glasslog.reconfiguration.messages import TIME_MAX, Change
 from glasslog.rule_versions import FIRST, NEWEST, Rules

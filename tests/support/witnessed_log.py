@@ -2,10 +2,10 @@
 
 import time
 
-from glasslog.checkpoint import cosignature_v1_message
-from glasslog.identity import TYPE_COSIGNATURE_V1, Ed25519Key, VerifierKey
-from glasslog.signed_note import Note, NoteLine
-from glasslog.witness_protocol import add_cosignatures, demand_witnesses
+from glasslog.crypto.checkpoint import cosignature_v1_message
+from glasslog.crypto.identity import TYPE_COSIGNATURE_V1, Ed25519Key, VerifierKey
+from glasslog.crypto.signed_note import Note, NoteLine
+from glasslog.trust.witness_protocol import add_cosignatures, demand_witnesses
 from support.audit_ledger import LAB, World, seed
 from support.command_line import run_cli
 from support.released_log import ReleasedLog, change_proof, read_proof

@@ -11,8 +11,8 @@ from typing import Any
 
 import httpx
 
-from glasslog import codec
-from glasslog_host.http_client import NO_TLS
+from glasslog.encoding import codec
+from glasslog_host.http.http_client import NO_TLS
 from support.command_line import run_command
 from support.waiting import PATIENCE
 

@@ -15,9 +15,9 @@ from typing import Any
 
 import httpx
 
+from glasslog.encoding.statement import encode_statement, from_json
 from glasslog.publishers.request import encode_request
-from glasslog.statement import encode_statement, from_json
-from glasslog_host.http_client import NO_TLS
+from glasslog_host.http.http_client import NO_TLS
 from glasslog_trials.testnet import Testnet
 from support.command_line import Outcome, run_cli
 from support.publishers import FakePublisher

@@ -10,14 +10,14 @@ from typing import Any
 
 import pytest
 
-from glasslog.checkpoint import CosignerKeys
-from glasslog.entry import MEMBERSHIP_START, HeightEnd, decode_leaf
-from glasslog.identity import Ed25519Key, MlDsa44Key
-from glasslog.ledger import LedgerState
-from glasslog.membership import read_genesis
-from glasslog.merkle import hash_leaves
-from glasslog.tiles import Edge, split_entries
-from glasslog_host.key_files import Purpose, key_path, read_key
+from glasslog.crypto.checkpoint import CosignerKeys
+from glasslog.crypto.identity import Ed25519Key, MlDsa44Key
+from glasslog.crypto.merkle import hash_leaves
+from glasslog.crypto.tiles import Edge, split_entries
+from glasslog.ledger.entry import MEMBERSHIP_START, HeightEnd, decode_leaf
+from glasslog.ledger.ledger import LedgerState
+from glasslog.ledger.membership import read_genesis
+from glasslog_host.keys.key_files import Purpose, key_path, read_key
 from glasslog_reader._sources import open_source
 from glasslog_reader.light import LightClient
 from support.audit_ledger import Keys, World, make_keys, write_tiles_folder

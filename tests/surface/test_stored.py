@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
+from glasslog.encoding.statement import encode_statement, from_json
 from glasslog.predicates.training import TrainingRun
-from glasslog.statement import encode_statement, from_json
 from glasslog_lab.recorder import Recorder
 from glasslog_lab.recorder._attestations import PUBLISHABLE, RunDetails, journal_statements
 from glasslog_lab.recorder._journal import read_journal

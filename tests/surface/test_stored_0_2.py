@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from glasslog_host.key_files import Purpose, read_key
+from glasslog_host.keys.key_files import Purpose, read_key
 from glasslog_node.network.link import Hello, decode_hello
 from support.command_line import run_command
 from surface.outputs import VALIDATOR, WATERMARK_TEST

@@ -215,7 +215,7 @@ def test_name_in_another_case_verifies_only_where_a_loader_opens_it(scene):
 REPLACE_OPEN_FILE = """
 import threading
 from pathlib import Path
-from glasslog_host.file_io import write_atomically
+from glasslog_host.files.file_io import write_atomically
 path = Path("open-file")
 write_atomically(path, b"old", mode=0o400, replace=False)
 reader = path.open("rb")

@@ -19,10 +19,10 @@ import pytest
 import trio
 
 import glasslog
-from glasslog.entry import number_entry
+from glasslog.encoding.statement import encode_statement, from_json
+from glasslog.ledger.entry import number_entry
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import HEAD, STATEMENT
-from glasslog.statement import encode_statement, from_json
 from glasslog_cli.trials import demo as demo_command
 from glasslog_host.errors import OperatingError
 from glasslog_reader._mirror.explorer_site import check_site

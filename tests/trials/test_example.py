@@ -19,6 +19,7 @@ from hypothesis import strategies as st
 from typer.testing import CliRunner
 
 from glasslog.custody import verify_run
+from glasslog.encoding.statement import from_json
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
@@ -26,7 +27,6 @@ from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
-from glasslog.statement import from_json
 from glasslog_host.errors import OperatingError
 from glasslog_lab._weights.model_digests import measure
 from glasslog_lab.recorder._digests import content_root

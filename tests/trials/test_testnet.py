@@ -12,14 +12,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog.checkpoint import Cosigner
-from glasslog.entry import Role
+from glasslog.crypto.checkpoint import Cosigner
 from glasslog.errors import AdmissionError, DecodeError, ProtocolError
+from glasslog.ledger.entry import Role
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX
-from glasslog.policy import Policy
+from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError
-from glasslog_host.genesis_file import NetworkGenesis, found_network, load_genesis, parse_genesis, print_genesis
-from glasslog_host.key_files import Purpose, decode_token, read_key, read_private_file
+from glasslog_host.files.genesis_file import NetworkGenesis, found_network, load_genesis, parse_genesis, print_genesis
+from glasslog_host.keys.key_files import Purpose, decode_token, read_key, read_private_file
 from glasslog_node.startup import make_transport, validator_keys
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets

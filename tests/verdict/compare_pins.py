@@ -10,7 +10,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from explorer.mirrors import write_mirror
-from glasslog.claims.release_status import list_confirming, release_status
+from glasslog.claims.verdict.release_status import list_confirming, release_status
 from glasslog_reader._log_view import open_lookup
 from glasslog_reader._status_search import search_pin_status, search_status
 from verdict import readers

@@ -8,8 +8,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from explorer.indexed_logs import bundles_of, grow, vouch
-from glasslog.claims.weights_identity import cite_variant
-from glasslog.entry import number_entry
+from glasslog.claims.index.weights_identity import cite_variant
+from glasslog.ledger.entry import number_entry
 from glasslog.predicates.base import Subject, list_subjects, statement_id
 from glasslog.predicates.examiner_results import Replay, ReplayedSegment
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Commitment, Resource

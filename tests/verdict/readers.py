@@ -10,8 +10,8 @@ from unittest.mock import patch
 import glasslog
 from glasslog.audit import audit
 from glasslog.claims import Claims
-from glasslog.claims.claim_store import MemoryClaimStore
-from glasslog.claims.release_status import release_status
+from glasslog.claims.index.claim_store import MemoryClaimStore
+from glasslog.claims.verdict.release_status import release_status
 from glasslog_api.monitor import runner
 from glasslog_api.monitor.watchlist import Watchlist, read_watches
 from glasslog_api.publish.plan import ReleasePlan

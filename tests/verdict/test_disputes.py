@@ -11,11 +11,11 @@ import numpy as np
 import pytest
 from pypdfium2 import PdfDocument
 
+from glasslog.encoding.statement import from_json
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import TENSORS, Resource
 from glasslog.predicates.fingerprint import WeightFingerprint
-from glasslog.statement import from_json
 from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
 from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
 from glasslog_lab._weights.attestation import make_model, make_model_attestation

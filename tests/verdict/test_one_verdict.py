@@ -17,7 +17,7 @@ from verdict.log_writer import LogWriter
 from verdict.record import MODEL, Model, Pin, Reference, Release, Withdrawal
 
 ROOT = Path(__file__).parents[2]
-OBJECTIONS = "glasslog.claims.objections"
+OBJECTIONS = ("glasslog.claims.verdict.objections", "glasslog.claims.objections")  # the old path still imports
 ABOUT_THE_COPY_OR_THE_POLICY = {"stale_checkpoint", "future_checkpoint", "incomplete_search", "policy_beside_model"}
 ABOUT_ANOTHER_VERDICT = {"outside_reference"}  # it passes on what the same function said about a reference
 
@@ -61,7 +61,7 @@ def test_all_readers_refuse_a_release_of_weights_whose_pin_was_withdrawn_for_saf
 
 def list_objection_makers():
     """Return the names that create an objection: the class, and the functions of its module that return one."""
-    module = ast.parse((ROOT / "protocol/glasslog/claims/objections.py").read_text())
+    module = ast.parse((ROOT / "protocol/glasslog/claims/verdict/objections.py").read_text())
     functions = [node for node in module.body if isinstance(node, ast.FunctionDef) and node.returns is not None]
     return {"Objection", *(node.name for node in functions if "Objection" in ast.unparse(node.returns))}
 
@@ -77,7 +77,7 @@ def list_called(source):
     for call in (node for node in nodes if isinstance(node, ast.Call)):
         first, dot, rest = ast.unparse(call.func).partition(".")
         module, _, name = (imported.get(first, first) + dot + rest).rpartition(".")
-        if module == OBJECTIONS or name == "Objection":
+        if module in OBJECTIONS or name == "Objection":
             called.add(name)
     return called
 
@@ -94,6 +94,7 @@ def test_outside_claims_only_objections_about_the_copy_of_the_log_or_the_policy_
 @pytest.mark.parametrize(
     "planted",
     [
+        "from glasslog.claims.verdict import objections\nobjections.withdrawn()",
         "from glasslog.claims import objections\nobjections.withdrawn()",
         "from glasslog.claims.objections import withdrawn as refuse\nrefuse()",
         "from glasslog.claims.objections import Objection\nObjection()",

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.claims.objections import Code
+from glasslog.claims.verdict.objections import Code
 from verdict.compare import compare_readers
 from verdict.generator import DEFAULT_SEEDS, make_log
 from verdict.oracle import CODES, Oracle

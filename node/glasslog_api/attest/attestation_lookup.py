@@ -12,12 +12,12 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
-from glasslog.codec import read_item
+from glasslog.encoding.codec import read_item
+from glasslog.encoding.statement import ENVELOPE_TYPE, Statement, decode_statement, from_json
 from glasslog.errors import DecodeError, ProtocolError
-from glasslog.statement import ENVELOPE_TYPE, Statement, decode_statement, from_json
 from glasslog_api.arguments import OnNote, OnProgress, StrPath, ignore_note, optional_path
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import in_utf8
 
@@ -249,7 +249,7 @@ def _read_spool(word: str, spool: Path | None) -> Statement | None:
 
 def _read_logged(word: str, log: str, places: LookupSources) -> Statement:
     from glasslog.bundle.encoding import PUBLISHER_HEAD
-    from glasslog.policy import select_validators
+    from glasslog.trust.policy import select_validators
     from glasslog_api.proof_bundles import make_from_log
     from glasslog_lab._verified_attestations import read_logged, read_trust_policy
 
@@ -278,7 +278,7 @@ def _find_relayed(identifier: str, log: str, places: LookupSources) -> Statement
 def _open_bundle(data: bytes, where: str) -> Statement:
     """Return the statement in a proof bundle, without verifying the proof."""
     from glasslog.bundle.encoding import entry_bundle
-    from glasslog.entry import StatementEntry, decode_leaf
+    from glasslog.ledger.entry import StatementEntry, decode_leaf
 
     try:
         leaf = decode_leaf(entry_bundle(data).entry)

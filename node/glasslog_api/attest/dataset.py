@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Any
 from glasslog.detection.overlap.ngrams import ENOUGH, ONE_IN
 from glasslog.detection.overlap.text_sampling import ANSWERABLE_ONE_IN, ANSWERABLE_ONE_IN_MAX
 from glasslog.gate.rejections_and_waivers import Waive
-from glasslog.plurals import count_of
 from glasslog.predicates.dataset import Dataset
 from glasslog.records import Blinding
+from glasslog.text.plurals import count_of
 from glasslog_api.arguments import (
     NoteCollector,
     OneOrMany,

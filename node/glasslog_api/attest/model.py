@@ -9,12 +9,12 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any, NamedTuple, cast
 
+from glasslog.encoding.statement import Statement
 from glasslog.gate.rejections_and_waivers import Waive
 from glasslog.predicates.field_types import TENSORS, Resource
 from glasslog.predicates.licences import correct_case
 from glasslog.predicates.model import Model
-from glasslog.statement import Statement
-from glasslog.tensor_proofs import encode_list
+from glasslog.weights.tensor_proofs import encode_list
 from glasslog_api.arguments import (
     NoteCollector,
     OneOrMany,
@@ -32,7 +32,7 @@ from glasslog_api.model_argument_resolution import report_reading
 from glasslog_api.parts import runs
 from glasslog_host.advice import python_interface
 from glasslog_host.errors import refuse
-from glasslog_host.output_files import write_output
+from glasslog_host.files.output_files import write_output
 from glasslog_host.text_files import quote
 from glasslog_lab._digest_cache import Cache, find_cache_folder
 from glasslog_lab._file_listing import reduced_gc

@@ -6,15 +6,15 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from glasslog.plurals import count_of
 from glasslog.predicates.field_types import HEAD, TENSORS, Commitment, Resource
 from glasslog.predicates.model import EXPORT, Derivation, RecordedState
+from glasslog.text.plurals import count_of
 from glasslog_api.attest.attestation_lookup import LookupSources
 from glasslog_api.attest.base_check import choose_cited_commit
 from glasslog_api.attest.origin_request import OPERATIONS, ModelOrigin, NoOriginError, OriginRequest
 from glasslog_api.publish.base_commit import is_recomputed
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.output_files import write_output
+from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab._locations import Location, as_location

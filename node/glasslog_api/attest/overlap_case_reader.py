@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 from glasslog_api.arguments import OnNote
 from glasslog_api.attest.attestation_lookup import read_file
 from glasslog_host.errors import as_operating
-from glasslog_host.file_io import cannot_read, read_small
+from glasslog_host.files.file_io import cannot_read, read_small
 
 if TYPE_CHECKING:
     from glasslog.detection.overlap.overlap_inputs import CaseAttestation, OverlapCase
-    from glasslog.policy import Policy
+    from glasslog.trust.policy import Policy
 
 
 def read_case(folder: Path, policy: Path | None, on_note: OnNote) -> OverlapCase:

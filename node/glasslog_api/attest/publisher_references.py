@@ -7,10 +7,11 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from glasslog.claims.lineage import Derivation, Lineage, follow
-from glasslog.claims.lineage_parts import PartKind
-from glasslog.claims.typed_attestation import digest_of, list_mentions, read_entry
-from glasslog.claims.weights_attribution import Basis
+from glasslog.claims.index.typed_attestation import digest_of, list_mentions, read_entry
+from glasslog.claims.index.weights_attribution import Basis
+from glasslog.claims.lineage.lineage import Derivation, Lineage, follow
+from glasslog.claims.lineage.lineage_parts import PartKind
+from glasslog.encoding.statement import Statement
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import Subject, list_subjects, statement_id
 from glasslog.predicates.examiner_results import Replay
@@ -22,7 +23,6 @@ from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.predicates.withdrawal import Withdrawal, list_targets
 from glasslog.publishers.statements import RESTATED_FORMAT, sponsor_of
 from glasslog.search_index.search_keys import Role
-from glasslog.statement import Statement
 from glasslog_api.arguments import OnNote
 from glasslog_host.contexts import ADDRESS_PREFIXES, URL_PREFIXES, resolve_log, resolve_node, resolve_policy
 from glasslog_host.errors import OperatingError, refuse

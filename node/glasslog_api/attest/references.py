@@ -14,6 +14,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path, PurePosixPath, PureWindowsPath
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias, cast
 
+from glasslog.encoding.statement import Statement
 from glasslog.errors import ProtocolError
 from glasslog.predicates import field_types
 from glasslog.predicates.base import Subject, list_subjects, statement_id
@@ -21,7 +22,6 @@ from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, Commitment
 from glasslog.predicates.licences import correct_case
 from glasslog.predicates.registry import BY_TYPE, PredicateType, read_statement
 from glasslog.predicates.schema import ListKind, RecordKind, RecordMember, list_members
-from glasslog.statement import Statement
 from glasslog_api.attest.attestation_lookup import (
     LookupSources,
     find_in_default_log,
@@ -31,7 +31,7 @@ from glasslog_api.attest.attestation_lookup import (
 )
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import OperatingError, as_operating
-from glasslog_host.file_io import digest_file
+from glasslog_host.files.file_io import digest_file
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._digest_algorithms import DIGEST_HEX
 from glasslog_lab._locations import as_location, mask_credentials

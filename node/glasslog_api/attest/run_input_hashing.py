@@ -12,7 +12,7 @@ from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.attest.dataset import index_dataset
 from glasslog_api.model_argument_resolution import report_reading
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import cannot_write, hold_lock, make_private_folder
+from glasslog_host.files.file_io import cannot_write, hold_lock, make_private_folder
 from glasslog_lab._dataset_input import DatasetInput
 from glasslog_lab._digest_cache import Cache, find_cache_folder
 from glasslog_lab._locations import Location, Where, resolve

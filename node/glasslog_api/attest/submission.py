@@ -13,11 +13,11 @@ from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from glasslog.encoding.statement import Statement, encode_statement, to_json
 from glasslog.errors import ProtocolError
 from glasslog.gate.rejections_and_waivers import Waive, read_waivers
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.rule_versions import NEWEST
-from glasslog.statement import Statement, encode_statement, to_json
 from glasslog_api.arguments import OnNote
 from glasslog_api.attest.attestation_lookup import LookupSources
 from glasslog_host.contexts import resolve_node

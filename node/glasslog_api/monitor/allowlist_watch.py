@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 
-from glasslog.claims.objections import Code
+from glasslog.claims.verdict.objections import Code
 from glasslog.light.epoch_transitions import Head
 from glasslog_api.monitor.outbox import Alert
 from glasslog_api.verify.inventory import InventoryRow, Verdict, list_inventory, read_request

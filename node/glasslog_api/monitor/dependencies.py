@@ -12,24 +12,24 @@ from dataclasses import replace
 from typing import NamedTuple, cast
 
 from glasslog.claims import Claims
-from glasslog.claims.compromised_keys import find_signing_key
-from glasslog.claims.finding_descriptions import examine
-from glasslog.claims.lineage import follow
-from glasslog.claims.lineage_parts import PartKind, list_links, list_parts
-from glasslog.claims.logged_pins import LoggedPin, list_observations, list_pins_of_weights
-from glasslog.claims.objections import Code, Level, Objection, find_successor, name_work
-from glasslog.claims.pinned_sources import (
+from glasslog.claims.disputes.finding_descriptions import examine
+from glasslog.claims.index.compromised_keys import find_signing_key
+from glasslog.claims.index.logged_pins import LoggedPin, list_observations, list_pins_of_weights
+from glasslog.claims.index.publisher_names import find_author
+from glasslog.claims.index.typed_attestation import Claim, digest_of, list_mentions
+from glasslog.claims.index.weights_identity import WEIGHTS_KEY, Weights
+from glasslog.claims.index.withdrawals import identify_weights, list_attestations, stands
+from glasslog.claims.lineage.lineage import follow
+from glasslog.claims.lineage.lineage_parts import PartKind, list_links, list_parts
+from glasslog.claims.lineage.pinned_sources import (
     PinnedSource,
     digest_base,
     list_card_bases,
     list_pinned_sources,
     list_released_models,
 )
-from glasslog.claims.publisher_names import find_author
-from glasslog.claims.release_status import ReleaseStatus, list_statuses, release_status
-from glasslog.claims.typed_attestation import Claim, digest_of, list_mentions
-from glasslog.claims.weights_identity import WEIGHTS_KEY, Weights
-from glasslog.claims.withdrawals import identify_weights, list_attestations, stands
+from glasslog.claims.verdict.objections import Code, Level, Objection, find_successor, name_work
+from glasslog.claims.verdict.release_status import ReleaseStatus, list_statuses, release_status
 from glasslog.detection.finding_text import name_resource
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
@@ -41,8 +41,8 @@ from glasslog.predicates.publishers import Admission
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 from glasslog.publishers.statements import sponsor_of
-from glasslog.quoting import truncate
-from glasslog.sentences import say
+from glasslog.text.quoting import truncate
+from glasslog.text.sentences import say
 from glasslog_api.monitor.outbox import Alert, name_author
 
 _WORDS_MAX = 1_000  # characters of an author's own explanation

@@ -14,13 +14,13 @@ from glasslog.audit.leaf_scan import LeafScan, ScanAbortedError
 from glasslog.audit.log_source import read_genesis_leaves, runs_from
 from glasslog.audit.parallel_ranges import decode_range, encode_range, summarise_range
 from glasslog.audit.tile_check import Tree, TrustedTiles
-from glasslog.entry import ENDING_START
+from glasslog.crypto.merkle import HASH_BYTES
+from glasslog.crypto.tiles import entries_path, join_entries, split_entries
 from glasslog.errors import ProtocolError
+from glasslog.ledger.entry import ENDING_START
 from glasslog.light.epoch_transitions import Head, warn_of_retired_keys
 from glasslog.light.errors import LightError, RollbackError
 from glasslog.light.trusted_state import TrustedLog
-from glasslog.merkle import HASH_BYTES
-from glasslog.tiles import entries_path, join_entries, split_entries
 from glasslog_api.monitor.log_index import IndexWriter, LogIndex
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command

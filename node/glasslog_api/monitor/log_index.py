@@ -14,13 +14,13 @@ from glasslog.audit.listeners import AuditedBlock
 from glasslog.audit.parallel_ranges import decode_range
 from glasslog.audit.reconfigurations import describe_epoch
 from glasslog.claims import Claims
-from glasslog.claims.attestation_reader import credit_relayed
-from glasslog.claims.claim_store import Batch, Relayed
-from glasslog.entry import Genesis
-from glasslog.membership import Membership, read_genesis
+from glasslog.claims.index.attestation_reader import credit_relayed
+from glasslog.claims.index.claim_store import Batch, Relayed
+from glasslog.crypto.tiles import split_entries
+from glasslog.ledger.entry import Genesis
+from glasslog.ledger.membership import Membership, read_genesis
 from glasslog.publishers.statements import ParsedAdmission, VerifiedKeySet
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
-from glasslog.tiles import split_entries
 from glasslog_reader._auditing.sqlite_attestation_store import SqliteClaimStore
 
 _TABLES = (

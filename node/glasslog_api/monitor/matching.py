@@ -8,10 +8,10 @@ from itertools import islice
 from typing import cast
 
 from glasslog.claims import Claims
-from glasslog.claims.logged_pins import LoggedPin
-from glasslog.claims.publisher_names import find_author, find_id
-from glasslog.claims.typed_attestation import Claim, digest_of, list_mentions
-from glasslog.claims.weights_identity import Weights
+from glasslog.claims.index.logged_pins import LoggedPin
+from glasslog.claims.index.publisher_names import find_author, find_id
+from glasslog.claims.index.typed_attestation import Claim, digest_of, list_mentions
+from glasslog.claims.index.weights_identity import Weights
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import GIT_COMMIT, HEAD, PUBLISHER, RECORDS, SOURCE, STATEMENT, TENSORS
@@ -20,7 +20,7 @@ from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.pin import Pin, name_pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
-from glasslog.quoting import truncate
+from glasslog.text.quoting import truncate
 from glasslog_api.listed_weights import list_followed
 from glasslog_api.monitor.dependencies import Dependency, Inspection
 from glasslog_api.monitor.log_index import Event, EventKind, LogIndex

@@ -13,8 +13,8 @@ from pathlib import Path
 from threading import Lock
 from typing import Any, NamedTuple
 
-from glasslog import codec
-from glasslog.claims.typed_attestation import Claim
+from glasslog.claims.index.typed_attestation import Claim
+from glasslog.encoding import codec
 from glasslog.predicates.base import Predicate
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import on_one_line

@@ -8,17 +8,17 @@ from typing import TYPE_CHECKING, NamedTuple, TypeAlias, cast
 from urllib.parse import unquote
 
 from glasslog.claims import Claims
-from glasslog.claims.lineage import follow
-from glasslog.claims.publisher_names import find_author, find_id
-from glasslog.claims.run_segments import is_first_state
-from glasslog.claims.typed_attestation import Claim
+from glasslog.claims.index.publisher_names import find_author, find_id
+from glasslog.claims.index.run_segments import is_first_state
+from glasslog.claims.index.typed_attestation import Claim
+from glasslog.claims.lineage.lineage import follow
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import RECORDS
 from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
-from glasslog.quoting import truncate
+from glasslog.text.quoting import truncate
 from glasslog_api.monitor.log_index import LogIndex
 from glasslog_api.monitor.outbox import Alert, name_author
 from glasslog_api.monitor.watchlist import WILDCARD, Watch, Watchlist, fold_name

@@ -16,10 +16,10 @@ from typing import TypeAlias
 
 from glasslog_api.monitor.outbox import Outbox, Queued
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import describe_os_error
-from glasslog_host.http_client import ConnectionPool
-from glasslog_host.http_messages import TEMPORARY, HttpResponse, NoResponseError
-from glasslog_host.key_files import read_private_file
+from glasslog_host.files.file_io import describe_os_error
+from glasslog_host.http.http_client import ConnectionPool
+from glasslog_host.http.http_messages import TEMPORARY, HttpResponse, NoResponseError
+from glasslog_host.keys.key_files import read_private_file
 from glasslog_host.shell_commands import split_words
 from glasslog_host.text_files import quote
 

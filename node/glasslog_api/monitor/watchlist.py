@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING, NamedTuple, cast
 
 from glasslog.bundle.encoding import entry_bundle, is_bundle
 from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEAD, PROOF_NAME, ModelProof
-from glasslog.entry import StatementEntry, decode_leaf
+from glasslog.encoding.statement import ENVELOPE_TYPE, decode_statement
+from glasslog.ledger.entry import StatementEntry, decode_leaf
 from glasslog.predicates.base import read_subjects, statement_id
 from glasslog.predicates.field_types import RECORDS, TENSORS
 from glasslog.predicates.files_digest import digest_files
@@ -24,10 +25,9 @@ from glasslog.predicates.pin import Pin, is_on_hub
 from glasslog.predicates.publishers import Envelope
 from glasslog.predicates.release import Release
 from glasslog.publishers.statements import unwrap
-from glasslog.statement import ENVELOPE_TYPE, decode_statement
 from glasslog_api.model_argument_resolution import identify_weights, resolve_digests
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import TextError, on_one_line, parse_table, quote
 from glasslog_lab._locations import as_location, is_url, mask_credentials
 from glasslog_reader._trust_files import about_file

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from glasslog.statement import Statement
+from glasslog.encoding.statement import Statement
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.pin.relatives import FINGERPRINTS_MAX, RelativeFinder
 from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation, read_logged
@@ -23,7 +23,7 @@ from glasslog_lab._detection.fingerprint.watched_fingerprint import WatchedFinge
 from glasslog_lab._locations import Location
 
 if TYPE_CHECKING:
-    from glasslog.tensors import Tensor
+    from glasslog.weights.tensors import Tensor
     from glasslog_lab._weights.diff import Closeness, Difference
 
 __all__ = [

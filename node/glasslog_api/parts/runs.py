@@ -17,8 +17,8 @@ from glasslog_lab._weights.model_digests import ModelMeasurement
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from glasslog.claims.attestation_index import Claims
-    from glasslog.claims.logged_releases import LoggedRelease
+    from glasslog.claims.index.attestation_index import Claims
+    from glasslog.claims.index.logged_releases import LoggedRelease
     from glasslog.predicates.field_types import Resource
     from glasslog_api.attest.attestation_lookup import LookupSources
     from glasslog_api.attest.origin_request import ModelOrigin, OriginRequest

@@ -7,9 +7,9 @@ from collections.abc import Iterable, Iterator
 from functools import cache
 from typing import Literal, NamedTuple
 
-from glasslog.claims.ancestor_licences import Ancestor
+from glasslog.claims.verdict.ancestor_licences import Ancestor
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source
-from glasslog.quoting import quote_source
+from glasslog.text.quoting import quote_source
 from glasslog_api.parts.model_cards import CARD_BYTES_MAX, CARD_NAME, read_card
 from glasslog_api.pin.history import PinHistory
 from glasslog_api.pin.hub_commit import HubCommit, read_commit

@@ -6,7 +6,7 @@ import json
 from collections.abc import Callable
 from dataclasses import replace
 
-from glasslog.claims.pinned_sources import digest_base, digest_names
+from glasslog.claims.lineage.pinned_sources import digest_base, digest_names
 from glasslog.predicates.field_types import Resource
 from glasslog.predicates.model import CardClaims, add_cards, write_card
 from glasslog.predicates.pin import Pin

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.logged_pins import in_log_order, list_pins_of_source
-from glasslog.claims.typed_attestation import Claim
-from glasslog.claims.unreadable_withdrawals import list_lasting_unreadable, list_own_unreadable
-from glasslog.claims.withdrawals import identify_weights, list_withdrawals
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.logged_pins import in_log_order, list_pins_of_source
+from glasslog.claims.index.typed_attestation import Claim
+from glasslog.claims.index.unreadable_withdrawals import list_lasting_unreadable, list_own_unreadable
+from glasslog.claims.index.withdrawals import identify_weights, list_withdrawals
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.field_types import STATEMENT, Resource
 from glasslog.predicates.pin import Pin, digest_source, is_on_hub
 from glasslog.predicates.withdrawal import UnreadableWithdrawal, Withdrawal
-from glasslog.statement import Statement
 from glasslog_api.pin.targets import Target
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_reader._entry_claims import make_claims

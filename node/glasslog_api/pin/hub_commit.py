@@ -10,13 +10,13 @@ from hashlib import sha1, sha256
 from pathlib import Path
 from typing import NamedTuple, NoReturn
 
-from glasslog.plurals import count_of
 from glasslog.predicates.pin import HUB_PREFIX
+from glasslog.text.plurals import count_of
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.pin.targets import is_selected
 from glasslog_api.publish.file_selection import format_size
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import open_plain
+from glasslog_host.files.file_io import open_plain
 from glasslog_host.shell_commands import format_command, join_words
 from glasslog_host.text_files import quote
 from glasslog_lab import _hub_cache as cache

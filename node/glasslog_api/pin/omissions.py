@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from glob import escape
 
-from glasslog.plurals import count_of
+from glasslog.text.plurals import count_of
 from glasslog_api.verify.files.absent_files import Download
 from glasslog_host.shell_commands import join_words
 from glasslog_host.text_files import quote

@@ -10,21 +10,21 @@ from functools import partial
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
-from glasslog.claims.ancestor_licences import list_ancestors
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.logged_pins import LoggedPin
-from glasslog.claims.objections import Level
-from glasslog.claims.release_status import list_confirming, release_status
-from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.withdrawals import identify_weights, list_lasting_causes
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.logged_pins import LoggedPin
+from glasslog.claims.index.typed_attestation import Claim, digest_of
+from glasslog.claims.index.withdrawals import identify_weights, list_lasting_causes
+from glasslog.claims.verdict.ancestor_licences import list_ancestors
+from glasslog.claims.verdict.objections import Level
+from glasslog.claims.verdict.release_status import list_confirming, release_status
+from glasslog.encoding.statement import encode_statement, to_json
 from glasslog.gate.submission_check import GATE
-from glasslog.plurals import count_of
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.pin import Pin, SimilarModel
 from glasslog.predicates.withdrawal import UnreadableWithdrawal, Withdrawal
 from glasslog.rule_versions import NEWEST
-from glasslog.statement import encode_statement, to_json
+from glasslog.text.plurals import count_of
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.parts.model_cards import CARD_BYTES_MAX, CARD_NAME
 from glasslog_api.pin.allowlist_needs import AllowlistNeeds

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from glasslog.predicates.model import list_with_ancestors, read_card
 from glasslog.predicates.pin import HUB_PREFIX, Pin, is_on_hub
-from glasslog.quoting import quote_source
+from glasslog.text.quoting import quote_source
 from glasslog_api.pin.hub_commit import HubCommit
 from glasslog_api.verify.search.pinned_references import list_pinned_references
 from glasslog_lab._hub_addresses import find_hub_repository

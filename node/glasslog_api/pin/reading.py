@@ -11,7 +11,8 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
-from glasslog.claims.typed_attestation import digest_of
+from glasslog.claims.index.typed_attestation import digest_of
+from glasslog.encoding.statement import encode_statement
 from glasslog.errors import DecodeError
 from glasslog.predicates.field_types import Resource
 from glasslog.predicates.fingerprint import WeightFingerprint
@@ -20,7 +21,6 @@ from glasslog.predicates.pin import Pin
 from glasslog.predicates.schema import LIST_ITEMS_MAX
 from glasslog.publishers.statements import INNER_BYTES_MAX
 from glasslog.rule_versions import NEWEST
-from glasslog.statement import encode_statement
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.parts.model_cards import ADAPTER_CONFIGURATION, BASES_MAX, CARD_NAME, read_card, refer_to_bases
 from glasslog_api.publish.main_weights import SEVERAL_MODELS, choose_main, find_without_main

@@ -7,9 +7,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from math import inf
 
-from glasslog import codec
-from glasslog.claims.pinned_sources import digest_base
-from glasslog.claims.typed_attestation import digest_of
+from glasslog.claims.index.typed_attestation import digest_of
+from glasslog.claims.lineage.pinned_sources import digest_base
+from glasslog.encoding import codec
 from glasslog.predicates.base import read_subjects
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.fingerprint import WeightFingerprint

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 from glasslog.detection.overlap.text_sampling import ANSWERABLE_ONE_IN
-from glasslog.statement import Statement, to_json
+from glasslog.encoding.statement import Statement, to_json
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.attest.dataset import index_dataset, plan_answerable
 from glasslog_host.errors import OperatingError

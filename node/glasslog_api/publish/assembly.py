@@ -7,15 +7,15 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from glasslog.claims.objections import NOTES_OF_WITHDRAWALS, Code, Level
-from glasslog.claims.release_status import release_status
-from glasslog.claims.typed_attestation import digest_of
+from glasslog.claims.index.typed_attestation import digest_of
+from glasslog.claims.verdict.objections import NOTES_OF_WITHDRAWALS, Code, Level
+from glasslog.claims.verdict.release_status import release_status
+from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.gate.submission_check import GATE
 from glasslog.predicates.field_types import TENSORS, Resource
 from glasslog.predicates.model import EXPORT_FORMATS, read_pin
 from glasslog.predicates.training import TrainingSegment
 from glasslog.rule_versions import NEWEST
-from glasslog.statement import Statement, encode_statement
 from glasslog_api.arguments import (
     NoteCollector,
     OnProgress,

@@ -8,8 +8,8 @@ from __future__ import annotations
 import os
 from dataclasses import replace
 
-from glasslog.claims.logged_releases import LoggedRelease, list_releases
-from glasslog.claims.typed_attestation import Claim, digest_of
+from glasslog.claims.index.logged_releases import LoggedRelease, list_releases
+from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource

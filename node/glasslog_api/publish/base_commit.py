@@ -11,10 +11,10 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime, timedelta
 
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.logged_pins import in_log_order
-from glasslog.claims.typed_attestation import Claim
-from glasslog.claims.withdrawals import identify_weights, is_for_cause
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.logged_pins import in_log_order
+from glasslog.claims.index.typed_attestation import Claim
+from glasslog.claims.index.withdrawals import identify_weights, is_for_cause
 from glasslog.predicates.field_types import File, Resource
 from glasslog.predicates.model import Derivation
 from glasslog.predicates.pin import HUB_PREFIX, Pin, is_on_hub, name_pin

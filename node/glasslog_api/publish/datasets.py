@@ -7,11 +7,11 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import get_args
 
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import list_subjects
 from glasslog.predicates.dataset import Dataset, SourceCategory
 from glasslog.predicates.field_types import RECORDS, Resource
 from glasslog.predicates.licences import check_licence, correct_case
-from glasslog.statement import Statement
 from glasslog_api.arguments import Ask, OnNote, OnProgress, ignore_note, ignore_progress
 from glasslog_api.attest.dataset import attest_dataset, index_dataset
 from glasslog_api.attest.run_input_hashing import index_input
@@ -19,7 +19,7 @@ from glasslog_api.publish.answerable import DISCLOSURE, add_answerable_index, ma
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.project_file import PROJECT_NAME, Project
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.temporary_files import temporary_folder
+from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_host.text_files import quote
 from glasslog_lab._dataset_input import DatasetInput
 from glasslog_lab._datasets.dataset_digests import load_measurement

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
-from glasslog.plurals import count_of
+from glasslog.text.plurals import count_of
 from glasslog_api.arguments import Ask, OnNote
 from glasslog_api.publish.ignore_patterns import IgnoreFiles, Patterns
 from glasslog_api.publish.unintended_files import (

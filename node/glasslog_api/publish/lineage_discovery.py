@@ -8,9 +8,9 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.field_types import TENSORS, Resource
 from glasslog.predicates.model import EXPORT
-from glasslog.statement import Statement
 from glasslog_api.arguments import OnNote
 from glasslog_api.parts.model_cards import cite_hub_base
 from glasslog_api.publish.base_commit import add_recorded_commit

@@ -6,16 +6,16 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.logged_releases import LoggedRelease, list_version
-from glasslog.claims.objections import Code
-from glasslog.claims.release_status import release_status
-from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.withdrawals import list_withdrawals
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.logged_releases import LoggedRelease, list_version
+from glasslog.claims.index.typed_attestation import Claim, digest_of
+from glasslog.claims.index.withdrawals import list_withdrawals
+from glasslog.claims.verdict.objections import Code
+from glasslog.claims.verdict.release_status import release_status
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.statement import Statement
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lineage_rules_precheck import make_pending_entries
 from glasslog_reader._searching.log_entry import Entry

@@ -14,8 +14,9 @@ from pathlib import Path, PureWindowsPath
 from typing import Any, NamedTuple
 from urllib.parse import quote as quote_url
 
-from glasslog.claims.typed_attestation import digest_of
-from glasslog.claims.weights_identity import VARIANT
+from glasslog.claims.index.typed_attestation import digest_of
+from glasslog.claims.index.weights_identity import VARIANT
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Subject, list_subjects, statement_id
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Resource
@@ -23,7 +24,6 @@ from glasslog.predicates.model import Model, read_pin
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
-from glasslog.statement import Statement
 from glasslog_api.arguments import OnNote
 from glasslog_api.parts.model_cards import drop_card
 from glasslog_api.publish.own_entries import LoggedVersion, OwnEntries

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import cast
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import read_small, write_atomically
+from glasslog_host.files.file_io import read_small, write_atomically
 from glasslog_host.text_files import TextError, decode_text, parse_table, quote
 from glasslog_lab._locations import is_url
 

@@ -22,7 +22,7 @@ from glasslog_api.verify.search.proof_file import (
     read_signed_checkpoint,
 )
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.output_files import write_output
+from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab._locations import Location, find_snapshot_pin

@@ -7,9 +7,9 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.field_types import Resource
 from glasslog.predicates.model import Model
-from glasslog.statement import Statement
 from glasslog_api.publish.base_commit import is_recomputed
 from glasslog_lab._dataset_input import DatasetInput
 from glasslog_lab._locations import Location

@@ -9,7 +9,8 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
-from glasslog.claims.logged_releases import LoggedRelease
+from glasslog.claims.index.logged_releases import LoggedRelease
+from glasslog.encoding.statement import to_json
 from glasslog.gate.rejections_and_waivers import Waive, read_waivers
 from glasslog.predicates.base import list_subjects
 from glasslog.predicates.evaluation import Evaluation
@@ -17,7 +18,6 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.release import Release
 from glasslog.publishers.statements import RESTATED_FORMAT
-from glasslog.statement import to_json
 from glasslog_api.arguments import (
     Ask,
     NoteCollector,

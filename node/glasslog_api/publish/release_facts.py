@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from glasslog.pasted_text import clean_value
 from glasslog.predicates.licences import check_licence, correct_case
+from glasslog.text.pasted_text import clean_value
 from glasslog_api.publish.project_file import PROJECT_NAME, Project
 from glasslog_api.verify.rules.requirements import split_name
 from glasslog_host.errors import refuse

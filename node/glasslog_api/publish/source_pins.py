@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from functools import cache
 
-from glasslog.claims.pinned_sources import digest_names
+from glasslog.claims.lineage.pinned_sources import digest_names
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source, is_on_hub
 from glasslog_api.publish.author_search import AuthorSearch
 from glasslog_api.verify.search.pinned_names import ALL_PINS, HubNames, find_by_names, list_repositories, query_subject

@@ -14,16 +14,16 @@ from hashlib import sha256
 from pathlib import Path
 
 from glasslog.bundle.model_proof import ATTACHMENTS_MAX, BUNDLES_MAX, ModelProof, merge_bundles
-from glasslog.claims.typed_attestation import digest_of
+from glasslog.claims.index.typed_attestation import digest_of
 from glasslog.codes import find_next_step
-from glasslog.policy import Policy
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import HEAD
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingSegment
-from glasslog.statement import Statement
-from glasslog.tensor_proofs import encode_list
+from glasslog.trust.policy import Policy
+from glasslog.weights.tensor_proofs import encode_list
 from glasslog_api.arguments import StrPath, translate_errors
 from glasslog_api.attest.publisher_references import name_author
 from glasslog_api.publish.own_entries import LoggedVersion, OwnEntries

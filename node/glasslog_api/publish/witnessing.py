@@ -10,15 +10,15 @@ from pathlib import Path
 import structlog
 import trio
 
-from glasslog.checkpoint import Checkpoint
 from glasslog.codes import find_next_step
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import Note
 from glasslog.errors import ProtocolError, UndecidedError
-from glasslog.policy import Policy
-from glasslog.signed_note import Note
-from glasslog.witness_protocol import check_witnesses
+from glasslog.trust.policy import Policy
+from glasslog.trust.witness_protocol import check_witnesses
 from glasslog_host.errors import OperatingError, StoreError, refuse
+from glasslog_host.files.static_log_files import LogFolder
 from glasslog_host.node_address import ConfiguredNode
-from glasslog_host.static_log_files import LogFolder
 from glasslog_node.config import load_config
 from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.http_log import LogAddress

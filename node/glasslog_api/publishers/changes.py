@@ -9,16 +9,16 @@ from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from glasslog.identity import Ed25519Key
+from glasslog.crypto.identity import Ed25519Key
+from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.publishers.request import encode_request
 from glasslog.publishers.statements import encode_key, publisher_id, sign_key_set
-from glasslog.statement import Statement, encode_statement
 from glasslog_api.publishers.creation import encode_secret, find_sponsor, make_name, require_free
 from glasslog_api.publishers.status import PublisherStatus, check_publisher
 from glasslog_api.publishers.stolen_keys import LapsedWithdrawal, list_lapsed
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import write_private
-from glasslog_host.key_files import SEED_BYTES, Purpose, decode_key, key_path, read_private_file
+from glasslog_host.files.file_io import write_private
+from glasslog_host.keys.key_files import SEED_BYTES, Purpose, decode_key, key_path, read_private_file
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._publisher.folder import NEXT_KEY, PublisherFolder
 from glasslog_lab._publisher.journal import COUNTER_MAX, open_journal

@@ -9,21 +9,21 @@ from pathlib import Path
 from typing import NamedTuple
 
 from glasslog.bundle.builder import read_epoch_history
-from glasslog.codec import is_name
-from glasslog.entry import MEMBERSHIP_START
-from glasslog.identity import Ed25519Key
+from glasslog.crypto.identity import Ed25519Key
+from glasslog.encoding.codec import is_name
+from glasslog.ledger.entry import MEMBERSHIP_START
+from glasslog.ledger.membership import Membership, read_genesis
 from glasslog.limits import NAME_BYTES_MAX
-from glasslog.membership import Membership, read_genesis
-from glasslog.pasted_text import find_encoded
-from glasslog.policy import EARLIER_KEYWORD
 from glasslog.predicates.publishers import KeySet, is_publisher_name
 from glasslog.publishers.request import encode_request
 from glasslog.publishers.statements import encode_key, publisher_id, sign_key_set
+from glasslog.text.pasted_text import find_encoded
+from glasslog.trust.policy import EARLIER_KEYWORD
 from glasslog_api.publishers.status import PublisherStatus, check_publisher
 from glasslog_host.errors import OperatingError, as_operating, refuse
-from glasslog_host.file_io import write_private
-from glasslog_host.key_files import SEED_BYTES, KeyEncryption, Purpose, SecretKey, create_keys_folder, key_path
-from glasslog_host.key_files import encode_key as encode_key_file
+from glasslog_host.files.file_io import write_private
+from glasslog_host.keys.key_files import SEED_BYTES, KeyEncryption, Purpose, SecretKey, create_keys_folder, key_path
+from glasslog_host.keys.key_files import encode_key as encode_key_file
 from glasslog_host.text_files import in_utf8, quote
 from glasslog_lab._publisher.folder import POLICY_FILE, SETTINGS_FILE, PublisherFolder
 from glasslog_lab._publisher.relay_requests import describe_relay

@@ -11,7 +11,7 @@ from glasslog.predicates.publishers import Admission
 from glasslog.publishers.registry import KeySetRecord
 from glasslog.publishers.statements import encode_key
 from glasslog_host.errors import OperatingError
-from glasslog_host.key_files import Purpose, key_path
+from glasslog_host.keys.key_files import Purpose, key_path
 from glasslog_lab._publisher.folder import NEXT_KEY, PublisherFolder
 from glasslog_lab._publisher.journal import CANCELLED, open_journal
 from glasslog_lab._publisher.relay_requests import RelayRequests

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.logged_releases import list_releases
-from glasslog.claims.objections import name_work
-from glasslog.claims.typed_attestation import Claim
-from glasslog.claims.withdrawals import identify_weights, list_lasting_causes, list_withdrawals
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.logged_releases import list_releases
+from glasslog.claims.index.typed_attestation import Claim
+from glasslog.claims.index.withdrawals import identify_weights, list_lasting_causes, list_withdrawals
+from glasslog.claims.verdict.objections import name_work
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from glasslog import merkle
 from glasslog.bundle.encoding import entry_bundle
-from glasslog.claims.typed_attestation import digest_of
+from glasslog.claims.index.typed_attestation import digest_of
+from glasslog.crypto import merkle
 from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog_api.attest.publisher_references import list_places

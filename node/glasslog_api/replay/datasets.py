@@ -11,7 +11,7 @@ from pathlib import Path
 
 from glasslog_api.arguments import OnNote
 from glasslog_host.errors import OperatingError
-from glasslog_host.temporary_files import temporary_folder
+from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_host.text_files import quote
 from glasslog_lab._dataset_input import DatasetInput
 from glasslog_lab._datasets.dataset_digests import measure_dataset, open_blinding

@@ -17,14 +17,14 @@ from glasslog.gate.secret_scan import search, search_text
 from glasslog_api.arguments import OnNote
 from glasslog_api.replay.datasets import find_dataset
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import cannot_read, cannot_write
-from glasslog_host.temporary_files import temporary_folder
+from glasslog_host.files.file_io import cannot_read, cannot_write
+from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_lab._dataset_input import DatasetInput
 from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs, list_late_inputs, read_inputs
 from glasslog_lab.recorder._checkpoint_files import find_checkpoint, list_entries, manifest_path
 from glasslog_lab.recorder._journal import Journal, read_journal
 from glasslog_lab.recorder._kit import Kit, kit_path, read_kit, write_kit
-from glasslog_lab.recorder._kit_staging import find_inputs
+from glasslog_lab.recorder._replay.kit_staging import find_inputs
 from glasslog_lab.recorder._tensor_lists import read_states, write_state
 
 _CHECKPOINTS = Path("checkpoints")

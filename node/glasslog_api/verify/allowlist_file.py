@@ -18,7 +18,7 @@ from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_api.verify.rules.rule_conditions import RuleConditions
 from glasslog_host.contexts import ADDRESS_PREFIXES, Setting, describe_policy, is_same_node
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import TextError, parse_table
 
 _SOURCE = "the allowlist"

@@ -10,18 +10,18 @@ from functools import partial
 from hashlib import sha256
 from pathlib import Path
 
-from glasslog.claims.file_listing import Listing
-from glasslog.claims.logged_pins import LoggedPin
-from glasslog.claims.objections import Code, Objection
-from glasslog.claims.typed_attestation import digest_of
-from glasslog.claims.withdrawals import list_withdrawals
+from glasslog.claims.index.file_listing import Listing
+from glasslog.claims.index.logged_pins import LoggedPin
+from glasslog.claims.index.typed_attestation import digest_of
+from glasslog.claims.index.withdrawals import list_withdrawals
+from glasslog.claims.verdict.objections import Code, Objection
+from glasslog.ledger.timestamps import format_timestamp
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin, digest_source, name_pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.quoting import quote_title
-from glasslog.timestamps import format_timestamp
+from glasslog.text.quoting import quote_title
 from glasslog_api.verify.allowlist_file import apply_allowlist
 from glasslog_api.verify.request import Options, Request
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, AllowlistUsed, Reason, VerificationError, replace_reasons

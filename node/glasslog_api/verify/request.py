@@ -9,8 +9,8 @@ from enum import Enum, auto
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from glasslog.claims import objections
-from glasslog.claims.objections import Objection
+from glasslog.claims.verdict import objections
+from glasslog.claims.verdict.objections import Objection
 from glasslog_api.arguments import OneOrMany, StrPath
 from glasslog_api.verify.files.comparison import Scope
 from glasslog_api.verify.rules.requirements import Requirements

@@ -7,11 +7,11 @@ from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from glasslog.quoting import quote_source, quote_title
+from glasslog.text.quoting import quote_source, quote_title
 from glasslog_host.errors import OperatingError
 
 if TYPE_CHECKING:
-    from glasslog.claims.objections import Objection
+    from glasslog.claims.verdict.objections import Objection
 
 REFUSED, UNDETERMINED = 1, 2
 _REASONS_IN_MESSAGE = 5

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from glasslog.bundle.verifier import Verified, verify_bundle
 from glasslog.errors import ProofError, UndecidedError
-from glasslog.policy import select_validators
+from glasslog.trust.policy import select_validators
 from glasslog_host.errors import refuse
 from glasslog_reader._trust_files import load_policy
 

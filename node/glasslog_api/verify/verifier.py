@@ -6,7 +6,7 @@ The steps are:
 2. For an ``hf://`` address, choose the commit and download its files (``hub_snapshot``).
 3. Find the authors' releases or pins: in the proof file (``proof_file``), or in the log (``download_search``).
 4. Compare the files with each of them (``file_comparison``).
-5. Ask what the log has against it (``glasslog.claims.release_status``).
+5. Ask what the log has against it (``glasslog.claims.verdict.release_status``).
 6. Check the caller's requirements (``requirements``, ``rule_conditions``).
 7. Under an allowlist, verify in the same way what the files make a loader fetch (``references``).
 
@@ -25,8 +25,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, TypeAlias
 
 from glasslog.bundle.model_proof import PROOF_NAME
-from glasslog.claims.logged_pins import LoggedPin
-from glasslog.claims.objections import Code, Objection
+from glasslog.claims.index.logged_pins import LoggedPin
+from glasslog.claims.verdict.objections import Code, Objection
 from glasslog_api.arguments import OnProgress, StrPath, list_values, translate_errors
 from glasslog_api.verify.files.comparison import note_uncovered
 from glasslog_api.verify.files.model_files import ModelFiles

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.lineage_parts import group_cited, list_parts
-from glasslog.claims.logged_pins import in_log_order
-from glasslog.claims.logged_releases import list_releases_of
-from glasslog.claims.pinned_sources import digest_base, digest_names
-from glasslog.claims.run_segments import is_first_state
-from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.withdrawals import Contents, identify_weights, list_withdrawals, stands
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.logged_pins import in_log_order
+from glasslog.claims.index.logged_releases import list_releases_of
+from glasslog.claims.index.run_segments import is_first_state
+from glasslog.claims.index.typed_attestation import Claim, digest_of
+from glasslog.claims.index.withdrawals import Contents, identify_weights, list_withdrawals, stands
+from glasslog.claims.lineage.lineage_parts import group_cited, list_parts
+from glasslog.claims.lineage.pinned_sources import digest_base, digest_names
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import GIT_COMMIT, TENSORS, Resource
 from glasslog.predicates.model import Model, list_with_ancestors, read_card

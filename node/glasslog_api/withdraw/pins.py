@@ -6,17 +6,17 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.logged_pins import in_log_order
-from glasslog.claims.logged_releases import LoggedRelease
-from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.withdrawals import identify_weights, list_lasting_causes, list_withdrawals, stands
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.logged_pins import in_log_order
+from glasslog.claims.index.logged_releases import LoggedRelease
+from glasslog.claims.index.typed_attestation import Claim, digest_of
+from glasslog.claims.index.withdrawals import identify_weights, list_lasting_causes, list_withdrawals, stands
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import STATEMENT, Resource
 from glasslog.predicates.pin import Pin, digest_source, is_on_hub, name_pin
 from glasslog.predicates.withdrawal import NOT_FOR_CAUSE, Withdrawal
-from glasslog.quoting import quote_source
-from glasslog.statement import Statement
+from glasslog.text.quoting import quote_source
 from glasslog_api.pin.history import PinHistory, find_latest, require_lookup
 from glasslog_api.publish.author_search import AuthorSearch
 from glasslog_api.publish.own_entries import OwnEntries

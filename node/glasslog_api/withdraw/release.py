@@ -9,10 +9,11 @@ from dataclasses import asdict, dataclass, field, replace
 from functools import partial
 from typing import Any, NoReturn, cast, get_args
 
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.logged_releases import LoggedRelease, list_releases, list_version
-from glasslog.claims.typed_attestation import Claim
-from glasslog.claims.withdrawals import identify_weights, list_withdrawals
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.logged_releases import LoggedRelease, list_releases, list_version
+from glasslog.claims.index.typed_attestation import Claim
+from glasslog.claims.index.withdrawals import identify_weights, list_withdrawals
+from glasslog.encoding.statement import Statement, encode_statement, to_json
 from glasslog.gate.rejections_and_waivers import Waive, make_waiver, read_waivers
 from glasslog.gate.submission_check import GATE
 from glasslog.predicates.base import Predicate, Subject, statement_id
@@ -20,9 +21,8 @@ from glasslog.predicates.field_types import STATEMENT, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.withdrawal import NOT_FOR_CAUSE, Withdrawal, WithdrawalReason
-from glasslog.quoting import quote_name, quote_title
 from glasslog.rule_versions import NEWEST
-from glasslog.statement import Statement, encode_statement, to_json
+from glasslog.text.quoting import quote_name, quote_title
 from glasslog_api.arguments import StrPath, is_text, translate_errors
 from glasslog_api.pin.history import PinHistory
 from glasslog_api.publish.author_search import AuthorSearch, split_author

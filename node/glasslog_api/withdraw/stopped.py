@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.logged_pins import in_log_order
-from glasslog.claims.logged_releases import LoggedRelease, list_releases
-from glasslog.claims.typed_attestation import Claim
-from glasslog.claims.weights_identity import Weights
-from glasslog.claims.withdrawals import Contents, identify_weights, list_lasting_causes, list_withdrawals
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.logged_pins import in_log_order
+from glasslog.claims.index.logged_releases import LoggedRelease, list_releases
+from glasslog.claims.index.typed_attestation import Claim
+from glasslog.claims.index.weights_identity import Weights
+from glasslog.claims.index.withdrawals import Contents, identify_weights, list_lasting_causes, list_withdrawals
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.pin import Pin
 from glasslog_api.publish.author_search import AuthorSearch, is_search_limit

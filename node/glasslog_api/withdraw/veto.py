@@ -6,12 +6,13 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from urllib.parse import quote as quote_url
 
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.logged_pins import in_log_order
-from glasslog.claims.logged_releases import LoggedRelease, list_releases
-from glasslog.claims.typed_attestation import Claim
-from glasslog.claims.weights_identity import VARIANT, Weights
-from glasslog.claims.withdrawals import identify_weights, list_lasting_causes
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.logged_pins import in_log_order
+from glasslog.claims.index.logged_releases import LoggedRelease, list_releases
+from glasslog.claims.index.typed_attestation import Claim
+from glasslog.claims.index.weights_identity import VARIANT, Weights
+from glasslog.claims.index.withdrawals import identify_weights, list_lasting_causes
+from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.errors import DecodeError
 from glasslog.limits import SUBJECTS_MAX
 from glasslog.predicates.base import Subject, read_subjects, statement_id
@@ -19,8 +20,7 @@ from glasslog.predicates.field_types import SOURCE, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin, digest_source
 from glasslog.publishers.statements import INNER_BYTES_MAX
-from glasslog.quoting import quote_title
-from glasslog.statement import Statement, encode_statement
+from glasslog.text.quoting import quote_title
 from glasslog_api.publish.author_search import AuthorSearch, list_uris, split_author
 from glasslog_api.verify.files.model_files import MAIN_FILE
 from glasslog_api.verify.rules.requirements import split_name

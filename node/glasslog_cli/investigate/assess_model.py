@@ -10,11 +10,11 @@ from typing import Annotated
 
 import typer
 
-from glasslog.claims.compliance_profiles import PROFILES, Coverage
-from glasslog.claims.finding_descriptions import Examination, group_examinations
-from glasslog.claims.model_assessment import Assessment
+from glasslog.claims.assessment.compliance_profiles import PROFILES, Coverage
+from glasslog.claims.assessment.model_assessment import Assessment
+from glasslog.claims.disputes.finding_descriptions import Examination, group_examinations
 from glasslog.predicates.field_types import TENSORS
-from glasslog.sentences import format_log_indices, say
+from glasslog.text.sentences import format_log_indices, say
 from glasslog_api.assess_model import AssessDetails, assess
 from glasslog_api.proof_bundles import Proof, describe_proofs
 from glasslog_cli.investigate.assessment_summary import (

@@ -10,19 +10,19 @@ from itertools import groupby, zip_longest
 from typing import NamedTuple
 
 from glasslog.audit import Report, Verdict
-from glasslog.claims.compliance_profiles import Coverage
-from glasslog.claims.headline import Headline
-from glasslog.claims.lineage import Lineage, describe_withdrawn
-from glasslog.claims.model_assessment import Assessment
-from glasslog.claims.objections import Level
-from glasslog.claims.rule_engine import Outcome, Result, RuleInstance
-from glasslog.claims.verdicts import ClaimsResult, Judgement, SignerVerdict
-from glasslog.plurals import count_of
-from glasslog.quoting import quote_name, quote_title
+from glasslog.claims.assessment.compliance_profiles import Coverage
+from glasslog.claims.assessment.model_assessment import Assessment
+from glasslog.claims.disputes.headline import Headline
+from glasslog.claims.lineage.lineage import Lineage, describe_withdrawn
+from glasslog.claims.rules.rule_engine import Outcome, Result, RuleInstance
+from glasslog.claims.rules.verdicts import ClaimsResult, Judgement, SignerVerdict
+from glasslog.claims.verdict.objections import Level
+from glasslog.ledger.timestamps import format_timestamp
 from glasslog.report.document import ShownClaims
 from glasslog.report.summary import show_claims
-from glasslog.sentences import format_log_indices, say
-from glasslog.timestamps import format_timestamp
+from glasslog.text.plurals import count_of
+from glasslog.text.quoting import quote_name, quote_title
+from glasslog.text.sentences import format_log_indices, say
 from glasslog_cli.investigate.lineage_text import describe_unweighed, is_reported_missing, list_rows
 from glasslog_cli.output import format_row, printable
 from glasslog_cli.verdicts import describe_pins, describe_statuses

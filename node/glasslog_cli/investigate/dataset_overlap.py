@@ -19,11 +19,11 @@ from glasslog.detection.overlap.challenge_file_formats import (
 )
 from glasslog.detection.overlap.confidence_interval import bound_share, format_percent
 from glasslog.detection.overlap.finding import find_parties, make_finding
-from glasslog.plurals import count_of
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import RECORDS, Organisation
 from glasslog.predicates.schema import dump_record
 from glasslog.records import Blinding, Inclusion, encode_proof
+from glasslog.text.plurals import count_of
 from glasslog_api.attest.overlap_case_reader import list_files, read_case
 from glasslog_cli.investigate.trusted_publishers import TrustedIds, read_trusted
 from glasslog_cli.options import (
@@ -40,8 +40,8 @@ from glasslog_cli.publish.dataset_options import DataOptions, Secret, with_data_
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.file_io import read_small
-from glasslog_host.output_files import write_output
+from glasslog_host.files.file_io import read_small
+from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._datasets.dataset_digests import open_blinding
 from glasslog_lab._datasets.index.index_file import list_ngram_indexes

@@ -19,14 +19,14 @@ from glasslog_cli.publish.destination import Destination, check_destination, che
 from glasslog_cli.publish.model_weights import FollowLinks, Main
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, as_operating, refuse
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_host.install_command_hints import advise_extra
 from glasslog_lab._locations import as_location
 from glasslog_lab._progress import show_reading
 
 if TYPE_CHECKING:
     from glasslog.claims import Claims
-    from glasslog.statement import Statement
+    from glasslog.encoding.statement import Statement
     from glasslog_lab._detection.fingerprint.attestations import LoggedFingerprint, LoggedFingerprints
     from glasslog_lab._detection.fingerprint.findings import SearchedLog, Suspect
     from glasslog_lab._detection.fingerprint.matrix_comparison import SearchSummary
@@ -105,7 +105,7 @@ def attest_fingerprint(
 
 def _seal(statements: Sequence[Statement], vault: Path, to: Destination) -> None:
     """Seal each statement into the vault, and write the commitments to submit."""
-    from glasslog.statement import encode_statement
+    from glasslog.encoding.statement import encode_statement
     from glasslog_cli.publish.vault import print_sealed_entry, seal_into
     from glasslog_lab._sealing.vault import Vault
 

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
-from glasslog.claims.finding_descriptions import Examination, describe_link, list_links
-from glasslog.claims.lineage import Derivation, Lineage, Node, describe_releases, describe_withdrawn
-from glasslog.claims.lineage_parts import PartKind
-from glasslog.claims.model_summary import describe_named
-from glasslog.claims.usage_terms import Terms
-from glasslog.claims.weights_attribution import Basis
-from glasslog.quoting import quote_name, quote_text, truncate
-from glasslog.sentences import format_log_indices
-from glasslog.timestamps import DateOf
+from glasslog.claims.assessment.model_summary import describe_named
+from glasslog.claims.disputes.finding_descriptions import Examination, describe_link, list_links
+from glasslog.claims.index.weights_attribution import Basis
+from glasslog.claims.lineage.lineage import Derivation, Lineage, Node, describe_releases, describe_withdrawn
+from glasslog.claims.lineage.lineage_parts import PartKind
+from glasslog.claims.lineage.usage_terms import Terms
+from glasslog.ledger.timestamps import DateOf
+from glasslog.text.quoting import quote_name, quote_text, truncate
+from glasslog.text.sentences import format_log_indices
 
 _LINES_MAX = 2_000  # the longest lineage that is printed; the output says if it is truncated
 _ROW_LABELS = {"trained-by": "run", "trained-on": "data", "base": "base", "continued-from": "base", "finetune": "base"}

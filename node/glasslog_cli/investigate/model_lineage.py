@@ -11,7 +11,7 @@ import typer
 from glasslog.audit import Verdict
 from glasslog.report.builder import PARTS_MAX, truncate_lineage
 from glasslog.report.summary import show_claims
-from glasslog.sentences import say
+from glasslog.text.sentences import say
 from glasslog_api.model_lineage import LineageDetails, lineage
 from glasslog_cli.investigate.assessment_summary import describe_claims
 from glasslog_cli.investigate.lineage_text import describe_lineage
@@ -19,7 +19,7 @@ from glasslog_cli.options import Indexed, LogOption, OutputOrStdout, PolicyOptio
 from glasslog_cli.output import print_document, print_error, print_lines, printable
 from glasslog_cli.verdicts import describe_pins, describe_statuses
 from glasslog_cli.verify.audit import show_audit_progress
-from glasslog_host.output_files import write_output
+from glasslog_host.files.output_files import write_output
 
 
 class Format(Enum):

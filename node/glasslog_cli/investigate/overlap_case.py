@@ -20,8 +20,8 @@ from glasslog_cli.output import print_error
 from glasslog_cli.publish.beacon import list_beacons
 from glasslog_host.contexts import resolve_log, resolve_node
 from glasslog_host.errors import OperatingError, as_operating, refuse
-from glasslog_host.file_io import cannot_write
-from glasslog_host.output_files import write_output
+from glasslog_host.files.file_io import cannot_write
+from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._detection.watermark.randomness_beacon_publisher import find_first_beacon
 from glasslog_lab._verified_attestations import read_trust_policy

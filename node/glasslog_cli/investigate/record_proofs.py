@@ -12,7 +12,6 @@ from typing import Annotated, Any
 import typer
 
 from glasslog.errors import ProtocolError
-from glasslog.plurals import count_of
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import ORDER, RECORDS
 from glasslog.records import (
@@ -28,12 +27,13 @@ from glasslog.records import (
 from glasslog.records.text_lookup_messages import (
     FILE_BYTES_MAX,
 )
+from glasslog.text.plurals import count_of
 from glasslog_cli.options import JsonFlag, location_argument
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_json, print_line
 from glasslog_cli.publish.dataset_options import Secret
 from glasslog_host.errors import OperatingError, as_operating, refuse
-from glasslog_host.file_io import read_small
-from glasslog_host.output_files import write_output
+from glasslog_host.files.file_io import read_small
+from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._datasets.attestation import read_dataset
 from glasslog_lab._datasets.canonical_json import JsonError

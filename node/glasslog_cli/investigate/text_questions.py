@@ -10,7 +10,6 @@ from typing import Annotated, Any
 import typer
 
 from glasslog.errors import DecodeError, ProtocolError
-from glasslog.plurals import count_of
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import RECORDS
 from glasslog.records import BUCKETS, Blinding, Exclusion, Inclusion
@@ -24,12 +23,13 @@ from glasslog.records.text_lookup_messages import (
     parse_answer,
     parse_question,
 )
+from glasslog.text.plurals import count_of
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_json, print_line
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import read_small
-from glasslog_host.output_files import write_output
+from glasslog_host.files.file_io import read_small
+from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._datasets.attestation import read_dataset
 from glasslog_lab._datasets.dataset_digests import open_blinding

@@ -10,17 +10,19 @@ from typing import Annotated, Literal
 
 import typer
 
-from glasslog.entry import Role
+from glasslog.ledger.entry import Role
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX
-from glasslog.plurals import count_of
 from glasslog.reconfiguration.bootstrap import list_founders
+from glasslog.text.plurals import count_of
 from glasslog_cli.network.review_change import WaiverFlag, count_validators
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_json, print_line, print_lines, print_result
 from glasslog_host.errors import OperatingError, as_operating, refuse
-from glasslog_host.file_io import write_atomically
-from glasslog_host.genesis_file import NetworkGenesis, print_genesis
-from glasslog_host.governance_key import describe_token_key, open_governance
+from glasslog_host.files.file_io import write_atomically
+from glasslog_host.files.genesis_file import NetworkGenesis, print_genesis
+from glasslog_host.files.output_files import write_output
+from glasslog_host.keys.governance_key import describe_token_key, open_governance
+from glasslog_host.keys.pkcs11_uri import is_uri
 from glasslog_host.member_cards import (
     BootstrapFiles,
     check_addresses,
@@ -28,8 +30,6 @@ from glasslog_host.member_cards import (
     print_signature,
     read_bootstrap_files,
 )
-from glasslog_host.output_files import write_output
-from glasslog_host.pkcs11_uri import is_uri
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import load_config
 from glasslog_node.operations.bootstrap import (
@@ -208,7 +208,7 @@ def _read_peer(text: str) -> tuple[str, str]:
 
 def _join(node: NewcomerNode, log: str, policy: Path, *, json: bool) -> None:
     """Set up a newcomer's node with a copy of the log that the trust policy confirms."""
-    from glasslog.policy import Policy
+    from glasslog.trust.policy import Policy
     from glasslog_cli.node.log_copies import Trust, read_copy_genesis, stage_audited
     from glasslog_host.unchecked_witnesses import skip_witnesses
     from glasslog_reader._trust_files import about_file, read_policy_file

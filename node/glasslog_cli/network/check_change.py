@@ -15,7 +15,7 @@ import typer
 from glasslog.consensus.closing_statement import decode_closing
 from glasslog.consensus.durable_state import Epoch
 from glasslog.consensus.reconfiguration_file import ChangeFile
-from glasslog.entry import Member
+from glasslog.ledger.entry import Member
 from glasslog.reconfiguration.validation import list_new_keys
 from glasslog.rule_versions import Rules
 from glasslog_cli.network.epoch_transition import NO_VOTES, describe_wait
@@ -31,10 +31,10 @@ from glasslog_cli.node.status import describe_peer
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_lines
 from glasslog_host.errors import OperatingError, RequestError, as_operating, refuse
-from glasslog_host.file_io import destroy
-from glasslog_host.key_files import Purpose, key_path, read_key
-from glasslog_host.membership_requests import MEMBER_KEYS, find_key, list_folders, signing_key
-from glasslog_host.reconfiguration_file import load_change, require_unexpired
+from glasslog_host.files.file_io import destroy
+from glasslog_host.files.reconfiguration_file import load_change, require_unexpired
+from glasslog_host.keys.key_files import Purpose, key_path, read_key
+from glasslog_host.keys.membership_requests import MEMBER_KEYS, find_key, list_folders, signing_key
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.reconfiguration import open_log
 

@@ -12,8 +12,8 @@ from typing import Annotated, TypeAlias
 import typer
 
 from glasslog.consensus.reconfiguration_file import ChangeFile
-from glasslog.entry import Role
-from glasslog.membership import Membership
+from glasslog.ledger.entry import Role
+from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.bootstrap import Card
 from glasslog.reconfiguration.messages import Candidate
 from glasslog.reconfiguration.validation import decide_members
@@ -25,12 +25,18 @@ from glasslog_cli.node.client import connect_admin
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_error, print_line, print_result
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.file_io import is_held
-from glasslog_host.governance_key import Governance, describe_token_key, open_governance
-from glasslog_host.key_files import Purpose, key_path
+from glasslog_host.files.file_io import is_held
+from glasslog_host.files.reconfiguration_file import is_expired, join_file, load_change, write_change
+from glasslog_host.keys.governance_key import Governance, describe_token_key, open_governance
+from glasslog_host.keys.key_files import Purpose, key_path
+from glasslog_host.keys.membership_requests import (
+    MEMBER_KEYS,
+    MemberRequest,
+    alter_quota,
+    create_candidate,
+    find_new_folder,
+)
 from glasslog_host.member_cards import is_card, read_bootstrap_files
-from glasslog_host.membership_requests import MEMBER_KEYS, MemberRequest, alter_quota, create_candidate, find_new_folder
-from glasslog_host.reconfiguration_file import is_expired, join_file, load_change, write_change
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.peer_settings import add_peers

@@ -13,22 +13,22 @@ import typer
 
 from glasslog.consensus.closing_statement import list_claims
 from glasslog.consensus.reconfiguration_file import ChangeFile
-from glasslog.entry import Member, Role
 from glasslog.errors import AdmissionError
-from glasslog.membership import Membership
-from glasslog.policy import make_policy
+from glasslog.ledger.entry import Member, Role
+from glasslog.ledger.membership import Membership
+from glasslog.ledger.timestamps import format_timestamp
 from glasslog.reconfiguration.approvals import Stopped
 from glasslog.reconfiguration.validation import list_new_keys, list_next_members
 from glasslog.rule_versions import ONLINE_CHANGES_FROM
-from glasslog.timestamps import format_timestamp
+from glasslog.trust.policy import make_policy
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_lines, print_result
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.governance_approval import approve_change, approve_terms, find_governance_key
-from glasslog_host.governance_key import open_governance
-from glasslog_host.membership_requests import MEMBER_KEYS
-from glasslog_host.output_files import write_output
-from glasslog_host.reconfiguration_file import is_expired, load_change, require_unexpired, write_change
+from glasslog_host.files.output_files import write_output
+from glasslog_host.files.reconfiguration_file import is_expired, load_change, require_unexpired, write_change
+from glasslog_host.keys.governance_approval import approve_change, approve_terms, find_governance_key
+from glasslog_host.keys.governance_key import open_governance
+from glasslog_host.keys.membership_requests import MEMBER_KEYS
 from glasslog_host.shell_commands import format_command
 
 _ROLES = {Role.VALIDATOR: "a validator", Role.AUTHOR: "an author", Role.OBSERVER: "an observer"}

@@ -11,13 +11,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self, cast
 
 from glasslog.errors import ProtocolError
-from glasslog_host.admin_socket import prefers_admin_socket
 from glasslog_host.errors import RequestError
+from glasslog_host.http.admin_socket import prefers_admin_socket
 from glasslog_host.node_address import ConfiguredNode
 from glasslog_host.shell_commands import format_command
 
 if TYPE_CHECKING:
-    from glasslog_host.http_messages import HttpResponse, NoResponseError
+    from glasslog_host.http.http_messages import HttpResponse, NoResponseError
 
 STARTING_SECONDS = 60.0  # how long a node may take to answer after it starts, even on a slow disk
 RATE_LIMIT_SECONDS = 60.0  # how long a request waits for a token's rate limit; the slowest limit is one per minute
@@ -87,8 +87,8 @@ class NodeClient:
     def _ask(
         self, path: str, body: bytes | None, headers: Mapping[str, str], timeout: float, *, again: bool
     ) -> HttpResponse:
-        from glasslog_host.http_client import ConnectionPool  # lazy: help needs no HTTP
-        from glasslog_host.http_messages import BrokenOffError, NoResponseError
+        from glasslog_host.http.http_client import ConnectionPool  # lazy: help needs no HTTP
+        from glasslog_host.http.http_messages import BrokenOffError, NoResponseError
 
         pool, sent = ConnectionPool(self._address), {**self._headers, **headers}
         send = partial(pool.send, path, size_max=_RESPONSE_BYTES_MAX, body=body, headers=sent, silence=timeout)
@@ -112,7 +112,7 @@ class NodeClient:
         return response
 
     def _explain(self, error: NoResponseError) -> RequestError:
-        from glasslog_host.http_routes import hide_login
+        from glasslog_host.http.http_routes import hide_login
 
         if isinstance(error.__cause__, PermissionError) and self._address.startswith("unix:"):
             step = "run the command as the user that runs the node"
@@ -177,7 +177,7 @@ def locate(
         url, token_file = node.url, node.token_file if write else None
     if token_file is None:
         return url or "", None
-    from glasslog_host.key_files import read_token  # lazy: commands that only read need no libsodium
+    from glasslog_host.keys.key_files import read_token  # lazy: commands that only read need no libsodium
 
     return url or "", read_token(token_file)
 
@@ -228,7 +228,7 @@ def _problem(response: HttpResponse, address: str) -> RequestError:
 
 def _concise_problem(response: HttpResponse) -> RequestError:
     """Parse a concise problem document, as the SCITT routes return it (specs/protocol/scrapi.md, E7)."""
-    from glasslog import codec
+    from glasslog.encoding import codec
 
     value = codec.decode(response.body, size_max=1 << 16)
     if not isinstance(value, dict):

@@ -12,8 +12,8 @@ from typing import Annotated, TypeVar
 
 import typer
 
-from glasslog.entry import SIGNED_START
 from glasslog.errors import ProofError, ProtocolError
+from glasslog.ledger.entry import SIGNED_START
 from glasslog.scitt.receipt import CoseReceipt
 from glasslog.scitt.receipt_keys import ReceiptKey
 from glasslog.scitt.transparent_statement import TRANSPARENT_BYTES_MAX, TransparentStatement
@@ -23,8 +23,8 @@ from glasslog_cli.output import print_error, print_json, print_line, print_lines
 from glasslog_cli.verify.scitt_receipts import Trust, describe
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, RequestError
-from glasslog_host.file_io import read_small
-from glasslog_host.output_files import write_output
+from glasslog_host.files.file_io import read_small
+from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
 
 ANSWER_SECONDS = 10.0

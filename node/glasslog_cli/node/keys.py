@@ -9,16 +9,16 @@ import typer
 
 from glasslog.audit import Listener, Verdict
 from glasslog.audit.listeners import AuditedBlock
-from glasslog.policy import Policy, select_validators
+from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.scitt.receipt_keys import TYPES, declare, format_keyring, read_attestation, read_receipt_keys
-from glasslog.statement import Statement, encode_statement
+from glasslog.trust.policy import Policy, select_validators
 from glasslog_cli.node.client import connect_admin
 from glasslog_cli.options import LOG_HELP, ConfigOption, JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_text
 from glasslog_host.errors import OperatingError, RequestError, refuse
-from glasslog_host.key_files import KeyEncryption, Purpose, check_private_folder, reencrypt_keys
-from glasslog_host.output_files import write_output
-from glasslog_host.passphrases import FILE_VARIABLE, ask_new_passphrase, read_passphrase
+from glasslog_host.files.output_files import write_output
+from glasslog_host.keys.key_files import KeyEncryption, Purpose, check_private_folder, reencrypt_keys
+from glasslog_host.keys.passphrases import FILE_VARIABLE, ask_new_passphrase, read_passphrase
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_reader._trust_files import read_policy_file
@@ -66,7 +66,7 @@ def manage_receipt_key(
 
 
 def _declare(path: Path, settings: NodeConfig, signers: list[ReceiptSigner]) -> None:
-    from glasslog_host.genesis_file import load_genesis
+    from glasslog_host.files.genesis_file import load_genesis
 
     origin = load_genesis(settings.genesis).genesis.origin
     with connect_admin(path) as node:

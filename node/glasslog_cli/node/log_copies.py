@@ -11,15 +11,15 @@ from itertools import count, takewhile
 from pathlib import Path
 
 from glasslog.audit import Report
-from glasslog.entry import MEMBERSHIP_START
 from glasslog.errors import ProtocolError
+from glasslog.ledger.entry import MEMBERSHIP_START
+from glasslog.ledger.membership import read_genesis
 from glasslog.light.epoch_transitions import verify_checkpoint
 from glasslog.light.transition_search import follow_policy
-from glasslog.membership import read_genesis
-from glasslog.policy import Policy
+from glasslog.trust.policy import Policy
 from glasslog_cli.verify.audit import show_audit_progress, show_progress
 from glasslog_host.errors import OperatingError, StoreError
-from glasslog_host.genesis_file import NetworkGenesis
+from glasslog_host.files.genesis_file import NetworkGenesis
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig
 from glasslog_reader._log_view import LogView

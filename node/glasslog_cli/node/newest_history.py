@@ -12,17 +12,17 @@ from pathlib import Path
 import trio
 
 from glasslog.bundle.model_proof import PROOF_NAME
-from glasslog.checkpoint import Checkpoint
 from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.effects import CosignIntent
-from glasslog.entry import Genesis
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import Note
 from glasslog.errors import ProtocolError
-from glasslog.signed_note import Note
-from glasslog.witness_protocol import format_request, read_size
+from glasslog.ledger.entry import Genesis
+from glasslog.trust.witness_protocol import format_request, read_size
 from glasslog_cli.node.log_copies import is_public
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.http_messages import NoResponseError
-from glasslog_host.last_checkpoint import locate_last_checkpoint, read_last_size
+from glasslog_host.files.last_checkpoint import locate_last_checkpoint, read_last_size
+from glasslog_host.http.http_messages import NoResponseError
 from glasslog_node.config import NodeConfig
 from glasslog_reader._checkpoint_files import read_checkpoint
 from glasslog_reader._seen_log import read_seen_checkpoints

@@ -13,14 +13,14 @@ import typer
 
 from glasslog.bundle.builder import export_tlog_proof
 from glasslog.bundle.encoding import PUBLISHER_HEAD, Bundle, PublisherBundle, entry_bundle, is_dated
-from glasslog.statement import ENVELOPE_TYPE
+from glasslog.encoding.statement import ENVELOPE_TYPE
 from glasslog_api.proof_bundles import make_from_log
 from glasslog_cli.node.client import NodeClient, connect, find_policy, locate
 from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOption, location_option
 from glasslog_cli.output import print_json, print_line
 from glasslog_host.contexts import resolve_publisher
 from glasslog_host.errors import RequestError, refuse
-from glasslog_host.output_files import write_output
+from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
 
 _UNSIGNED = "It shows that a quorum logged the entry, but not that the author signed it"

@@ -17,7 +17,7 @@ from glasslog_cli.node.client import NodeClient, connect_admin
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_result
 from glasslog_host.errors import OperatingError, RequestError, as_operating, refuse
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import in_utf8
 
@@ -179,8 +179,8 @@ def check_domain(label: str, identifier: str) -> None:
     Raises:
         OperatingError: RELAY-08.
     """
-    from glasslog_host.http_client import ConnectionPool
-    from glasslog_host.http_messages import NoResponseError
+    from glasslog_host.http.http_client import ConnectionPool
+    from glasslog_host.http.http_messages import NoResponseError
 
     url = WELL_KNOWN.format(label)
     if not label.rpartition(".")[2][:1].isalpha():

@@ -8,17 +8,17 @@ from pathlib import Path
 from typing import NoReturn
 
 from glasslog.consensus.effects import CosignIntent
-from glasslog.membership import Membership
-from glasslog.policy import make_policy
-from glasslog.signed_note import Note
-from glasslog.timestamps import format_timestamp
+from glasslog.crypto.signed_note import Note
+from glasslog.ledger.membership import Membership
+from glasslog.ledger.timestamps import format_timestamp
+from glasslog.trust.policy import make_policy
 from glasslog_cli.node import newest_history
 from glasslog_cli.node.log_copies import Trust, read_copy_genesis, stage_audited
 from glasslog_cli.node.newest_history import Source
 from glasslog_cli.output import print_error
 from glasslog_host.errors import OperatingError, as_operating, refuse
-from glasslog_host.genesis_file import NetworkGenesis, load_genesis
-from glasslog_host.last_checkpoint import find_signing_time
+from glasslog_host.files.genesis_file import NetworkGenesis, load_genesis
+from glasslog_host.files.last_checkpoint import find_signing_time
 from glasslog_host.shell_commands import format_command
 from glasslog_host.unchecked_witnesses import skip_witnesses
 from glasslog_node.config import NodeConfig, list_tokens, load_config

@@ -19,7 +19,7 @@ import trio
 import typer
 
 from glasslog.codes import list_families
-from glasslog.statement import encode_statement
+from glasslog.encoding.statement import encode_statement
 from glasslog_cli.node.client import connect, connect_admin
 from glasslog_cli.node.submit import wait_until_published
 from glasslog_cli.options import ConfigOption, JsonFlag
@@ -69,7 +69,7 @@ def prepare_downgrade(config: ConfigOption, json: JsonFlag = False) -> None:
 
     The running node withdraws its declaration that it votes by the clock rule, which older releases do not follow.
     """
-    from glasslog_host.genesis_file import load_genesis
+    from glasslog_host.files.genesis_file import load_genesis
     from glasslog_node.submission.voting_rules_declaration import withdrawal_of_rules
 
     settings = load_config(config)

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from glasslog.gate.rejections_and_waivers import format_query, read_waivers
-from glasslog.plurals import count_of
 from glasslog.sealing.commitments import SEALED_ITEM
+from glasslog.text.plurals import count_of
 from glasslog_cli.node.client import NodeClient, connect_to_submit, locate
 from glasslog_cli.options import AsIs, AuthorName, DryRun, JsonFlag, OptionalConfig, TokenOption, UrlOption, Waivers
 from glasslog_cli.output import print_error, print_json, print_line, print_result

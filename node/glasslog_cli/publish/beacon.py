@@ -11,10 +11,10 @@ from typing import Annotated
 
 import typer
 
-from glasslog.entry import StatementEntry, decode_leaf
+from glasslog.encoding.statement import decode_statement
+from glasslog.ledger.entry import StatementEntry, decode_leaf
+from glasslog.ledger.timestamps import format_timestamp
 from glasslog.predicates.watermark import Beacon
-from glasslog.statement import decode_statement
-from glasslog.timestamps import format_timestamp
 from glasslog_cli.options import DryRun, JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.publish.destination import Destination, NodeAddress, TokenFile, emit

@@ -16,21 +16,21 @@ from typing import TYPE_CHECKING, Annotated, Any, Protocol
 
 import typer
 
-from glasslog.plurals import count_of
+from glasslog.text.plurals import count_of
 from glasslog_cli.options import AsIs, AuthorName, DryRun, JsonFlag, Waivers, with_options
 from glasslog_cli.output import print_document, print_error, print_json, print_line, print_lines, print_text
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_host.contexts import PolicyUsed, resolve_node
 from glasslog_host.errors import OperatingError, as_operating
-from glasslog_host.output_files import write_output
+from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._node_address import NodeAddress as Address
 from glasslog_lab._node_address import find_node, format_node_command
 
 if TYPE_CHECKING:
+    from glasslog.encoding.statement import Statement
     from glasslog.gate.rejections_and_waivers import Waive
     from glasslog.rule_versions import Rules
-    from glasslog.statement import Statement
     from glasslog_api.attest.attestation_lookup import LookupSources
     from glasslog_lab.client import Receipt
 
@@ -236,8 +236,8 @@ def _encode(statements: Sequence[Statement], to: Destination) -> list[bytes]:
     Raises:
         ProtocolError: STMT-nn if a statement cannot be encoded.
     """
+    from glasslog.encoding.statement import encode_statement
     from glasslog.errors import ProtocolError
-    from glasslog.statement import encode_statement
 
     try:
         return [encode_statement(statement) for statement in statements]
@@ -265,7 +265,7 @@ def emit_test_result(
 
     ``finding`` is None if no examiner is known, and the exit ``status`` colours the verdict. Raises as ``emit``.
     """
-    from glasslog.statement import to_json
+    from glasslog.encoding.statement import to_json
 
     value = {**tested.to_value(), "trust_policy": policy.to_value()}
     if to.as_json and not to.is_named:
@@ -318,7 +318,7 @@ def _show(items: Sequence[bytes], to: Destination, beside: Mapping[str, Any]) ->
 
 def _format(suffix: str, statements: Sequence[Statement], items: Sequence[bytes]) -> bytes:
     """Serialise statements in the format that a file suffix selects."""
-    from glasslog.statement import to_json
+    from glasslog.encoding.statement import to_json
 
     if suffix == ".cbor":
         return b"".join(items)

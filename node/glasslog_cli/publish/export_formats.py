@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING, Annotated, cast
 
 import typer
 
-from glasslog.statement import Statement, to_json
+from glasslog.encoding.statement import Statement, to_json
 from glasslog_api.attest.attestation_lookup import FILE_BYTES_MAX, parse_statements, read_file
 from glasslog_cli.options import OutputOrStdout, location_argument, with_headings
 from glasslog_cli.output import print_document, print_error
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import read_small
-from glasslog_host.output_files import write_output
+from glasslog_host.files.file_io import read_small
+from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import on_one_line
 
@@ -102,7 +102,7 @@ def _gather_inputs(
 ) -> tuple[list[Statement], list[LoggedStatement]]:
     """Return all input statements, and separately those that were read from a log or a bundle."""
     from glasslog.bundle.encoding import is_bundle
-    from glasslog.policy import select_validators
+    from glasslog.trust.policy import select_validators
     from glasslog_api.proof_bundles import make_from_log
     from glasslog_lab._verified_attestations import read_logged, read_trust_policy
 

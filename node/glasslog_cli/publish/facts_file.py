@@ -14,6 +14,7 @@ from pathlib import Path
 from textwrap import wrap
 from typing import Any, cast, get_args
 
+from glasslog.encoding.statement import JSON_BYTES_MAX, STATEMENT_TYPE, Statement, from_json
 from glasslog.errors import DecodeError
 from glasslog.predicates import field_types, schema
 from glasslog.predicates.base import Predicate, Subject
@@ -21,10 +22,9 @@ from glasslog.predicates.pin import Commit
 from glasslog.predicates.registry import list_misspelt
 from glasslog.predicates.schema import ValueKind, list_members
 from glasslog.predicates.watermark import Random
-from glasslog.statement import JSON_BYTES_MAX, STATEMENT_TYPE, Statement, from_json
 from glasslog_api.attest.references import parse_resource
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import TextError, parse_table
 from glasslog_lab._locations import is_url, mask_credentials, resolve
 

@@ -8,14 +8,14 @@ from typing import Annotated
 
 import typer
 
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.model import Model
-from glasslog.statement import Statement
 from glasslog_api.attest.attestation_lookup import read_statements
 from glasslog_cli.options import location_option
 from glasslog_cli.output import print_error
 from glasslog_cli.publish.destination import Destination, emit, find_rules, publish_option, with_destination
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import cannot_write, write_atomically
+from glasslog_host.files.file_io import cannot_write, write_atomically
 from glasslog_host.text_files import on_one_line
 from glasslog_lab._formats.import_result import Imported
 

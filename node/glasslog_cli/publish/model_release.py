@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from glasslog.plurals import count_of
+from glasslog.text.plurals import count_of
 from glasslog_cli.options import AsIs, JsonFlag, TokenOption, Waivers, location_argument, location_option, with_headings
 from glasslog_cli.output import print_error, print_json, print_lines, print_prompt
 from glasslog_cli.publish.release_summary import describe_publication, is_summarised

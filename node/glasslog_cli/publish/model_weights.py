@@ -13,8 +13,8 @@ from glasslog_cli.options import JsonFlag, LookedUpIn, TrustedIn, location_argum
 from glasslog_cli.output import print_error, print_json, print_line, print_result
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import read_small
-from glasslog_host.output_files import write_output
+from glasslog_host.files.file_io import read_small
+from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab._locations import Location, as_location, is_url
@@ -23,7 +23,7 @@ from glasslog_lab._progress import show_reading, show_stages
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from glasslog.tensors import Tensor
+    from glasslog.weights.tensors import Tensor
     from glasslog_lab._digest_cache import Cache
     from glasslog_lab._weights.diff import Closeness, Difference
     from glasslog_lab._weights.model_identity import KnownModel
@@ -253,7 +253,7 @@ def prove_tensor(
     json: JsonFlag = False,
 ) -> None:
     """Write a proof that a tensor is part of a model, without disclosing the other tensors."""
-    from glasslog.tensor_proofs import prove_tensor as make_proof
+    from glasslog.weights.tensor_proofs import prove_tensor as make_proof
 
     location = as_location(path, weights_only=main is None)
     side = _read_side(location, main=main, follow=follow_links, cache=cache)
@@ -282,8 +282,8 @@ def verify_tensor(
 ) -> None:
     """Verify offline that a tensor is part of a model, and optionally that given bytes are that tensor."""
     from glasslog.errors import ProtocolError
-    from glasslog.tensor_proofs import PROOF_BYTES_MAX, TensorProof
-    from glasslog.tensor_proofs import verify_tensor as verify
+    from glasslog.weights.tensor_proofs import PROOF_BYTES_MAX, TensorProof
+    from glasslog.weights.tensor_proofs import verify_tensor as verify
     from glasslog_lab._weights.model_identity import read_root
 
     trusted = read_root(root, statement)

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from glasslog.plurals import count_of
-from glasslog.quoting import quote_name, quote_source, quote_text
+from glasslog.text.plurals import count_of
+from glasslog.text.quoting import quote_name, quote_source, quote_text
 from glasslog_cli.options import JsonFlag, TokenOption, Waivers, location_argument, with_headings
 from glasslog_cli.output import format_row, print_json, print_lines
 from glasslog_cli.publish.model_release import NodeOption, Terminal, reporting_errors

@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Annotated, cast
 
 import typer
 
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.field_types import RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.schema import dump_record
 from glasslog.predicates.training import TrainingRun
-from glasslog.statement import Statement
 from glasslog_api.attest.attestation_lookup import LookupSources
 from glasslog_api.attest.references import References
 from glasslog_cli.options import JsonFlag, LookedUpIn, TrustedIn, location_option

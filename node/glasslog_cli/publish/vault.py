@@ -15,15 +15,22 @@ import typer
 
 from glasslog.bundle.disclosure import check_openings, disclosure_statement, open_bundle
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, entry_bundle
+from glasslog.encoding.statement import (
+    JSON_BYTES_MAX,
+    Statement,
+    decode_statement,
+    encode_statement,
+    from_json,
+    to_json,
+)
 from glasslog.errors import ProtocolError
-from glasslog.plurals import count_of
 from glasslog.publishers.statements import make_sealed
 from glasslog.sealing import sealed_evaluation_thresholds
 from glasslog.sealing.commitments import SEALED_ITEM, FieldOpening, StatementOpening, open_field
 from glasslog.sealing.disclosure_encryption import ENVELOPE_BYTES_MAX, Reader, ReaderKey
 from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, encode_openings, select_opening
 from glasslog.sealing.publisher_commitments import SealedLeaf, read_sealed_leaf
-from glasslog.statement import JSON_BYTES_MAX, Statement, decode_statement, encode_statement, from_json, to_json
+from glasslog.text.plurals import count_of
 from glasslog_cli.options import AsIs, JsonFlag, Waivers
 from glasslog_cli.output import (
     print_document,
@@ -38,7 +45,7 @@ from glasslog_cli.publish.destination import Destination, check_items, emit, wit
 from glasslog_host.contexts import describe_policy, find_selected
 from glasslog_host.entry_preview import show_entry
 from glasslog_host.errors import OperatingError, RequestError, as_operating
-from glasslog_host.file_io import make_private_folder, read_small, write_private
+from glasslog_host.files.file_io import make_private_folder, read_small, write_private
 from glasslog_host.shell_commands import format_command, quote_word
 from glasslog_host.text_files import in_utf8
 from glasslog_lab._node_address import format_node_command

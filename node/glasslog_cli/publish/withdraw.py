@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from glasslog.quoting import quote_source, quote_title
+from glasslog.text.quoting import quote_source, quote_title
 from glasslog_cli.options import JsonFlag, TokenOption, Waivers, with_headings
 from glasslog_cli.output import format_row, print_error, print_json, print_lines, print_prompt
 from glasslog_cli.publish.model_release import NodeOption, reporting_errors

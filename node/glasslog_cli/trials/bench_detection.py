@@ -12,8 +12,8 @@ import typer
 from glasslog_cli.investigate.fingerprint import require_numpy
 from glasslog_cli.options import JsonFlag, location_option
 from glasslog_cli.output import print_error, print_json, print_line, print_lines
+from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_host.install_command_hints import lacks_package
-from glasslog_host.temporary_files import temporary_folder
 
 if TYPE_CHECKING:
     from glasslog_trials.bench.overlap import OverlapEstimate

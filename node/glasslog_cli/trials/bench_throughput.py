@@ -14,7 +14,7 @@ import typer
 
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line
-from glasslog_host.temporary_files import temporary_folder
+from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_trials.bench.audit import AuditResult, measure_audits
 from glasslog_trials.bench.load_generator import Load, LoadResult, measure
 from glasslog_trials.bench.publishers import measure_publishers

@@ -18,8 +18,8 @@ import typer
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import cannot_write
-from glasslog_host.temporary_files import temporary_folder
+from glasslog_host.files.file_io import cannot_write
+from glasslog_host.files.temporary_files import temporary_folder
 
 if TYPE_CHECKING:
     from glasslog_trials.bench.wan.scenarios import Result, Setup, Transfer

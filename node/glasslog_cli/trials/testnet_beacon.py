@@ -12,13 +12,13 @@ from contextlib import suppress
 
 import trio
 
-from glasslog.entry import STATEMENT_START, StatementEntry, decode_leaf
+from glasslog.encoding.statement import ENVELOPE_TYPE, decode_statement
 from glasslog.errors import ProtocolError
+from glasslog.ledger.entry import STATEMENT_START, StatementEntry, decode_leaf
 from glasslog.predicates.publishers import Envelope
 from glasslog.predicates.watermark import WatermarkCommitment
 from glasslog.predicates.weight_watermark import WeightWatermarkCommitment
 from glasslog.publishers.statements import unwrap
-from glasslog.statement import ENVELOPE_TYPE, decode_statement
 from glasslog_cli.publish.beacon import list_beacons, open_own_log
 from glasslog_host.errors import OperatingError, StoreError
 from glasslog_lab._detection.watermark.randomness_beacon_publisher import (

@@ -25,12 +25,12 @@ from glasslog_cli.verify.model_options import ModelOptions
 from glasslog_host.advice import fit_error
 from glasslog_host.contexts import PolicyUsed, describe_policy, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import in_utf8
 
 if TYPE_CHECKING:
-    from glasslog.policy import Policy
+    from glasslog.trust.policy import Policy
 
 Outcome: TypeAlias = "tuple[dict[str, object], list[str]]"
 """A verification result: a JSON object and lines of text."""
@@ -495,7 +495,7 @@ def _refuse_unknown(given: _ProofInput) -> None:
 
 
 def _parse_policy(given: _ProofInput) -> Policy:
-    from glasslog.policy import Policy
+    from glasslog.trust.policy import Policy
     from glasslog_reader._trust_files import about_file, read_policy_file
 
     with about_file(given.trusted):
@@ -508,9 +508,9 @@ def _verify_note(given: _ProofInput) -> Outcome:
 
 
 def _verify_tlog_proof(given: _ProofInput) -> Outcome:
+    from glasslog.crypto.merkle import hash_leaf
     from glasslog.limits import LEAF_BYTES_MAX
-    from glasslog.merkle import hash_leaf
-    from glasslog.tlog_proof import TlogProof
+    from glasslog.trust.tlog_proof import TlogProof
 
     given.need(given.content, "add --content with the entry, as written by `glasslog log prove --leaf FILE`")
     assert given.content is not None

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from glasslog.independence import name_jurisdiction
-from glasslog.plurals import count_of
-from glasslog.sentences import format_log_indices, say
+from glasslog.ledger.independence import name_jurisdiction
+from glasslog.text.plurals import count_of
+from glasslog.text.sentences import format_log_indices, say
 from glasslog_cli.options import Against, EvidenceOut, JsonFlag, PolicyOption
 from glasslog_cli.output import EXIT_UNABLE, print_error, print_json
 from glasslog_cli.verdicts import name_state, print_with_verdict
@@ -26,9 +26,9 @@ if TYPE_CHECKING:
     from glasslog.audit import Report
     from glasslog.audit.listener_groups import GrowthCounter
     from glasslog.claims import Answer
-    from glasslog.claims.rule_engine import Result
-    from glasslog.claims.verdicts import Judgement
-    from glasslog.timestamps import Date
+    from glasslog.claims.rules.rule_engine import Result
+    from glasslog.claims.rules.verdicts import Judgement
+    from glasslog.ledger.timestamps import Date
     from glasslog_api.arguments import OnProgress
 
 _DATED = 2  # the most log indices of a finding that are printed with dates; JSON dates all
@@ -223,7 +223,7 @@ def _newest(report: Report) -> str:
 
 
 def _published(report: Report) -> str:
-    from glasslog.timestamps import format_timestamp
+    from glasslog.ledger.timestamps import format_timestamp
 
     if report.published_root is None:
         return "no valid checkpoint matches the leaves that were read"

@@ -5,13 +5,13 @@ from __future__ import annotations
 from json import dumps, loads
 from typing import TYPE_CHECKING
 
-from glasslog.independence import name_jurisdiction
-from glasslog.statement import ENVELOPE_TYPE, to_json
-from glasslog.timestamps import format_timestamp
+from glasslog.encoding.statement import ENVELOPE_TYPE, to_json
+from glasslog.ledger.independence import name_jurisdiction
+from glasslog.ledger.timestamps import format_timestamp
 
 if TYPE_CHECKING:
     from glasslog.bundle.verifier import Verified
-    from glasslog.codec import Value
+    from glasslog.encoding.codec import Value
 
 REVOCATION_CHECKED = "valid when the entry was logged, and not disowned since"
 REVOCATION_UNCHECKED = (

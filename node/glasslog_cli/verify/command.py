@@ -14,7 +14,7 @@ from glasslog_api.verify.start.accepted_model import VerifiedFiles
 from glasslog_cli.output import print_error
 from glasslog_host.command_handover import replace_process
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import describe_os_error
+from glasslog_host.files.file_io import describe_os_error
 from glasslog_host.text_files import quote
 
 if TYPE_CHECKING:

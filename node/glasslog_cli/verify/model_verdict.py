@@ -6,10 +6,10 @@ import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from glasslog.claims.objections import NOTES_OF_WITHDRAWALS, Code, Level
-from glasslog.independence import Kind
+from glasslog.claims.verdict.objections import NOTES_OF_WITHDRAWALS, Code, Level
+from glasslog.ledger.independence import Kind
 from glasslog.predicates.pin import DESCRIPTION_CHARACTERS_MAX
-from glasslog.quoting import quote_name, quote_source, quote_text, quote_title
+from glasslog.text.quoting import quote_name, quote_source, quote_text, quote_title
 from glasslog_api.verify.result import (
     REFUSED,
     AllowlistUsed,

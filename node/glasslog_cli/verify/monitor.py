@@ -23,7 +23,7 @@ from glasslog_cli.output import (
     print_text,
 )
 from glasslog_cli.stop_signals import until_stopped
-from glasslog_host.file_io import describe_os_error
+from glasslog_host.files.file_io import describe_os_error
 
 if TYPE_CHECKING:
     from glasslog_api.monitor.outbox import Queued

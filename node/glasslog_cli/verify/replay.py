@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 import typer
 
-from glasslog.plurals import count_of
+from glasslog.text.plurals import count_of
 from glasslog_cli.options import location_option, with_headings, with_options
 from glasslog_cli.output import print_error, print_result
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
@@ -23,8 +23,8 @@ from glasslog_host.shell_commands import format_command
 from glasslog_lab.recorder._attestations import replay_statement
 from glasslog_lab.recorder._environment import KEYS, SAME_RUN, describe_environment
 from glasslog_lab.recorder._journal import Journal, list_journals, read_journal, read_start
-from glasslog_lab.recorder._replay import ReplayOutcome, draw_sample, load_function, replay_run, replay_sample
-from glasslog_lab.recorder._replay_plan import UnableError
+from glasslog_lab.recorder._replay.plan import UnableError
+from glasslog_lab.recorder._replay.segments import ReplayOutcome, draw_sample, load_function, replay_run, replay_sample
 
 if TYPE_CHECKING:
     from glasslog_lab.recorder._kit import Kit
@@ -200,9 +200,9 @@ def _replay_command(
 ) -> tuple[ReplayOutcome, Sameness, tuple[bytes, ...]]:
     from glasslog_api.replay.datasets import match_datasets
     from glasslog_lab.recorder._kit import kit_path, read_kit
-    from glasslog_lab.recorder._kit_staging import list_data_files
-    from glasslog_lab.recorder._replay_command import CommandReplay
-    from glasslog_lab.recorder._sandbox import check_sandbox
+    from glasslog_lab.recorder._replay.command import CommandReplay
+    from glasslog_lab.recorder._replay.kit_staging import list_data_files
+    from glasslog_lab.recorder._replay.sandbox import check_sandbox
 
     if options.sandbox is not None and options.no_sandbox:
         refuse("REPLAY-08", "--sandbox and --no-sandbox contradict each other", "give only one")

@@ -7,13 +7,13 @@ from dataclasses import dataclass
 from hashlib import sha256
 from pathlib import Path
 
-from glasslog.cose import parse_signed_statement
-from glasslog.entry import SIGNED_START
-from glasslog.policy import Bft, Policy
+from glasslog.crypto.cose import parse_signed_statement
+from glasslog.ledger.entry import SIGNED_START
 from glasslog.scitt.receipt import Signers, count_signers
 from glasslog.scitt.receipt_keys import KEYRING_BYTES_MAX, ReceiptKey, parse_keyring
 from glasslog.scitt.transparent_statement import CWT_CLAIMS, ISS, SUB, TransparentStatement
-from glasslog_host.file_io import read_small
+from glasslog.trust.policy import Bft, Policy
+from glasslog_host.files.file_io import read_small
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import pasted_lines
 from glasslog_reader._trust_files import about_file, read_policy_file

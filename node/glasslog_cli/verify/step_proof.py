@@ -12,7 +12,7 @@ import typer
 from glasslog_cli.options import JsonFlag, location_option
 from glasslog_cli.output import print_result
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import quote
 
 if TYPE_CHECKING:

@@ -8,13 +8,13 @@ from hashlib import sha256
 from itertools import islice
 from pathlib import Path
 
+from glasslog.encoding.statement import JSON_BYTES_MAX, STATEMENT_TYPE, Statement, from_json
 from glasslog.errors import DecodeError
 from glasslog.limits import SUBJECTS_MAX
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import ORDER, RECORDS
-from glasslog.statement import JSON_BYTES_MAX, STATEMENT_TYPE, Statement, from_json
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import in_utf8
 from glasslog_lab._datasets.dataset_digests import DatasetMeasurement
 from glasslog_lab._datasets.facts import MEASURED, Facts

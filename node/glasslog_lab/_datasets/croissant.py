@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from unicodedata import normalize
 
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import quote
 from glasslog_lab._file_names import UnicodeNames
 

@@ -22,8 +22,8 @@ from blake3 import blake3
 
 from glasslog.records import SECRET_BYTES, Blinding
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import read_small, write_atomically
-from glasslog_host.file_permissions import advise_privacy, is_private
+from glasslog_host.files.file_io import read_small, write_atomically
+from glasslog_host.files.file_permissions import advise_privacy, is_private
 from glasslog_host.text_files import in_utf8, quote
 from glasslog_lab._datasets.chunks import FILE_OPENING_BYTES, DigestOptions, Job, digest_job
 from glasslog_lab._datasets.croissant import Croissant, DeclaredFile, DigestCheck, open_croissant

@@ -13,12 +13,12 @@ from decimal import Decimal, InvalidOperation
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeAlias, cast
 
-from glasslog.codec import Map
+from glasslog.encoding.codec import Map
 from glasslog.errors import DecodeError
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.schema import list_members, list_unknown
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import TextError, parse_table, quote
 from glasslog_lab._datasets.croissant import Croissant
 

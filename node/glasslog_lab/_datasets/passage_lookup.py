@@ -17,7 +17,7 @@ from glasslog.predicates.field_types import RECORDS
 from glasslog.records import Inclusion
 from glasslog.records.digests import DIGEST_BYTES
 from glasslog.records.text_lookup_messages import Asked, TextAnswer
-from glasslog.sentences import say
+from glasslog.text.sentences import say
 from glasslog_lab._datasets.text_lookup import TextQuery, TextVerdict, digest_text, interpret_answer
 
 _MATCHES_MIN = 4  # n-grams, which span at least 20 words

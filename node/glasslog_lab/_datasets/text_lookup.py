@@ -16,7 +16,7 @@ from glasslog.predicates.field_types import RECORDS
 from glasslog.records import Exclusion, Inclusion, record_digest
 from glasslog.records.text_lookup_messages import Asked, TextAnswer
 from glasslog.records.unicode import is_newer
-from glasslog.sentences import say
+from glasslog.text.sentences import say
 from glasslog_lab._datasets.index.index_file import DatasetFile, IndexMetadata
 from glasslog_lab._datasets.record_digests import NORMAL_FORM, TEXT_BYTES_MAX, digest_normal
 

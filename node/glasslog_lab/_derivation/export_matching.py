@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from glasslog.tensors import Tensor
+from glasslog.weights.tensors import Tensor
 from glasslog_lab._derivation.recipe import FLOATS, Recipe, Shape, key_of
 from glasslog_lab._derivation.recipe_planner import Draft
 from glasslog_lab._derivation.run_states import State

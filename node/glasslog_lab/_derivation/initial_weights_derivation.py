@@ -7,11 +7,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import TENSORS, Commitment
 from glasslog.predicates.model import Model
-from glasslog.statement import Statement
-from glasslog.tensors import Tensor, sort_tensors
+from glasslog.weights.tensors import Tensor, sort_tensors
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._derivation.recipe import FLOATS, TensorSet

@@ -12,7 +12,7 @@ from math import isfinite
 from typing import Any, NamedTuple
 from typing import cast as as_type
 
-from glasslog.tensors import Tensor
+from glasslog.weights.tensors import Tensor
 from glasslog_host.text_files import quote
 from glasslog_lab._derivation.recipe import FLOATS, Node, cast, find_rank, key_of, lora, transpose
 from glasslog_lab._derivation.recipe_evaluation import Evaluator, MismatchError

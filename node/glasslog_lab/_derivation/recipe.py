@@ -8,10 +8,10 @@ from functools import cached_property
 from math import isfinite, prod
 from typing import Any, NamedTuple, NoReturn, TypeAlias
 
-from glasslog import codec
+from glasslog.encoding import codec
 from glasslog.errors import ProtocolError
-from glasslog.tensor_proofs import decode_list, encode_list
-from glasslog.tensors import Tensor, content_root
+from glasslog.weights.tensor_proofs import decode_list, encode_list
+from glasslog.weights.tensors import Tensor, content_root
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab._weights.readers.dtypes import BITS
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from glasslog.tensors import Tensor
+from glasslog.weights.tensors import Tensor
 from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
 from glasslog_lab._derivation.lora_merges import AdapterConfig, Merges, list_adapted

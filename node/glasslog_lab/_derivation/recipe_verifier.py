@@ -13,7 +13,7 @@ from typing import Literal
 
 from glasslog.predicates.field_types import TENSORS, Commitment
 from glasslog.predicates.model import Derivation
-from glasslog.tensors import Tensor
+from glasslog.weights.tensors import Tensor
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._derivation.recipe import Key, Node, Recipe, cast, key_of, refuse_recipe

@@ -10,7 +10,7 @@ from pathlib import Path
 from glasslog.custody import Record, Segment, StepProof, prove_step
 from glasslog.predicates.field_types import HEAD, TENSORS, Commitment
 from glasslog.predicates.model import RecordedState
-from glasslog.tensors import Tensor, sort_tensors
+from glasslog.weights.tensors import Tensor, sort_tensors
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._derivation import tensor_list_guessing

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from glasslog.predicates.model import EXPORT
-from glasslog.tensors import Tensor
+from glasslog.weights.tensors import Tensor
 from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
 from glasslog_lab._derivation.export_matching import compare_export

@@ -13,8 +13,8 @@ from functools import lru_cache
 from typing import TypeAlias
 from urllib.parse import unquote
 
-from glasslog import merkle
-from glasslog.tensors import Tensor
+from glasslog.crypto import merkle
+from glasslog.weights.tensors import Tensor
 from glasslog_lab._derivation.tensor_names import PEFT_PREFIX, list_splits, parse_lora, plain
 from glasslog_lab._weights.model_digests import ModelMeasurement
 

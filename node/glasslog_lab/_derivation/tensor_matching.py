@@ -8,7 +8,7 @@ from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, S
 from itertools import permutations
 from typing import TypeAlias
 
-from glasslog.tensors import Tensor
+from glasslog.weights.tensors import Tensor
 from glasslog_lab._derivation.recipe import (
     FLOATS,
     PARTS_MAX,

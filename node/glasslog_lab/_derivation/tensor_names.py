@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from functools import lru_cache
 from typing import NamedTuple
 
-from glasslog.tensors import Tensor
+from glasslog.weights.tensors import Tensor
 
 PEFT_PREFIX = "base_model.model."
 STATISTICS = ("running_mean", "running_var", "num_batches_tracked")

@@ -8,7 +8,7 @@ from functools import cached_property
 from blake3 import blake3
 
 from glasslog.predicates.model import EXPORT_FORMATS
-from glasslog.tensors import Tensor
+from glasslog.weights.tensors import Tensor
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._derivation.recipe import TensorSet

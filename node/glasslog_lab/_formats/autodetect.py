@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from glasslog.rule_versions import FIRST, Rules
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import in_utf8
 from glasslog_lab._formats import mlflow, wandb
 from glasslog_lab._formats.croissant import import_croissant

@@ -13,6 +13,7 @@ from hashlib import sha256
 from typing import Any
 from uuid import NAMESPACE_URL, uuid5
 
+from glasslog.encoding.statement import Statement
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Subject, list_subjects, statement_id
 from glasslog.predicates.dataset import Dataset
@@ -22,7 +23,6 @@ from glasslog.predicates.model import Model, RecordedState
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
-from glasslog.statement import Statement
 from glasslog_host.errors import OperatingError
 
 

@@ -22,7 +22,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa
 from cryptography.hazmat.primitives.asymmetric.utils import Prehashed
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import read_small, write_atomically
+from glasslog_host.files.file_io import read_small, write_atomically
 from glasslog_lab._strict_json import refusal
 
 _MAKE_ONE = ""  # use the default next step of EXPORT-04

@@ -14,9 +14,9 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO, NamedTuple, Protocol, TypeVar, cast
 
-from glasslog.plurals import count_of
+from glasslog.text.plurals import count_of
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import cannot_read, open_plain
+from glasslog_host.files.file_io import cannot_read, open_plain
 from glasslog_lab._digest_algorithms import DIGEST_HEX, WEAK_DIGESTS
 from glasslog_lab._file_listing import Place, find_size
 from glasslog_lab._file_names import UnicodeNames, locate

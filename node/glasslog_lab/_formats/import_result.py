@@ -13,7 +13,7 @@ from enum import StrEnum
 from hashlib import sha256
 from typing import Any
 
-from glasslog.statement import Statement
+from glasslog.encoding.statement import Statement
 from glasslog_lab._strict_json import Json
 
 WEAK_CLAIMS = "digests in it are MD5 or shorter: claims that name nothing; hash the files and attest those"

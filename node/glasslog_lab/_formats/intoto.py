@@ -11,12 +11,12 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import cast
 
+from glasslog.encoding.statement import STATEMENT_TYPE, Statement, encode_statement, from_json
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import DigestSet
 from glasslog.predicates.training import TrainingRun
 from glasslog.rule_versions import FIRST, Rules
-from glasslog.statement import STATEMENT_TYPE, Statement, encode_statement, from_json
 from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.bom import drop_empty, hex_digests
 from glasslog_lab._formats.dsse import (

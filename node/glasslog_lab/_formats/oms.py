@@ -22,7 +22,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEAD
-from glasslog.statement import STATEMENT_TYPE
+from glasslog.encoding.statement import STATEMENT_TYPE
 from glasslog_host.errors import OperatingError
 from glasslog_lab._file_listing import Place, find_size
 from glasslog_lab._file_names import UnicodeNames, escapes_folder

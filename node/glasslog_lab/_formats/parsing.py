@@ -16,7 +16,7 @@ from graphlib import CycleError, TopologicalSorter
 from pathlib import Path, PurePosixPath
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_lab._digest_algorithms import DIGEST_HEX
 from glasslog_lab._file_names import escapes_folder, is_name
 from glasslog_lab._locations import list_link_targets

@@ -19,7 +19,7 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ed25519
 
 from glasslog.rule_versions import FIRST, Rules
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_lab._file_listing import Place, find_size
 from glasslog_lab._formats.certificates import describe_identity, read_certificate, verify_chain
 from glasslog_lab._formats.dsse import read_envelope, read_payload, require_intoto

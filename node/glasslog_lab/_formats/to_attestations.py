@@ -17,6 +17,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any, Literal, TypeAlias
 
+from glasslog.encoding.statement import Statement
 from glasslog.errors import DecodeError
 from glasslog.limits import SUBJECTS_MAX
 from glasslog.predicates.base import Subject, list_subjects, statement_id
@@ -25,7 +26,6 @@ from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.field_types import STATEMENT, Commitment, File, Resource
 from glasslog.predicates.import_record import ImportedRun, ImportRecord
 from glasslog.predicates.model import Model
-from glasslog.statement import Statement
 from glasslog_host.errors import OperatingError
 from glasslog_lab._digest_algorithms import WEAK_DIGESTS
 from glasslog_lab._formats.import_result import (

@@ -16,11 +16,11 @@ import json
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from glasslog.identity import Ed25519Key
+from glasslog.crypto.identity import Ed25519Key
 from glasslog.predicates.publishers import is_publisher_name
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import read_small, write_private
-from glasslog_host.key_files import Purpose, SecretKey, create_keys_folder, encode_key, key_path, read_key
+from glasslog_host.files.file_io import read_small, write_private
+from glasslog_host.keys.key_files import Purpose, SecretKey, create_keys_folder, encode_key, key_path, read_key
 
 SETTINGS_FILE = "publisher.json"
 POLICY_FILE = "policy"

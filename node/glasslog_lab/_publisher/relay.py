@@ -16,16 +16,16 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from glasslog.bundle.encoding import entry_bundle
+from glasslog.crypto.identity import Ed25519Key
+from glasslog.encoding.statement import decode_statement, encode_statement
 from glasslog.errors import ProtocolError
 from glasslog.gate.rejections_and_waivers import format_query
-from glasslog.identity import Ed25519Key
-from glasslog.plurals import count_of
 from glasslog.publishers.registry import NameRecord
 from glasslog.publishers.statements import encode_key, sign_envelope
 from glasslog.rule_versions import NEWEST
 from glasslog.sealing.commitments import SEALED_ITEM
 from glasslog.sealing.publisher_commitments import attest_item
-from glasslog.statement import decode_statement, encode_statement
+from glasslog.text.plurals import count_of
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_lab._node_connection import ClientError
 from glasslog_lab._publisher.folder import PublisherFolder

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from glasslog.codes import find_next_step, list_families
 from glasslog.publishers.statements import encode_key
-from glasslog.quoting import quote_text
+from glasslog.text.quoting import quote_text
 from glasslog_host.errors import refuse
-from glasslog_host.http_messages import HttpResponse
+from glasslog_host.http.http_messages import HttpResponse
 from glasslog_lab._node_address import NodeAddress
 from glasslog_lab._node_connection import ClientError, ForeignResponseError, NodeConnection, unexpected_response
 from glasslog_lab._publisher.folder import PublisherFolder

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, TypeAlias, TypeVar
 
-from glasslog.entry import StatementEntry, decode_leaf
+from glasslog.ledger.entry import StatementEntry, decode_leaf
 from glasslog.predicates.publishers import KeySet
 from glasslog.publishers.registry import Credit, KeySetRecord
 from glasslog.publishers.statements import decode_key

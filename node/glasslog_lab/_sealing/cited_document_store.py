@@ -19,8 +19,8 @@ from typing import NoReturn
 
 from glasslog.predicates.field_types import Resource
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import cannot_read, cannot_write, destroy, digest_file, open_plain, sync_folder
-from glasslog_host.temporary_files import temporary_file
+from glasslog_host.files.file_io import cannot_read, cannot_write, destroy, digest_file, open_plain, sync_folder
+from glasslog_host.files.temporary_files import temporary_file
 from glasslog_lab._file_names import is_name
 
 ORIGINAL_BYTES_MAX = 1 << 30

@@ -9,8 +9,8 @@ from typing import Protocol
 from cryptography.hazmat.primitives.asymmetric.mlkem import MLKEM768PublicKey
 from nacl.public import PublicKey, SealedBox
 
-from glasslog import codec
 from glasslog.bundle.disclosure import DISCLOSURE_PURPOSE, Disclosure, check_openings
+from glasslog.encoding import codec
 from glasslog.sealing.commitments import Opening
 from glasslog.sealing.disclosure_encryption import MLKEM_SEED_BYTES, X25519_BYTES, Reader, ReaderKey, make_envelope
 from glasslog.sealing.escrow import (

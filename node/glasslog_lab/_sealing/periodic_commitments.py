@@ -16,7 +16,7 @@ from typing import Any
 from glasslog.errors import DecodeError
 from glasslog.sealing.commitments import decode_item
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import destroy, make_private_folder, write_private
+from glasslog_host.files.file_io import destroy, make_private_folder, write_private
 from glasslog_lab._sealing.vault import Vault, name_item, read_private
 
 PERIOD_SECONDS = 3_600

@@ -23,14 +23,14 @@ from typing import Self
 from nacl.exceptions import CryptoError
 from nacl.secret import SecretBox
 
-from glasslog import codec
-from glasslog.codec import ArrayReader
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader
+from glasslog.encoding.statement import Statement, decode_statement
 from glasslog.errors import ProtocolError
 from glasslog.sealing.commitments import Opening
 from glasslog.sealing.field_commitments import FieldContent, WholeContent, list_fields, seal_period, seal_statement
-from glasslog.statement import Statement, decode_statement
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import (
+from glasslog_host.files.file_io import (
     PLAIN,
     cannot_read,
     cannot_write,
@@ -40,7 +40,7 @@ from glasslog_host.file_io import (
     sync_folder,
     write_private,
 )
-from glasslog_host.file_permissions import advise_privacy, is_private
+from glasslog_host.files.file_permissions import advise_privacy, is_private
 from glasslog_host.shell_commands import format_command
 
 ENTRY_DOMAIN = "glasslog/vault-entry/v1"

@@ -7,6 +7,7 @@ from dataclasses import replace
 from hashlib import sha256
 from typing import Any, Unpack
 
+from glasslog.encoding.statement import Statement
 from glasslog.errors import ProtocolError
 from glasslog.limits import SUBJECTS_MAX
 from glasslog.predicates.base import Subject
@@ -14,8 +15,7 @@ from glasslog.predicates.field_types import Commitment, File, Resource
 from glasslog.predicates.model import DEFAULT_READING, Model
 from glasslog.predicates.pin import list_root_subjects
 from glasslog.predicates.schema import LIST_ITEMS_MAX
-from glasslog.statement import Statement
-from glasslog.tensors import CONTENT_ROOT
+from glasslog.weights.tensors import CONTENT_ROOT
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._locations import Location, Where, as_location

@@ -8,7 +8,7 @@ from dataclasses import asdict
 from statistics import median
 from typing import Any
 
-from glasslog.tensors import Tensor
+from glasslog.weights.tensors import Tensor
 from glasslog_host.text_files import quote
 from glasslog_lab._derivation.tensor_names import find_layer
 from glasslog_lab._locations import Location

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 
-from glasslog.tensors import Tensor
+from glasslog.weights.tensors import Tensor
 from glasslog_lab._detection.fingerprint.matrix_sampling import flatten, list_unreadable
 from glasslog_lab._detection.weight_watermark.master import MASK, is_formula
 from glasslog_lab._locations import Location

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from glasslog.tensors import Tensor
+from glasslog.weights.tensors import Tensor
 from glasslog_host.text_files import quote
 
 CODE = "WEIGHTS-04"

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import TYPE_CHECKING, TypedDict, Unpack
 
-from glasslog.tensors import Tensor, content_root, sort_tensors
+from glasslog.weights.tensors import Tensor, content_root, sort_tensors
 from glasslog_host.errors import OperatingError
 from glasslog_host.processor_count import count_processors
 from glasslog_lab._locations import Location, Skip, Where, as_location

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import PurePosixPath
 from typing import NoReturn, TypeAlias, cast
 
-from glasslog.tensors import Tensor, content_root
+from glasslog.weights.tensors import Tensor, content_root
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import on_one_line, quote

@@ -15,9 +15,9 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
-from glasslog.tensors import Tensor
+from glasslog.weights.tensors import Tensor
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import cannot_read, read_at, read_into
+from glasslog_host.files.file_io import cannot_read, read_at, read_into
 from glasslog_host.text_files import quote
 from glasslog_lab._file_listing import READ_ONLY, FileKey, Place, stat_path, walk
 from glasslog_lab._file_listing import find_size as find_size  # noqa: PLC0414  re-exported

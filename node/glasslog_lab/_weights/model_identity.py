@@ -6,14 +6,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from glasslog.encoding.statement import JSON_BYTES_MAX, decode_statement, from_json
 from glasslog.errors import ProtocolError
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
-from glasslog.statement import JSON_BYTES_MAX, decode_statement, from_json
-from glasslog.tensor_proofs import LIST_BYTES_MAX, LIST_LABEL, decode_list
-from glasslog.tensors import Tensor, content_root
+from glasslog.weights.tensor_proofs import LIST_BYTES_MAX, LIST_LABEL, decode_list
+from glasslog.weights.tensors import Tensor, content_root
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import in_utf8, quote
 from glasslog_lab._digest_cache import Cache
 from glasslog_lab._file_names import split_suffix

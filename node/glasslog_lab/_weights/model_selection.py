@@ -9,7 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from glasslog.tensors import content_root
+from glasslog.weights.tensors import content_root
 from glasslog_host.errors import refuse
 from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import quote

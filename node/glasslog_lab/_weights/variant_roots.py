@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections import defaultdict
 from contextlib import suppress
 
-from glasslog.claims.weights_identity import cite_variant, is_whole_model, name_variant
+from glasslog.claims.index.weights_identity import cite_variant, is_whole_model, name_variant
 from glasslog.predicates.field_types import Resource
-from glasslog.tensors import Tensor, content_root
+from glasslog.weights.tensors import Tensor, content_root
 from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab._weights.readers.tensor_layout import Owner
 from glasslog_lab._weights.reading_versions import VERSIONS

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import read_small, write_durably
+from glasslog_host.files.file_io import read_small, write_durably
 from glasslog_lab._dataset_input import DatasetInput
 from glasslog_lab.recorder._journal import read_start
 

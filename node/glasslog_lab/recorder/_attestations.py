@@ -15,9 +15,10 @@ from decimal import Decimal
 from fractions import Fraction
 from typing import Any, Literal, cast
 
-from glasslog import merkle
+from glasslog.crypto import merkle
 from glasslog.custody import Event, EventKind, Record, RunStart, Segment
 from glasslog.custody.run_records import LOSS, ROWS, SHUFFLED
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import Replay, ReplayedSegment
 from glasslog.predicates.field_types import HEAD, RECORDS, STEPS, TENSORS, Commitment, Resource
@@ -31,10 +32,9 @@ from glasslog.predicates.training import (
     TrainingRun,
     TrainingSegment,
 )
-from glasslog.statement import Statement
 from glasslog_lab.recorder._environment import BATCH_FORMAT, BUDGET, DATASETS, KIT, LOSS_CURVE
 from glasslog_lab.recorder._journal import Journal
-from glasslog_lab.recorder._replay import ReplayOutcome
+from glasslog_lab.recorder._replay.segments import ReplayOutcome
 
 PUBLISHABLE = "hyperparameters", "environment", "seed"
 _SEAMS: dict[EventKind, Literal["gap", "resume", "rollback"]] = {

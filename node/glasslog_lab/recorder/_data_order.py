@@ -10,8 +10,8 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any, cast
 
-from glasslog import codec
 from glasslog.custody import EventKind, Record
+from glasslog.encoding import codec
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_lab.recorder._environment import BATCH_FORMAT

@@ -10,8 +10,9 @@ from hashlib import sha256
 from math import prod
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, TypeAlias, TypeVar, cast
 
-from glasslog import codec, merkle
-from glasslog.tensors import TENSOR_DOMAIN, Tensor
+from glasslog.crypto import merkle
+from glasslog.encoding import codec
+from glasslog.weights.tensors import TENSOR_DOMAIN, Tensor
 from glasslog_lab._weights.readers.dtypes import BITS, byte_count
 
 if TYPE_CHECKING:

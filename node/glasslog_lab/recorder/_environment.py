@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from glasslog.custody import Counts, RunEnd, RunStart, run_records
-from glasslog.plurals import count_of
+from glasslog.text.plurals import count_of
 
 _LIBRARIES = (
     "torch", "numpy", "transformers", "accelerate", "peft", "lightning", "jax", "jaxlib", "optax", "scikit-learn",

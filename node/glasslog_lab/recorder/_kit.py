@@ -20,8 +20,8 @@ from blake3 import blake3
 
 from glasslog.custody import RunStart
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import cannot_read, open_plain
-from glasslog_host.temporary_files import temporary_folder
+from glasslog_host.files.file_io import cannot_read, open_plain
+from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_host.text_files import quote
 from glasslog_lab.recorder._checkpoint_files import MANIFEST_BYTES_MAX, FileDigest, describe_difference, list_entries
 from glasslog_lab.recorder._environment import KIT

@@ -138,7 +138,7 @@ def _watch_hugging_face(attached: Sequence[Attached], module: ModuleType) -> Non
 
 
 def _watch_saver(attached: Sequence[Attached], module: ModuleType) -> None:
-    from glasslog_lab.recorder._saved_forms import watch_saver
+    from glasslog_lab.recorder._pytorch.saved_forms import watch_saver
 
     watch_saver(module, lambda: [hooks.forms for hooks in attached])
 

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any
 from glasslog_lab.recorder._environment import WEIGHTS, is_same_model
 
 if TYPE_CHECKING:
-    from glasslog_lab.recorder._torch_model_tracker import Training
+    from glasslog_lab.recorder._pytorch.model_tracker import Training
     from glasslog_lab.recorder.torch import Attached
 
 RESULT, TENSORS = "result.json", "weights.bin"

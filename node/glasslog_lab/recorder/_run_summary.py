@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from glasslog.custody import RunStart
-from glasslog.plurals import count_of
+from glasslog.text.plurals import count_of
 from glasslog_lab.recorder._environment import EVERY_UPDATE, WEIGHTS, describe_runs
 
 LINES_MAX = 10  # runs that are listed; the rest are counted

@@ -11,13 +11,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from glasslog import codec
 from glasslog.custody import Record
+from glasslog.encoding import codec
 from glasslog.errors import DecodeError
-from glasslog.tensor_proofs import LIST_BYTES_MAX, decode_list, encode_list
-from glasslog.tensors import Tensor, content_root
+from glasslog.weights.tensor_proofs import LIST_BYTES_MAX, decode_list, encode_list
+from glasslog.weights.tensors import Tensor, content_root
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import read_small, write_durably
+from glasslog_host.files.file_io import read_small, write_durably
 from glasslog_lab.recorder._journal import read_journal
 
 LABEL = "glasslog/run-state/v1"

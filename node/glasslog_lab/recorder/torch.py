@@ -20,16 +20,13 @@ from typing import Any
 
 from glasslog.custody import Level
 from glasslog_lab.recorder._artifact_locations import RunInputs, find_base
-from glasslog_lab.recorder._batches import watch_training
-from glasslog_lab.recorder._devices import is_capturing, rng_digest, watch_graph_replays
 from glasslog_lab.recorder._digests import Memory
 from glasslog_lab.recorder._environment import BUDGET, UNWATCHED
-from glasslog_lab.recorder._recording import Recorder, warn
-from glasslog_lab.recorder._run_summary import ClosedRun, describe_closed
-from glasslog_lab.recorder._saved_forms import SavedForms
-from glasslog_lab.recorder._torch_forward_hooks import ForwardHooks
-from glasslog_lab.recorder._torch_model_tracker import Training
-from glasslog_lab.recorder._torch_module_inspection import (
+from glasslog_lab.recorder._pytorch.batches import watch_training
+from glasslog_lab.recorder._pytorch.devices import is_capturing, rng_digest, watch_graph_replays
+from glasslog_lab.recorder._pytorch.forward_hooks import ForwardHooks
+from glasslog_lab.recorder._pytorch.model_tracker import Training
+from glasslog_lab.recorder._pytorch.module_inspection import (
     find_ids,
     find_model,
     find_models,
@@ -38,9 +35,12 @@ from glasslog_lab.recorder._torch_module_inspection import (
     skip_in_compiler,
     unwrap,
 )
-from glasslog_lab.recorder._torch_optimizers import StepHooks
-from glasslog_lab.recorder._torch_step_hooks import HOOKS
-from glasslog_lab.recorder._unrecorded_training import warn_of_loose_tensors, warn_of_sharding
+from glasslog_lab.recorder._pytorch.optimizers import StepHooks
+from glasslog_lab.recorder._pytorch.saved_forms import SavedForms
+from glasslog_lab.recorder._pytorch.step_hooks import HOOKS
+from glasslog_lab.recorder._pytorch.unrecorded_training import warn_of_loose_tensors, warn_of_sharding
+from glasslog_lab.recorder._recording import Recorder, warn
+from glasslog_lab.recorder._run_summary import ClosedRun, describe_closed
 
 __all__ = ["Attached", "attach", "find_model", "gather_roots", "list_tensors", "rng_digest", "unwrap"]
 

@@ -19,12 +19,12 @@ import trio
 from starlette.routing import BaseRoute, Route, Router
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from glasslog_host.admin_socket import shorten_socket_path
 from glasslog_host.errors import OperatingError, RequestError
-from glasslog_host.file_io import describe_os_error
-from glasslog_host.genesis_file import load_genesis
+from glasslog_host.files.file_io import describe_os_error
+from glasslog_host.files.genesis_file import load_genesis
+from glasslog_host.files.node_owner import give_to_node_owner
+from glasslog_host.http.admin_socket import shorten_socket_path
 from glasslog_host.node_address import UNIX_PREFIX, split_address
-from glasslog_host.node_owner import give_to_node_owner
 from glasslog_node.api.access import ON_ADMIN_SOCKET
 from glasslog_node.api.audit_log import AuditLog
 from glasslog_node.api.error_responses import ErrorMiddleware

@@ -18,8 +18,8 @@ import structlog
 import trio
 
 from glasslog_host.errors import RequestError
-from glasslog_host.file_io import describe_os_error, sync_folder
-from glasslog_host.node_owner import make_folder, open_or_create
+from glasslog_host.files.file_io import describe_os_error, sync_folder
+from glasslog_host.files.node_owner import make_folder, open_or_create
 
 Stream: TypeAlias = Literal["admin", "denials", "requests"]
 Record: TypeAlias = dict[str, object]

@@ -13,7 +13,7 @@ from starlette.responses import Response
 from starlette.routing import BaseRoute, Match
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from glasslog import codec
+from glasslog.encoding import codec
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import OperatingError, RequestError
 

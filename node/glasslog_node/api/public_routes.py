@@ -26,12 +26,12 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from glasslog.entry import SealedEntry, StatementEntry, decode_leaf
+from glasslog.crypto.tiles import TILE_WIDTH, TilePath, parse_tile_path
+from glasslog.encoding.statement import decode_statement, to_json
 from glasslog.errors import DecodeError
-from glasslog.statement import decode_statement, to_json
-from glasslog.tiles import TILE_WIDTH, TilePath, parse_tile_path
+from glasslog.ledger.entry import SealedEntry, StatementEntry, decode_leaf
 from glasslog_host.errors import RequestError
-from glasslog_host.static_log_files import LogFolder
+from glasslog_host.files.static_log_files import LogFolder
 from glasslog_node.api.error_responses import PUBLIC
 from glasslog_node.api.request_validation import read_number
 from glasslog_node.store_io import read_without_blocking

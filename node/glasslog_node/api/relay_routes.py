@@ -26,7 +26,7 @@ from glasslog.predicates.schema import dump_record, load_record
 from glasslog.publishers.request import decode_request
 from glasslog.publishers.statements import VerifiedEnvelope, encode_key, sponsor_of
 from glasslog_host.errors import OperatingError, RequestError
-from glasslog_host.key_files import read_token
+from glasslog_host.keys.key_files import read_token
 from glasslog_node.api.access import Call, describe_peer
 from glasslog_node.api.audit_log import AuditLog
 from glasslog_node.api.client_addresses import TrustedProxies

@@ -17,9 +17,9 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from glasslog import codec
-from glasslog.entry import SIGNED_START
+from glasslog.encoding import codec
 from glasslog.errors import DecodeError
+from glasslog.ledger.entry import SIGNED_START
 from glasslog.scitt.receipt_keys import encode_key_set
 from glasslog.scitt.transparent_statement import TRANSPARENT_BYTES_MAX, TransparentStatement, check_claims
 from glasslog_host.errors import RequestError

@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import cast
 
-from glasslog.cose import SIGNED_START, parse_signed_statement
+from glasslog.crypto.cose import SIGNED_START, parse_signed_statement
+from glasslog.encoding.lenient_cbor import decode_wellformed
 from glasslog.errors import ProtocolError
-from glasslog.lenient_cbor import decode_wellformed
-from glasslog_host.admin_socket import MEMBER_ONLY
 from glasslog_host.errors import RequestError
+from glasslog_host.http.admin_socket import MEMBER_ONLY
 from glasslog_node.api.access import Call
 from glasslog_node.scitt.trusted_issuers import Issuers
 from glasslog_node.submission.request_body_parser import Batch

@@ -14,18 +14,18 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from glasslog.codec import is_name
-from glasslog.entry import Member, MembershipLeaf, Role, decode_leaf, encode_leaf
+from glasslog.encoding.codec import is_name
+from glasslog.ledger.entry import Member, MembershipLeaf, Role, decode_leaf, encode_leaf
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, CLOCK_SKEW_MS_MAX
-from glasslog.policy import make_policy, write_addresses
 from glasslog.reconfiguration.bootstrap import NO_EPOCH, Card, founding_bytes
 from glasslog.reconfiguration.messages import NO_NETWORK, Candidate, candidate_bytes
 from glasslog.reconfiguration.validation import check_governed, list_new_keys
+from glasslog.trust.policy import make_policy, write_addresses
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import destroy, make_private_folder, write_atomically, write_private
-from glasslog_host.genesis_file import NetworkGenesis, found_network, print_genesis
-from glasslog_host.governance_key import Governance
-from glasslog_host.key_files import (
+from glasslog_host.files.file_io import destroy, make_private_folder, write_atomically, write_private
+from glasslog_host.files.genesis_file import NetworkGenesis, found_network, print_genesis
+from glasslog_host.keys.governance_key import Governance
+from glasslog_host.keys.key_files import (
     Purpose,
     SecretKey,
     check_private_folder,
@@ -34,14 +34,14 @@ from glasslog_host.key_files import (
     read_key,
     read_private_file,
 )
+from glasslog_host.keys.membership_requests import KEYS_OF_ROLE, MEMBER_KEYS, read_owner, signing_key
 from glasslog_host.member_cards import Signature, check_addresses, check_signatures
-from glasslog_host.membership_requests import KEYS_OF_ROLE, MEMBER_KEYS, read_owner, signing_key
 from glasslog_host.node_address import split_address
 from glasslog_node.config import InvalidConfigError, NodeConfig, parse_config
 from glasslog_store.rollback_guard import NEW_KEYS, adopt_guard, create_guard, default_guard_path, read_guard
 
 if TYPE_CHECKING:
-    from glasslog_host.pkcs11_keys import TokenKey
+    from glasslog_host.keys.pkcs11_keys import TokenKey
 
 PORT = 7001  # the default peer-to-peer port
 BIND = "127.0.0.1:8001"

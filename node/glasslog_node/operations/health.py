@@ -18,8 +18,8 @@ import trio
 from glasslog.codes import find_next_step
 from glasslog.consensus.messages import Participation, VoteKind
 from glasslog.consensus.replica import Replica
-from glasslog.entry import Member
-from glasslog.independence import name_jurisdiction
+from glasslog.ledger.entry import Member
+from glasslog.ledger.independence import name_jurisdiction
 from glasslog_host.install_command_hints import read_version
 from glasslog_host.shell_commands import format_command
 from glasslog_node.network.transport import UNKNOWN_KEY, PeerState

@@ -8,11 +8,16 @@ from pathlib import Path
 
 import trio
 
-from glasslog.signed_note import Note
+from glasslog.crypto.signed_note import Note
 from glasslog_host.errors import OperatingError, StoreError
-from glasslog_host.file_io import write_atomically
-from glasslog_host.genesis_file import NetworkGenesis
-from glasslog_host.last_checkpoint import find_signing_time, locate_last_checkpoint, read_last_size, read_last_time
+from glasslog_host.files.file_io import write_atomically
+from glasslog_host.files.genesis_file import NetworkGenesis
+from glasslog_host.files.last_checkpoint import (
+    find_signing_time,
+    locate_last_checkpoint,
+    read_last_size,
+    read_last_time,
+)
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig
 from glasslog_node.operations.reconfiguration import read_epochs

@@ -17,12 +17,12 @@ import trio
 
 from glasslog.codes import find_next_step
 from glasslog.consensus.durable_state import Epoch
-from glasslog.entry import Member
+from glasslog.crypto.tiles import TILE_WIDTH
+from glasslog.ledger.entry import Member
 from glasslog.limits import CLOCK_SKEW_MS_MAX
-from glasslog.tiles import TILE_WIDTH
 from glasslog_host.errors import OperatingError, StoreError, refuse
-from glasslog_host.genesis_file import NetworkGenesis, load_genesis
-from glasslog_host.key_files import Purpose, key_path
+from glasslog_host.files.genesis_file import NetworkGenesis, load_genesis
+from glasslog_host.keys.key_files import Purpose, key_path
 from glasslog_host.node_address import UNIX_PREFIX, split_address
 from glasslog_host.shell_commands import format_command
 from glasslog_node.api.app import open_listener

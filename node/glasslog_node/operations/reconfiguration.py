@@ -19,8 +19,8 @@ from glasslog.reconfiguration.approvals import ChangeTerms, check_approvals
 from glasslog.reconfiguration.messages import RULES_MIN
 from glasslog.rule_versions import Rules
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.genesis_file import load_genesis
-from glasslog_host.reconfiguration_file import require_unexpired
+from glasslog_host.files.genesis_file import load_genesis
+from glasslog_host.files.reconfiguration_file import require_unexpired
 from glasslog_node.config import NodeConfig
 from glasslog_store.lmdb_environment import store_exists
 from glasslog_store.operator_requests import OperatorRequests

@@ -8,14 +8,14 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from glasslog.entry import Role
+from glasslog.ledger.entry import Role
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import cannot_write, write_private
+from glasslog_host.files.file_io import cannot_write, write_private
+from glasslog_host.files.genesis_file import NetworkGenesis
+from glasslog_host.files.temporary_files import is_temporary, temporary_folder
 from glasslog_host.free_ports import find_free_ports
-from glasslog_host.genesis_file import NetworkGenesis
-from glasslog_host.governance_key import Governance
-from glasslog_host.key_files import Purpose, create_keys_folder, key_path
-from glasslog_host.temporary_files import is_temporary, temporary_folder
+from glasslog_host.keys.governance_key import Governance
+from glasslog_host.keys.key_files import Purpose, create_keys_folder, key_path
 from glasslog_node.operations.bootstrap import (
     MemberDetails,
     NodeSettings,

@@ -15,12 +15,13 @@ from typing import cast
 
 import trio
 
-from glasslog import codec
-from glasslog.codec import Map
-from glasslog.entry import Member
+from glasslog.encoding import codec
+from glasslog.encoding.codec import Map
+from glasslog.encoding.statement import ENVELOPE_TYPE, Statement, decode_statement
 from glasslog.errors import AdmissionError, DecodeError, ProtocolError
 from glasslog.gate.rejections_and_waivers import GateError
 from glasslog.gate.submission_check import Gate
+from glasslog.ledger.entry import Member
 from glasslog.limits import HEADER_LEAF_BYTES_MAX
 from glasslog.predicates.field_types import PUBLISHER, STATEMENT
 from glasslog.publishers.statements import (
@@ -31,7 +32,6 @@ from glasslog.publishers.statements import (
     verify_publisher_entry,
 )
 from glasslog.rule_versions import Rules
-from glasslog.statement import ENVELOPE_TYPE, Statement, decode_statement
 from glasslog_host.errors import RequestError
 from glasslog_node.config import NodeConfig
 from glasslog_node.relay.state import DAY_SECONDS, PENDING, Item, RelayState, View, today

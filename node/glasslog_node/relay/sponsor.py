@@ -10,11 +10,11 @@ from functools import partial
 import structlog
 import trio
 
+from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import read_subjects
 from glasslog.predicates.publishers import Admission, Quota
 from glasslog.publishers.statements import ParsedAdmission, VerifiedKeySet, make_admission, sponsor_of
-from glasslog.statement import Statement, encode_statement
 from glasslog_host.errors import RequestError, StoreError
 from glasslog_node.relay.checks import RelayChecks, RelayRequest, apply_all, refusal
 from glasslog_node.relay.state import Item, View, fold_label

@@ -15,9 +15,11 @@ from typing import NamedTuple, TypeVar, cast
 import cbor2
 import trio
 
-from glasslog.block import decode_header_leaf
-from glasslog.entry import STATEMENT_START, StatementEntry, decode_leaf
+from glasslog.crypto.tiles import split_entries
+from glasslog.encoding.statement import Statement
 from glasslog.errors import ProtocolError
+from glasslog.ledger.block import decode_header_leaf
+from glasslog.ledger.entry import STATEMENT_START, StatementEntry, decode_leaf
 from glasslog.predicates.publishers import Admission
 from glasslog.predicates.schema import dump_record, load_record
 from glasslog.publishers.registry import Registry
@@ -29,8 +31,6 @@ from glasslog.publishers.statements import (
     VerifiedKeySet,
     verify_publisher_entry,
 )
-from glasslog.statement import Statement
-from glasslog.tiles import split_entries
 from glasslog_host.errors import RequestError, StoreError
 from glasslog_store.leaf_reader import Span
 from glasslog_store.publisher_table import PublisherTable, Rows

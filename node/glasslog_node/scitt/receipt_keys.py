@@ -7,8 +7,8 @@ from collections.abc import Callable
 from pathlib import Path
 
 from glasslog.scitt.receipt_keys import EdDsaSigner, Es256Signer, ReceiptSigner
-from glasslog_host.file_io import write_atomically
-from glasslog_host.key_files import (
+from glasslog_host.files.file_io import write_atomically
+from glasslog_host.keys.key_files import (
     SEED_BYTES,
     Purpose,
     SecretKey,

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from hashlib import sha256
 
-from glasslog.checkpoint import Checkpoint
+from glasslog.crypto.checkpoint import Checkpoint
 from glasslog.scitt.receipt import CONSISTENCY, INCLUSION, CoseReceipt, sign_root, with_proof
 from glasslog.scitt.receipt_keys import TYPES, ReceiptKey, ReceiptSigner, read_attestation, read_receipt_keys
 from glasslog_host.errors import RequestError

@@ -17,7 +17,7 @@ from glasslog.errors import ProtocolError
 from glasslog.scitt.receipt import CoseReceipt
 from glasslog.scitt.receipt_keys import ReceiptKey, decode_key_set
 from glasslog_host.errors import RequestError
-from glasslog_host.http_client import NO_TLS
+from glasslog_host.http.http_client import NO_TLS
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_node.scitt.receipt_service import Registration, TransparencyService
 from glasslog_store.finalized_log_reader import Ledger

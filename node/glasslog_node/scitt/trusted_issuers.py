@@ -23,11 +23,11 @@ from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 from cryptography.hazmat.primitives.hashes import SHA256, SHA384, SHA512, HashAlgorithm
 from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
-from glasslog.codec import Value
-from glasslog.cose import parse_signed_statement, signature_structure
+from glasslog.crypto.cose import parse_signed_statement, signature_structure
+from glasslog.encoding.codec import Value
 from glasslog.scitt.transparent_statement import CWT_CLAIMS, ISS
 from glasslog_host.errors import OperatingError, RequestError
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 
 MlDsaKey: TypeAlias = MLDSA44PublicKey | MLDSA65PublicKey | MLDSA87PublicKey
 IssuerKey: TypeAlias = EllipticCurvePublicKey | Ed25519PublicKey | RSAPublicKey | MlDsaKey

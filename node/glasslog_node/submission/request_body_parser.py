@@ -1,7 +1,7 @@
 """Parse a submission's body (JSON, NDJSON, CBOR or COSE) into a batch of attestations.
 
-JSON is converted by ``glasslog.statement``. CBOR is only split into items here; the submission service validates each
-item with the same code that validators use.
+JSON is converted by ``glasslog.encoding.statement``. CBOR is only split into items here; the submission service
+validates each item with the same code that validators use.
 """
 
 from __future__ import annotations
@@ -11,14 +11,14 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from hashlib import sha256
 
-from glasslog.codec import encode_head, read_item
-from glasslog.cose import parse_signed_statement
+from glasslog.crypto.cose import parse_signed_statement
+from glasslog.encoding.codec import encode_head, read_item
+from glasslog.encoding.statement import decode_statement, encode_statement, from_json
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.gate.rejections_and_waivers import GateError
 from glasslog.gate.submission_check import GATE
 from glasslog.rule_versions import FIRST, Rules
 from glasslog.sealing.commitments import decode_item
-from glasslog.statement import decode_statement, encode_statement, from_json
 from glasslog_host.errors import RequestError
 
 JSON, NDJSON, CBOR = "application/json", "application/x-ndjson", "application/cbor"

@@ -12,13 +12,13 @@ from hashlib import sha256
 import structlog
 import trio
 
-from glasslog.clock_rule import ClockRuleTracker
+from glasslog.encoding.statement import Statement, encode_statement
+from glasslog.ledger.clock_rule import ClockRuleTracker
+from glasslog.ledger.timestamps import read_clock_declaration
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import STATEMENT, Resource
 from glasslog.predicates.network_members import state_rules
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.statement import Statement, encode_statement
-from glasslog.timestamps import read_clock_declaration
 from glasslog_host.errors import RequestError
 from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_node.submission.service import Author

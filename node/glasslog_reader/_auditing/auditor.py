@@ -16,12 +16,12 @@ from pathlib import Path
 from glasslog.audit import Listener, RangeProvider, Report, Source, Verdict, audit
 from glasslog.audit.report import Software
 from glasslog.claims import Claims
-from glasslog.claims.check_dependencies import RecordedCheck, RecordingChecker
-from glasslog.claims.contested_weights import choose_publisher
-from glasslog.claims.verdicts import Judgement, check_claims
-from glasslog.claims.weights_attribution import list_claimants
+from glasslog.claims.index.weights_attribution import list_claimants
+from glasslog.claims.lineage.contested_weights import choose_publisher
+from glasslog.claims.rules.check_dependencies import RecordedCheck, RecordingChecker
+from glasslog.claims.rules.verdicts import Judgement, check_claims
 from glasslog.errors import ProtocolError
-from glasslog.policy import Policy
+from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError
 from glasslog_host.install_command_hints import NAME, read_version
 from glasslog_host.process_pool import can_fork, open_process_pool

@@ -13,10 +13,10 @@ from functools import cache, partial
 from itertools import islice
 from typing import NamedTuple
 
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.check_dependencies import RecordedCheck, RecordingChecker, answer, make_row
-from glasslog.claims.claim_store import WHOLE_LOG, Batch, Height, MemoryClaimStore, StoreQuery
-from glasslog.claims.typed_attestation import Attribution, read_claim
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.claim_store import WHOLE_LOG, Batch, Height, MemoryClaimStore, StoreQuery
+from glasslog.claims.index.typed_attestation import Attribution, read_claim
+from glasslog.claims.rules.check_dependencies import RecordedCheck, RecordingChecker, answer, make_row
 from glasslog.reconfiguration.epoch_history import EpochHistory
 from glasslog_host.errors import OperatingError
 from glasslog_host.task_executors import Executor, Task

@@ -17,8 +17,8 @@ from typing import Any
 
 from glasslog.audit import RangeResult, RangeTask, Source, audit_range
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight
-from glasslog.claims.attestation_index import ClaimsReader
-from glasslog.claims.claim_store import Batch
+from glasslog.claims.index.attestation_index import ClaimsReader
+from glasslog.claims.index.claim_store import Batch
 from glasslog_host.errors import OperatingError
 from glasslog_host.task_executors import Executor, Task
 from glasslog_reader._sources import open_source

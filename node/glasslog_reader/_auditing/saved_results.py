@@ -9,11 +9,11 @@ from typing import TypeAlias
 
 import cbor2
 
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.check_dependencies import RecordedCheck, list_changes
-from glasslog.claims.claim_store import WHOLE_LOG, StoreQuery
-from glasslog.claims.rule_engine import Outcome, RuleInstance
-from glasslog.claims.single_pass import Checked
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.claim_store import WHOLE_LOG, StoreQuery
+from glasslog.claims.rules.check_dependencies import RecordedCheck, list_changes
+from glasslog.claims.rules.rule_engine import Outcome, RuleInstance
+from glasslog.claims.rules.single_pass import Checked
 from glasslog_reader._auditing.sqlite_attestation_store import SqliteClaimStore
 
 CheckEach: TypeAlias = Callable[[Iterable[int]], Iterable[RecordedCheck]]

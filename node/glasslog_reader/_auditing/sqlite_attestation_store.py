@@ -14,8 +14,8 @@ from typing import Any
 
 import cbor2
 
-from glasslog.claims.claim_store import Batch, Digest, Height, StoreCounts
-from glasslog.claims.typed_attestation import Attribution
+from glasslog.claims.index.claim_store import Batch, Digest, Height, StoreCounts
+from glasslog.claims.index.typed_attestation import Attribution
 from glasslog.predicates.base import TYPE_PREFIX
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.publishers.registry import Credit

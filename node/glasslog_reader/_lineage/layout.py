@@ -16,10 +16,10 @@ from unicodedata import east_asian_width
 
 import networkx as nx
 
-from glasslog.claims.lineage_parts import PartKind
+from glasslog.claims.lineage.lineage_parts import PartKind
 from glasslog.detection.finding_text import list_caveats
 from glasslog.report.document import NamedLink, ShownLineage, ShownPart, TestedLink
-from glasslog.sentences import say
+from glasslog.text.sentences import say
 from glasslog_reader._reporting.safe_text import show
 
 LINE_HEIGHT = 15

@@ -15,13 +15,13 @@ from prov.constants import XSD
 from prov.model import ProvDocument
 
 from glasslog.claims import Terms
-from glasslog.claims.finding_descriptions import Examination, describe_link
-from glasslog.claims.lineage import Derivation, Lineage, NamedSource, Node
-from glasslog.claims.lineage_parts import PartKind
-from glasslog.claims.model_summary import describe_named
-from glasslog.independence import EpochLabels
-from glasslog.sentences import say
-from glasslog.timestamps import DateOf
+from glasslog.claims.assessment.model_summary import describe_named
+from glasslog.claims.disputes.finding_descriptions import Examination, describe_link
+from glasslog.claims.lineage.lineage import Derivation, Lineage, NamedSource, Node
+from glasslog.claims.lineage.lineage_parts import PartKind
+from glasslog.ledger.independence import EpochLabels
+from glasslog.ledger.timestamps import DateOf
+from glasslog.text.sentences import say
 
 _NAMESPACE = "urn:glasslog:"
 

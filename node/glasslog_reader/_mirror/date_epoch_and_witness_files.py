@@ -9,11 +9,13 @@ from itertools import pairwise
 
 from glasslog.audit.tile_check import TrustedTiles
 from glasslog.bundle.builder import read_epoch_history
-from glasslog.checkpoint import Checkpoint
 from glasslog.consensus.change_validation import check_decision
-from glasslog.date_list import DATE_LIST_BYTES_MAX, DATES, DateList, find_clock_declarations, note_path
-from glasslog.entry import Genesis, decode_leaf
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import NOTE_BYTES_MAX, Note
+from glasslog.crypto.tiles import TILE_WIDTH, TilePath, entries_path, split_entries, tile_width
 from glasslog.errors import MissingError, ProofError, ProtocolError
+from glasslog.ledger.date_list import DATE_LIST_BYTES_MAX, DATES, DateList, find_clock_declarations, note_path
+from glasslog.ledger.entry import Genesis, decode_leaf
 from glasslog.light.epoch_transitions import (
     HANDOVER_BYTES_MAX,
     Epoch,
@@ -23,13 +25,11 @@ from glasslog.light.epoch_transitions import (
     verify_checkpoint,
 )
 from glasslog.limits import MESSAGE_BYTES_MAX
-from glasslog.policy import Policy, make_policy
 from glasslog.reconfiguration.approvals import decode_decision
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, list_signing
-from glasslog.signed_note import NOTE_BYTES_MAX, Note
-from glasslog.tiles import TILE_WIDTH, TilePath, entries_path, split_entries, tile_width
-from glasslog_host.last_checkpoint import find_signing_time
-from glasslog_host.static_log_files import LogFolder
+from glasslog.trust.policy import Policy, make_policy
+from glasslog_host.files.last_checkpoint import find_signing_time
+from glasslog_host.files.static_log_files import LogFolder
 from glasslog_reader._checkpoint_files import read_checkpoint
 from glasslog_reader._mirror.tile_files import MirrorTiles, list_partial_tiles
 from glasslog_reader._sources import Upstream

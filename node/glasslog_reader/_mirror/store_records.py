@@ -8,24 +8,24 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 
-from glasslog.block import decode_header_leaf, ref_of
 from glasslog.consensus.durable_state import LastFinalized, finalized_at_genesis
 from glasslog.consensus.effects import EpochBegun, FinalHeight, HandoverNote, HeldBlock, PublishedNote, Record
 from glasslog.consensus.epoch_transition import build_transition_height
 from glasslog.consensus.messages import Proposal
-from glasslog.date_list import DateList, note_path
-from glasslog.entry import CHANGE_START, ENDING_START, HEADER_START
+from glasslog.crypto.merkle import hash_leaves
+from glasslog.crypto.signed_note import NOTE_BYTES_MAX
+from glasslog.crypto.tiles import join_entries, split_entries
 from glasslog.errors import MissingError, ProofError
-from glasslog.ledger import BlockSummary, HeightPosition, extend, genesis_state
+from glasslog.ledger.block import decode_header_leaf, ref_of
+from glasslog.ledger.date_list import DateList, note_path
+from glasslog.ledger.entry import CHANGE_START, ENDING_START, HEADER_START
+from glasslog.ledger.ledger import BlockSummary, HeightPosition, extend, genesis_state
+from glasslog.ledger.membership import read_genesis
 from glasslog.light.epoch_transitions import EpochTransitionProof, change_path, read_ending
-from glasslog.membership import read_genesis
-from glasslog.merkle import hash_leaves
-from glasslog.policy import Policy
 from glasslog.reconfiguration.approvals import decode_decision
 from glasslog.reconfiguration.epoch_history import EpochMembership
 from glasslog.reconfiguration.epoch_reader import read_epoch
-from glasslog.signed_note import NOTE_BYTES_MAX
-from glasslog.tiles import join_entries, split_entries
+from glasslog.trust.policy import Policy
 from glasslog_reader._mirror.date_epoch_and_witness_files import Epochs, check_change, check_hand_over, check_note
 from glasslog_reader._mirror.verified_copy import VerifiedCopy
 from glasslog_reader._sources.static_tiles import TlogSource

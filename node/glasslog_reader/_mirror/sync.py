@@ -13,12 +13,12 @@ from functools import partial
 from pathlib import Path
 
 from glasslog.audit.tile_check import TrustedTiles
-from glasslog.checkpoint import Checkpoint
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.errors import ProtocolError
-from glasslog.policy import Policy
-from glasslog.signed_note import NOTE_BYTES_MAX, Note
+from glasslog.trust.policy import Policy
 from glasslog_host.errors import ForkedError, StoreError
-from glasslog_host.static_log_files import TEMPORARY, LogFolder
+from glasslog_host.files.static_log_files import TEMPORARY, LogFolder
 from glasslog_reader._mirror.date_epoch_and_witness_files import copy_dates, copy_epochs, copy_witnessed
 from glasslog_reader._mirror.explorer_site import PAGE, POLICY, Site, SiteOptions, choose_copies, update_site
 from glasslog_reader._mirror.tile_files import MirrorTiles

@@ -10,9 +10,8 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 
 from glasslog.audit.tile_check import TrustedTiles
-from glasslog.errors import DecodeError
-from glasslog.merkle import HASH_BYTES
-from glasslog.tiles import (
+from glasslog.crypto.merkle import HASH_BYTES
+from glasslog.crypto.tiles import (
     TILE_WIDTH,
     TilePath,
     entries_path,
@@ -22,7 +21,8 @@ from glasslog.tiles import (
     tile_path,
     tile_width,
 )
-from glasslog_host.static_log_files import TEMPORARY, LogFolder
+from glasslog.errors import DecodeError
+from glasslog_host.files.static_log_files import TEMPORARY, LogFolder
 from glasslog_reader._mirror.verified_copy import has_hashes, require_entries
 from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.static_tiles import BUNDLE_BYTES_MAX

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from functools import lru_cache
 
-from glasslog import merkle
 from glasslog.audit.tile_check import TrustedTiles
 from glasslog.bundle.builder import read_epoch_history
-from glasslog.entry import MEMBERSHIP_START, Genesis
+from glasslog.crypto import merkle
+from glasslog.crypto.tiles import entries_path, split_complete_entries, split_entries, tile_width
 from glasslog.errors import MissingError, ProofError, ProtocolError
-from glasslog.membership import read_genesis
+from glasslog.ledger.entry import MEMBERSHIP_START, Genesis
+from glasslog.ledger.membership import read_genesis
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
-from glasslog.tiles import entries_path, split_complete_entries, split_entries, tile_width
 from glasslog_reader._sources.entry_reader import SourceReader, read_published
 from glasslog_reader._sources.static_tiles import TlogSource
 

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Literal, NamedTuple, TypeAlias
 
-from glasslog.sentences import format_log_indices
+from glasslog.text.sentences import format_log_indices
 from glasslog_reader._lineage.layout import Layout
 from glasslog_reader._reporting.safe_text import SHOWN_MAX, isolate, show
 

@@ -7,13 +7,13 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 from itertools import groupby
 
-from glasslog.claims.headline import POINTING, Headline
-from glasslog.claims.headline_points import SECTIONS
-from glasslog.claims.model_cards import Card
+from glasslog.claims.assessment.model_cards import Card
+from glasslog.claims.disputes.headline import POINTING, Headline
+from glasslog.claims.disputes.headline_points import SECTIONS
 from glasslog.detection.finding_text import list_caveats
-from glasslog.quoting import truncate
 from glasslog.report.document import ReportDocument, ShownClaims, ShownLineage, ShownTest, VerdictAnswer
-from glasslog.sentences import format_log_indices, say
+from glasslog.text.quoting import truncate
+from glasslog.text.sentences import format_log_indices, say
 from glasslog_reader._lineage.layout import BY_DIGEST, describe_lineage, lay_out_family
 from glasslog_reader._reporting import shared_wording as wording
 from glasslog_reader._reporting.blocks import Block, Bullets, Drawing, Panel, Row, Text, cite, quote

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from glasslog.timestamps import BY_OPERATOR, DATE_WITHIN_SECONDS
+from glasslog.ledger.timestamps import BY_OPERATOR, DATE_WITHIN_SECONDS
 
 # Each term has the pattern that finds its uses, and its meaning.
 _TERMS = {

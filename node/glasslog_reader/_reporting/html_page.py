@@ -12,7 +12,7 @@ from jinja2 import Environment, FunctionLoader, StrictUndefined
 from markupsafe import Markup
 
 from glasslog.report import ReportDocument
-from glasslog.sentences import say
+from glasslog.text.sentences import say
 from glasslog_reader._lineage.layout import Layout
 from glasslog_reader._lineage.svg import draw_inline
 from glasslog_reader._reporting.blocks import Block

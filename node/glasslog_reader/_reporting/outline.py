@@ -6,9 +6,9 @@ import json
 from collections.abc import Iterable, Iterator
 from string import ascii_uppercase
 
-from glasslog.claims.lineage_parts import PartKind
+from glasslog.claims.lineage.lineage_parts import PartKind
 from glasslog.report.document import DerivedPart, ReliedKey, ReportDocument, ShownLineage, ShownPart
-from glasslog.sentences import format_log_indices, say
+from glasslog.text.sentences import format_log_indices, say
 from glasslog_reader._lineage.layout import describe_lineage, describe_links, lay_out, lay_out_family
 from glasslog_reader._reporting import shared_wording as wording
 from glasslog_reader._reporting.blocks import (

@@ -14,8 +14,8 @@ from fpdf import FontFace
 from fpdf.enums import XPos, YPos
 
 from glasslog.report import ReportDocument
-from glasslog.sentences import say
-from glasslog_host.temporary_files import temporary_folder
+from glasslog.text.sentences import say
+from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_reader._lineage.layout import NAME_SIZE, SMALL_SIZE, Layout, Line
 from glasslog_reader._reporting.blocks import (
     DASHED,

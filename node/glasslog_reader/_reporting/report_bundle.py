@@ -24,17 +24,17 @@ from glasslog.audit import Archive, LeafRun, Report, Side, Source, audit, audit_
 from glasslog.audit.log_source import runs_from
 from glasslog.audit.report import Software
 from glasslog.bundle.verifier import read_policy
-from glasslog.checkpoint import Checkpoint
 from glasslog.claims import Claims
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.merkle import HASH_BYTES
+from glasslog.crypto.signed_note import NOTE_BYTES_MAX, Note
+from glasslog.crypto.tiles import TILE_WIDTH, entries_path, join_entries, split_entries, tile_path, tile_width
 from glasslog.errors import ProtocolError
-from glasslog.merkle import HASH_BYTES
-from glasslog.policy import POLICY_BYTES_MAX, select_validators
 from glasslog.report.builder import ReportInputs, build_report
 from glasslog.report.document import ReportDocument, SigningKey
-from glasslog.signed_note import NOTE_BYTES_MAX, Note
-from glasslog.tiles import TILE_WIDTH, entries_path, join_entries, split_entries, tile_path, tile_width
+from glasslog.trust.policy import POLICY_BYTES_MAX, select_validators
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import cannot_read
+from glasslog_host.files.file_io import cannot_read
 from glasslog_reader._auditing.auditor import open_auditor, select_publisher
 from glasslog_reader._sources.static_tiles import TlogSource
 

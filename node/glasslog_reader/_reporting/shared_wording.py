@@ -6,6 +6,7 @@ import re
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
+from glasslog.ledger.timestamps import BY_OPERATOR, CLAIMED
 from glasslog.report.document import (
     CustodyRuleResult,
     ExaminedLog,
@@ -13,8 +14,7 @@ from glasslog.report.document import (
     ShownClaims,
     VerdictAnswer,
 )
-from glasslog.sentences import format_log_indices, say
-from glasslog.timestamps import BY_OPERATOR, CLAIMED
+from glasslog.text.sentences import format_log_indices, say
 from glasslog_reader._reporting.safe_text import show
 
 DRAWN_MAX, ABREAST_MAX = 24, 3  # lineage nodes drawn in total and per row; a table lists the rest

@@ -9,11 +9,11 @@ from hashlib import sha256
 from pathlib import Path
 from typing import cast
 
+from glasslog.crypto.identity import Ed25519Key, MlDsa44Key, verify_ed25519, verify_mldsa44
 from glasslog.errors import SignatureError
-from glasslog.identity import Ed25519Key, MlDsa44Key, verify_ed25519, verify_mldsa44
 from glasslog.report import SigningKey
 from glasslog_host.errors import OperatingError
-from glasslog_host.key_files import Purpose, create_key, read_key
+from glasslog_host.keys.key_files import Purpose, create_key, read_key
 
 FORMAT = "glasslog-report-signature/1"
 SIGNATURE_BYTES_MAX = 1 << 16

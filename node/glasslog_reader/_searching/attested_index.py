@@ -10,9 +10,10 @@ from functools import cached_property
 from hashlib import sha256
 from typing import TypeAlias
 
+from glasslog.crypto.merkle import hash_leaf
+from glasslog.crypto.tiles import TILE_WIDTH
+from glasslog.encoding.statement import ENVELOPE_TYPE
 from glasslog.errors import ProtocolError
-from glasslog.merkle import hash_leaf
-from glasslog.policy import Bft
 from glasslog.predicates.network_members import SearchIndex
 from glasslog.search_index.attested_index_lists import (
     HEAD_PATH,
@@ -35,8 +36,7 @@ from glasslog.search_index.shard_and_list_parser import (
     verify_shard,
 )
 from glasslog.search_index.shards import LARGE, SMALL, Range
-from glasslog.statement import ENVELOPE_TYPE
-from glasslog.tiles import TILE_WIDTH
+from glasslog.trust.policy import Bft
 from glasslog_host.errors import refuse
 from glasslog_reader._searching.query import Query
 from glasslog_reader._searching.verified_bundle_reader import ProvedLog

@@ -10,7 +10,7 @@ from functools import cached_property
 from tempfile import TemporaryFile
 from typing import IO
 
-from glasslog.tiles import join_entries, split_entries
+from glasslog.crypto.tiles import join_entries, split_entries
 
 MEMORY_BYTES_MAX = 16 << 20
 FILE_BYTES_MAX = 512 << 20  # about 20,000 pins; beyond it, every search of a log without an index reads the rest again

@@ -10,12 +10,12 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.attestation_reader import ORDER_KEY, UNREADABLE_KEY, ClaimsReader
-from glasslog.claims.claim_store import RETRACTED_KEY, Digest, Height, MemoryClaimStore
-from glasslog.claims.result_cache import ResultCache
-from glasslog.claims.typed_attestation import TITLE_KEY, digest_of
-from glasslog.claims.weights_identity import WEIGHTS_KEY, digest_variant
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.attestation_reader import ORDER_KEY, UNREADABLE_KEY, ClaimsReader
+from glasslog.claims.index.claim_store import RETRACTED_KEY, Digest, Height, MemoryClaimStore
+from glasslog.claims.index.result_cache import ResultCache
+from glasslog.claims.index.typed_attestation import TITLE_KEY, digest_of
+from glasslog.claims.index.weights_identity import WEIGHTS_KEY, digest_variant
 from glasslog.predicates.examiner_results import Replay
 from glasslog.predicates.field_types import HEAD, SEALED, TENSORS
 from glasslog.predicates.model import Model

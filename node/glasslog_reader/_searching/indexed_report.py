@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from glasslog.audit.report import Report
 from glasslog.bundle.verifier import read_finalizers
-from glasslog.independence import EpochLabels
+from glasslog.crypto.signed_note import Note
+from glasslog.ledger.independence import EpochLabels
 from glasslog.predicates.network_members import ValidatorRules
-from glasslog.signed_note import Note
 from glasslog_host.errors import as_operating
 from glasslog_reader._entry_dates import track_dates
 from glasslog_reader._lookup import Lookup

@@ -9,10 +9,11 @@ from functools import cached_property
 from hashlib import sha256
 from typing import TYPE_CHECKING, TypeVar, cast
 
-from glasslog.claims.weights_identity import Weights
-from glasslog.codec import Value
-from glasslog.entry import STATEMENT_START, read_entry
+from glasslog.claims.index.weights_identity import Weights
+from glasslog.encoding.codec import Value
+from glasslog.encoding.statement import ENVELOPE_TYPE, Statement
 from glasslog.errors import DecodeError
+from glasslog.ledger.entry import STATEMENT_START, read_entry
 from glasslog.predicates.base import Predicate, read_subjects, statement_id
 from glasslog.predicates.field_types import HEAD, PUBLISHER, RECORDS, TENSORS
 from glasslog.predicates.files_digest import find_files_digest, list_identifying_files, list_weight_files
@@ -21,7 +22,6 @@ from glasslog.predicates.pin import Pin
 from glasslog.predicates.registry import read_statement
 from glasslog.publishers.registry import Credit
 from glasslog.publishers.statements import ID_BYTES, RESTATED_FORMAT, unwrap
-from glasslog.statement import ENVELOPE_TYPE, Statement
 
 if TYPE_CHECKING:
     from glasslog.search_index.search_keys import Role

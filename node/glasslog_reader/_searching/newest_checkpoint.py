@@ -8,12 +8,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from glasslog.errors import DecodeError
-from glasslog.policy import Policy
 from glasslog.search_index.attested_index_lists import HEAD_BYTES_MAX, HEAD_PATH, IndexHead
+from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.files.static_log_files import LogFolder
 from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
 from glasslog_host.on_demand_node import is_in_use
-from glasslog_host.static_log_files import LogFolder
 from glasslog_reader._searching.attested_index import IndexFiles, ReadFile
 from glasslog_reader._sources import Upstream, open_source
 from glasslog_reader._sources.entry_reader import read_published
@@ -21,7 +21,7 @@ from glasslog_reader._sources.static_tiles import TlogSource
 from glasslog_reader._witnessing.witnessed_log import WitnessedLog, limit_to_witnessed
 
 if TYPE_CHECKING:
-    from glasslog_host.http_client import ConnectionPool
+    from glasslog_host.http.http_client import ConnectionPool
 
 _POLL_SECONDS = 0.1
 
@@ -52,7 +52,7 @@ def open_newest(
     """
     target, connections = _resolve(log), None
     if _is_address(target):
-        from glasslog_host.http_client import ConnectionPool  # a folder needs no HTTP client
+        from glasslog_host.http.http_client import ConnectionPool  # a folder needs no HTTP client
         from glasslog_reader._sources.http_log import base_address
 
         # Compression would only slow down a node on this machine, which its configuration names.

@@ -12,15 +12,15 @@ from dataclasses import dataclass, field, replace
 from functools import cache, lru_cache
 from typing import Protocol, TypeAlias, cast
 
-from glasslog.codec import Map
+from glasslog.crypto.tiles import TILE_WIDTH
+from glasslog.encoding.codec import Map
+from glasslog.encoding.statement import ENVELOPE_TYPE
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import read_subjects
 from glasslog.predicates.publishers import KeySet, is_publisher_name
 from glasslog.publishers.registry import Credit, Registry
 from glasslog.publishers.statements import ADMISSION_TYPE, KEY_SET_TYPE, OUTER_TYPES, sponsor_of, verify_publisher_entry
 from glasslog.search_index.search_keys import Role, list_words
-from glasslog.statement import ENVELOPE_TYPE
-from glasslog.tiles import TILE_WIDTH
 from glasslog_host.errors import refuse
 from glasslog_reader._searching.log_entry import ENTRIES_CACHED, Entry, is_publisher
 from glasslog_reader._searching.query import Query

@@ -9,12 +9,12 @@ from dataclasses import dataclass
 from functools import cached_property
 from hashlib import sha256
 
-from glasslog import codec
-from glasslog.entry import STATEMENT_START
+from glasslog.encoding import codec
+from glasslog.encoding.statement import ENVELOPE_TYPE
+from glasslog.ledger.entry import STATEMENT_START
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.publishers.statements import unwrap
 from glasslog.search_index.search_keys import Role
-from glasslog.statement import ENVELOPE_TYPE
 from glasslog_reader._searching.log_entry import Entry, read_id
 
 DIGEST_ROLES = frozenset((Role.SUBJECT, Role.MENTION, Role.ID))

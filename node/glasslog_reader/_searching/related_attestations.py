@@ -13,12 +13,12 @@ from dataclasses import dataclass, field
 from itertools import product
 from typing import Protocol
 
-from glasslog.claims.typed_attestation import list_mentions
+from glasslog.claims.index.typed_attestation import list_mentions
+from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.predicates.base import TYPE_PREFIX
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.search_index.search_keys import Role
-from glasslog.tiles import TILE_WIDTH
 from glasslog_host.errors import OperatingError
 from glasslog_reader._searching.log_entry import Entry, is_publisher
 from glasslog_reader._searching.query import DIGEST_ROLES, Query

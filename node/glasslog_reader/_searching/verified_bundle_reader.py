@@ -7,13 +7,13 @@ from functools import cache, cached_property, lru_cache
 
 from blake3 import blake3
 
-from glasslog import merkle
-from glasslog.block import Header
-from glasslog.entry import ENDING_START, HEADER_START, MEMBERSHIP_START, read_prefix
+from glasslog.crypto import merkle
+from glasslog.crypto.identity import verify_ed25519
+from glasslog.crypto.tiles import TILE_WIDTH, HashReader, entries_path, split_entries, tile_width
 from glasslog.errors import ProofError, ProtocolError
-from glasslog.identity import verify_ed25519
-from glasslog.membership import Membership
-from glasslog.tiles import TILE_WIDTH, HashReader, entries_path, split_entries, tile_width
+from glasslog.ledger.block import Header
+from glasslog.ledger.entry import ENDING_START, HEADER_START, MEMBERSHIP_START, read_prefix
+from glasslog.ledger.membership import Membership
 from glasslog_host.errors import refuse
 from glasslog_reader._searching.bundle_cache import BundleCache
 from glasslog_reader._sources import Upstream

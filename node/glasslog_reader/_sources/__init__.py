@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
 
 from glasslog.audit.log_source import Source
-from glasslog.date_list import DateList
+from glasslog.ledger.date_list import DateList
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import cannot_read
+from glasslog_host.files.file_io import cannot_read
 
 if TYPE_CHECKING:
     from glasslog.audit.log_fork_detection import Side

@@ -8,10 +8,13 @@ from hashlib import sha256
 from typing import NamedTuple
 
 from glasslog.audit import Source
-from glasslog.block import decode_header_leaf
-from glasslog.checkpoint import Checkpoint
-from glasslog.date_list import DateList, find_clock_declarations
-from glasslog.entry import (
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import Note
+from glasslog.crypto.tiles import TILE_WIDTH, split_entries, tile_width
+from glasslog.errors import ProtocolError
+from glasslog.ledger.block import decode_header_leaf
+from glasslog.ledger.date_list import DateList, find_clock_declarations
+from glasslog.ledger.entry import (
     ENDING_START,
     GENESIS_START,
     HEADER_START,
@@ -21,11 +24,8 @@ from glasslog.entry import (
     StatementEntry,
     decode_leaf,
 )
-from glasslog.errors import ProtocolError
+from glasslog.ledger.membership import list_validators
 from glasslog.limits import BLOCK_ENTRIES_MAX, HEIGHT_ENTRIES_MAX
-from glasslog.membership import list_validators
-from glasslog.signed_note import Note
-from glasslog.tiles import TILE_WIDTH, split_entries, tile_width
 from glasslog_host.errors import refuse
 from glasslog_reader._checkpoint_files import read_checkpoint
 from glasslog_reader._sources import Upstream

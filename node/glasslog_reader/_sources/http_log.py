@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 from time import monotonic
 
+from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX
 from glasslog.limits import MESSAGE_BYTES_MAX
-from glasslog.tiles import TILE_WIDTH
 from glasslog_host.errors import OperatingError
-from glasslog_host.http_client import ConnectionPool
-from glasslog_host.http_messages import HttpResponse, NoResponseError, blame_proxy
-from glasslog_host.http_prefetch import CONNECTIONS_MAX, File, Prefetcher
-from glasslog_host.http_routes import hide_login
+from glasslog_host.http.http_client import ConnectionPool
+from glasslog_host.http.http_messages import HttpResponse, NoResponseError, blame_proxy
+from glasslog_host.http.http_prefetch import CONNECTIONS_MAX, File, Prefetcher
+from glasslog_host.http.http_routes import hide_login
 from glasslog_reader._sources.git_checkout import require_unaltered
 from glasslog_reader._sources.static_tiles import TlogSource, find_compression, name_bundle, name_tile
 

@@ -9,15 +9,23 @@ from functools import cached_property
 from pathlib import Path
 
 from glasslog.audit import Archive, LeafRun
-from glasslog.checkpoint import Checkpoint
-from glasslog.date_list import DATE_LIST_BYTES_MAX, DATES, DateList, note_path
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import NOTE_BYTES_MAX, Note
+from glasslog.crypto.tiles import (
+    TILE_BYTES,
+    TILE_WIDTH,
+    entries_path,
+    join_entries,
+    split_entries,
+    tile_path,
+    tile_width,
+)
 from glasslog.errors import ProtocolError
+from glasslog.ledger.date_list import DATE_LIST_BYTES_MAX, DATES, DateList, note_path
 from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX, change_path, hand_over_path
 from glasslog.limits import MESSAGE_BYTES_MAX
-from glasslog.signed_note import NOTE_BYTES_MAX, Note
-from glasslog.tiles import TILE_BYTES, TILE_WIDTH, entries_path, join_entries, split_entries, tile_path, tile_width
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import cannot_read
+from glasslog_host.files.file_io import cannot_read
 from glasslog_reader._sources.git_checkout import require_unaltered
 
 BUNDLE_BYTES_MAX = TILE_WIDTH * (2 + 65_535)

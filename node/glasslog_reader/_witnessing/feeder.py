@@ -18,14 +18,20 @@ import structlog
 import trio
 from structlog.typing import FilteringBoundLogger
 
-from glasslog.checkpoint import Checkpoint
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import NOTE_BYTES_MAX, Note, NoteLine
 from glasslog.errors import ProtocolError
-from glasslog.signed_note import NOTE_BYTES_MAX, Note, NoteLine
-from glasslog.witness_protocol import ANSWER_BYTES_MAX, add_cosignatures, format_request, read_cosignatures, read_size
+from glasslog.trust.witness_protocol import (
+    ANSWER_BYTES_MAX,
+    add_cosignatures,
+    format_request,
+    read_cosignatures,
+    read_size,
+)
 from glasslog_host.errors import ForkedError, OperatingError, refuse
-from glasslog_host.http_client import ask
-from glasslog_host.http_messages import HttpResponse, NoResponseError
-from glasslog_host.static_log_files import LogFolder
+from glasslog_host.files.static_log_files import LogFolder
+from glasslog_host.http.http_client import ask
+from glasslog_host.http.http_messages import HttpResponse, NoResponseError
 from glasslog_reader._witnessing.published_log import (
     ConsistencyProof,
     Log,

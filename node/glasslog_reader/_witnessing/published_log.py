@@ -9,14 +9,14 @@ from itertools import takewhile
 
 from glasslog.audit.tile_check import TrustedTiles
 from glasslog.bundle.builder import read_epoch_history
-from glasslog.checkpoint import Checkpoint
 from glasslog.consensus.cosigning import Cosigners
-from glasslog.entry import MembershipLeaf, decode_leaf
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.merkle import EMPTY_ROOT
+from glasslog.crypto.signed_note import Note
+from glasslog.crypto.tiles import HashReader, split_entries, tile_width
 from glasslog.errors import ProtocolError
-from glasslog.membership import read_genesis
-from glasslog.merkle import EMPTY_ROOT
-from glasslog.signed_note import Note
-from glasslog.tiles import HashReader, split_entries, tile_width
+from glasslog.ledger.entry import MembershipLeaf, decode_leaf
+from glasslog.ledger.membership import read_genesis
 from glasslog_reader._log_view import LogView
 from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader

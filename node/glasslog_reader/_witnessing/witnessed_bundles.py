@@ -6,9 +6,9 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from glasslog.bundle.encoding import entry_bundle
-from glasslog.checkpoint import Checkpoint
-from glasslog.policy import Policy, select_validators
-from glasslog.signed_note import Note
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import Note
+from glasslog.trust.policy import Policy, select_validators
 from glasslog_host.errors import as_operating, refuse
 from glasslog_reader._trust_files import load_policy
 

@@ -6,17 +6,17 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
-from glasslog.checkpoint import Checkpoint
-from glasslog.date_list import DateList
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.merkle import HASH_BYTES
+from glasslog.crypto.signed_note import NOTE_BYTES_MAX, Note
+from glasslog.crypto.tiles import join_entries, split_entries, tile_width
 from glasslog.errors import ProtocolError, UnconfirmedError
+from glasslog.ledger.date_list import DateList
 from glasslog.light.epoch_transitions import EpochTransitionProof
-from glasslog.merkle import HASH_BYTES
-from glasslog.policy import Policy, select_validators
-from glasslog.signed_note import NOTE_BYTES_MAX, Note
-from glasslog.tiles import join_entries, split_entries, tile_width
-from glasslog.witness_protocol import Witnessed, check_witnesses, drop_witness_lines
+from glasslog.trust.policy import Policy, select_validators
+from glasslog.trust.witness_protocol import Witnessed, check_witnesses, drop_witness_lines
 from glasslog_host.errors import ForkedError, refuse
-from glasslog_host.static_log_files import LogFolder
+from glasslog_host.files.static_log_files import LogFolder
 from glasslog_reader._checkpoint_files import read_checkpoint
 from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader, read_published

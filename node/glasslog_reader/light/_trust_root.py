@@ -12,10 +12,10 @@ from glasslog.errors import ProtocolError
 from glasslog.light.errors import LightError
 from glasslog.light.transition_search import find_transitions
 from glasslog.light.trusted_state import TrustedLog
-from glasslog.policy import POLICY_BYTES_MAX
+from glasslog.trust.policy import POLICY_BYTES_MAX
 from glasslog_host.errors import OperatingError, StoreError
-from glasslog_host.file_io import describe_os_error
-from glasslog_host.genesis_file import load_genesis
+from glasslog_host.files.file_io import describe_os_error
+from glasslog_host.files.genesis_file import load_genesis
 from glasslog_host.text_files import pasted_lines
 from glasslog_reader._checkpoint_files import read_note_file
 from glasslog_reader._sources import Upstream

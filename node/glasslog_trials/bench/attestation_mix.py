@@ -5,12 +5,12 @@ from __future__ import annotations
 import secrets
 from hashlib import sha256
 
+from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import HEAD, STATEMENT, STEPS, TENSORS, Commitment, Organisation, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import BuildDefinition, TrainingRun, TrainingSegment
-from glasslog.statement import Statement, encode_statement
 
 SEGMENTS = 5
 TRAINING_ATTESTATIONS = SEGMENTS + 3

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
 
-from glasslog.merkle import hash_leaves
-from glasslog.tiles import split_entries
+from glasslog.crypto.merkle import hash_leaves
+from glasslog.crypto.tiles import split_entries
 from glasslog_host.errors import OperatingError
 from glasslog_host.process_pool import open_process_pool
 from glasslog_host.processor_count import count_processors

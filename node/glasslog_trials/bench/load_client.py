@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 import trio
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.key_files import read_token
+from glasslog_host.keys.key_files import read_token
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_trials.testnet import TestnetNode
 

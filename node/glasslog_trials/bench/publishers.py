@@ -10,15 +10,15 @@ from itertools import chain, islice
 from pathlib import Path
 from shutil import rmtree
 
-from glasslog.identity import Ed25519Key
+from glasslog.crypto.identity import Ed25519Key
+from glasslog.crypto.tiles import TILE_WIDTH
+from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment, Organisation, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.publishers import Admission, Quota
 from glasslog.predicates.release import Release
 from glasslog.publishers.statements import make_admission, publisher_id, sign_envelope, sign_key_set
-from glasslog.statement import Statement, encode_statement
-from glasslog.tiles import TILE_WIDTH
 from glasslog_api.model_argument_resolution import read_model
 from glasslog_explorer.search_index import IndexState, attest_index, update_index
 from glasslog_host.errors import OperatingError

@@ -7,14 +7,15 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from glasslog.block_body import Block, build_block
-from glasslog.checkpoint import Checkpoint, CosignerKeys
 from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.effects import FinalHeight, HeldBlock, PublishedNote, Record, SavedCertificate
 from glasslog.consensus.messages import Certificate, Cosignature, Proposal, VoteKind, vote_bytes
-from glasslog.entry import Member, Role, number_entry
-from glasslog.identity import Ed25519Key, MlDsa44Key
-from glasslog.ledger import BlockSummary, HeightPosition, LedgerState, extend, genesis_state
+from glasslog.crypto.checkpoint import Checkpoint, CosignerKeys
+from glasslog.crypto.identity import Ed25519Key, MlDsa44Key
+from glasslog.encoding.statement import STATEMENT_TYPE, encode_statement
+from glasslog.ledger.block_body import Block, build_block
+from glasslog.ledger.entry import Member, Role, number_entry
+from glasslog.ledger.ledger import BlockSummary, HeightPosition, LedgerState, extend, genesis_state
 from glasslog.limits import (
     BLOCK_BYTES_MAX,
     BLOCK_ENTRIES_MAX,
@@ -22,10 +23,9 @@ from glasslog.limits import (
     HEIGHT_BYTES_MAX,
     HEIGHT_ENTRIES_MAX,
 )
-from glasslog.policy import make_policy
-from glasslog.statement import STATEMENT_TYPE, encode_statement
+from glasslog.trust.policy import make_policy
 from glasslog_host.errors import OperatingError
-from glasslog_host.genesis_file import NetworkGenesis, found_network
+from glasslog_host.files.genesis_file import NetworkGenesis, found_network
 from glasslog_store import Store, create_guard, default_guard_path
 
 NETWORK = "bench.example"

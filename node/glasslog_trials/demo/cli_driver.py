@@ -15,7 +15,7 @@ import trio
 
 from glasslog_host.contexts import CONTEXT_VARIABLE, NO_CONTEXT, VARIABLES
 from glasslog_host.errors import OperatingError
-from glasslog_host.key_files import read_token
+from glasslog_host.keys.key_files import read_token
 from glasslog_host.shell_commands import format_command
 from glasslog_trials.testnet import TestnetNode
 from glasslog_trials.testnet_runner import open_client

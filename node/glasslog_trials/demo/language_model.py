@@ -19,7 +19,7 @@ from glasslog_api.attest.run_input_hashing import measure_inputs
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder._digests import batch_digest, content_root
 from glasslog_lab.recorder._exit_report import DEFAULT_FOLDER
-from glasslog_lab.recorder._replay import Replayed
+from glasslog_lab.recorder._replay.segments import Replayed
 
 Floats: TypeAlias = NDArray[np.float32]
 Tokens: TypeAlias = NDArray[np.int64]

@@ -16,9 +16,9 @@ from typing import TypeVar
 import trio
 
 from glasslog.bundle.verifier import verify_bundle
-from glasslog.entry import StatementEntry, decode_leaf
+from glasslog.encoding.statement import Statement, decode_statement
 from glasslog.errors import ProtocolError
-from glasslog.policy import Policy
+from glasslog.ledger.entry import StatementEntry, decode_leaf
 from glasslog.predicates.base import Predicate, statement_id
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
@@ -27,7 +27,7 @@ from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, C
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
-from glasslog.statement import Statement, decode_statement
+from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError
 from glasslog_reader._trust_files import load_policy
 from glasslog_store import SearchIndex, Store

@@ -9,22 +9,22 @@ from pathlib import Path
 
 import trio
 
-from glasslog.block_body import Block, build_block
-from glasslog.checkpoint import Checkpoint
 from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.equivocation_evidence import decode_evidence, verify_evidence
 from glasslog.consensus.messages import BlockBody, Cosignature
 from glasslog.consensus.wire import encode_message
-from glasslog.entry import number_entry
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.identity import Ed25519Key, verify_ed25519
+from glasslog.crypto.merkle import hash_leaf
+from glasslog.crypto.signed_note import Note
+from glasslog.encoding.statement import STATEMENT_TYPE, encode_statement
 from glasslog.errors import ProtocolError
-from glasslog.identity import Ed25519Key, verify_ed25519
-from glasslog.ledger import Tip
-from glasslog.merkle import hash_leaf
-from glasslog.policy import Policy
-from glasslog.signed_note import Note
-from glasslog.statement import STATEMENT_TYPE, encode_statement
+from glasslog.ledger.block_body import Block, build_block
+from glasslog.ledger.entry import number_entry
+from glasslog.ledger.ledger import Tip
+from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError
-from glasslog_host.key_files import Purpose, read_key
+from glasslog_host.keys.key_files import Purpose, read_key
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import Lane, PeerConnected
 from glasslog_node.startup import make_transport, validator_keys

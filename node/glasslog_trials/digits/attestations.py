@@ -10,12 +10,12 @@ from hashlib import sha256
 from pathlib import Path
 
 from glasslog.custody import Segment
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.dataset import Dataset, NormalForms
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
 from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Commitment, File, Resource
 from glasslog.predicates.release import Release
-from glasslog.statement import Statement
 from glasslog_lab._datasets.dataset_digests import DatasetMeasurement
 from glasslog_lab._datasets.record_digests import NORMAL_FORM
 from glasslog_lab._weights.attestation import make_model

@@ -10,7 +10,7 @@ from hashlib import sha256
 from pathlib import Path
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 
 FILE = Path(__file__).with_name("digits.csv.gz")
 FILE_SHA256 = "09f66e6debdee2cd2b5ae59e0d6abbb73fc2b0e0185d2e1957e9ebb51e23aa22"

@@ -13,7 +13,7 @@ from glasslog_lab._datasets.dataset_digests import DatasetMeasurement
 from glasslog_lab.recorder import Level, Recorder
 from glasslog_lab.recorder._digests import batch_digest, content_root
 from glasslog_lab.recorder._journal import Journal
-from glasslog_lab.recorder._replay import Replayed
+from glasslog_lab.recorder._replay.segments import Replayed
 from glasslog_trials.digits.data import CLASSES, Digit
 from glasslog_trials.digits.perceptron import (
     HIDDEN,

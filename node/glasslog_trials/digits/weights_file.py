@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import write_atomically
+from glasslog_host.files.file_io import write_atomically
 from glasslog_trials.digits.perceptron import SHAPES, Tensors, from_bytes, to_bytes
 
 

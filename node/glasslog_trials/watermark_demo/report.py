@@ -8,16 +8,16 @@ from math import ceil
 from pathlib import Path
 from typing import Any
 
-from glasslog.claims.digest_search import SEALED_ENTRY
+from glasslog.claims.index.digest_search import SEALED_ENTRY
 from glasslog.detection.grading import EVIDENCE_BOUND
 from glasslog.detection.p_value_bound import format_required_z_score
 from glasslog.detection.watermark.g_value_scoring import derive_g_value
 from glasslog.detection.watermark.token_pair_score_table import Table
+from glasslog.ledger.timestamps import format_timestamp
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkPlan
-from glasslog.timestamps import format_timestamp
 from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_lab._detection.watermark.plan_settings import find_root
 from glasslog_reader._entry_listing import CheckedLog, EntryFilter, ListedEntry, list_entries

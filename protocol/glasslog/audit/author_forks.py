@@ -14,14 +14,14 @@ from itertools import islice
 from glasslog.audit.double_votes import read_vouched_epochs
 from glasslog.audit.fork_proof import Culprit, SignedCheckpoint
 from glasslog.audit.log_source import Source, estimate_epochs, runs_from
-from glasslog.block import Header
 from glasslog.consensus.equivocation_evidence import of_headers
-from glasslog.entry import HEADER_START
+from glasslog.crypto.identity import verify_ed25519
+from glasslog.crypto.tiles import split_entries
 from glasslog.errors import ProtocolError
-from glasslog.identity import verify_ed25519
-from glasslog.membership import Membership
+from glasslog.ledger.block import Header
+from glasslog.ledger.entry import HEADER_START
+from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_at, epoch_by_number
-from glasslog.tiles import split_entries
 
 AUTHOR_FORK = "author-fork"
 _BLOCKS_MAX = 100_000  # read from each log after the fork point, since an untrusted copy can be arbitrarily long

@@ -14,11 +14,17 @@ from typing import NamedTuple
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
 from glasslog.audit.report import ClockFinding, Report
 from glasslog.bundle.verifier import Finalizer
-from glasslog.clock_rule import ClockRuleTracker
-from glasslog.entry import Genesis
-from glasslog.membership import Membership
+from glasslog.ledger.clock_rule import ClockRuleTracker
+from glasslog.ledger.entry import Genesis
+from glasslog.ledger.membership import Membership
+from glasslog.ledger.timestamps import (
+    BY_OPERATOR,
+    DATE_WITHIN_SECONDS,
+    ClockDeclaration,
+    Voting,
+    read_clock_declaration,
+)
 from glasslog.reconfiguration.epoch_history import EpochMembership
-from glasslog.timestamps import BY_OPERATOR, DATE_WITHIN_SECONDS, ClockDeclaration, Voting, read_clock_declaration
 
 AHEAD_SECONDS = 40  # more than a bounded date and an honest author's clock can differ
 APART_SECONDS = 20  # between cosignatures: 10 s, plus 10 s for one that is not yet renewed on an idle log (L9)

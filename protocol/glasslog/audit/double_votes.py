@@ -12,17 +12,17 @@ from dataclasses import dataclass, field
 from itertools import combinations, takewhile
 from typing import TypeAlias
 
-from glasslog import merkle
 from glasslog.audit.fork_proof import Culprit, SignedCheckpoint, prove_prefix, read_tiles
 from glasslog.audit.log_source import Archive, Source, estimate_epochs, read_genesis_leaves
 from glasslog.consensus.equivocation_evidence import Evidence, fault_of, of_votes, verify_evidence
 from glasslog.consensus.messages import Certificate, Proposal, VoteKind
 from glasslog.consensus.vote_tally import Tally, votes_of
 from glasslog.consensus.wire import decode_certificate, decode_proposal
+from glasslog.crypto import merkle
+from glasslog.crypto.identity import verify_ed25519
+from glasslog.crypto.merkle import hash_leaves
 from glasslog.errors import DecodeError, ProtocolError
-from glasslog.identity import verify_ed25519
-from glasslog.membership import Membership, read_genesis
-from glasslog.merkle import hash_leaves
+from glasslog.ledger.membership import Membership, read_genesis
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 
 

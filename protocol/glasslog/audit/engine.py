@@ -28,18 +28,18 @@ from glasslog.audit.reconfigurations import ProposalChain, check_epochs
 from glasslog.audit.report import FindingKind, ProvenEquivocation, Report
 from glasslog.audit.tile_check import Tree
 from glasslog.consensus.equivocation_evidence import decode_evidence
-from glasslog.entry import StatementEntry, decode_leaf
+from glasslog.crypto.tiles import join_entries
+from glasslog.encoding.statement import decode_statement
 from glasslog.errors import ProtocolError
-from glasslog.independence import EpochLabels
-from glasslog.ledger import Tip
-from glasslog.membership import read_genesis
+from glasslog.ledger.entry import StatementEntry, decode_leaf
+from glasslog.ledger.independence import EpochLabels
+from glasslog.ledger.ledger import Tip
+from glasslog.ledger.membership import read_genesis
 from glasslog.predicates.misbehaviour import EVIDENCE_TYPE, read_evidence
 from glasslog.reconfiguration.epoch_history import EpochMembership
-from glasslog.statement import decode_statement
-from glasslog.tiles import join_entries
 
 if TYPE_CHECKING:
-    from glasslog.policy import Policy
+    from glasslog.trust.policy import Policy
 
 
 def audit(

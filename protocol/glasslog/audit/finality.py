@@ -12,10 +12,10 @@ from glasslog.consensus.equivocation_evidence import Evidence, decode_evidence, 
 from glasslog.consensus.messages import Certificate, Proposal, VoteKind
 from glasslog.consensus.vote_tally import Tally
 from glasslog.consensus.wire import decode_certificate, decode_proposal
-from glasslog.entry import Genesis
+from glasslog.crypto.identity import verify_ed25519
 from glasslog.errors import ProtocolError
-from glasslog.identity import verify_ed25519
-from glasslog.membership import Membership
+from glasslog.ledger.entry import Genesis
+from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_by_number
 from glasslog.reconfiguration.messages import Change
 

@@ -11,15 +11,15 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from glasslog import merkle
 from glasslog.audit.log_source import Source
-from glasslog.checkpoint import Checkpoint, check_line
+from glasslog.crypto import merkle
+from glasslog.crypto.checkpoint import Checkpoint, check_line
+from glasslog.crypto.identity import TYPE_ED25519, VerifierKey
+from glasslog.crypto.merkle import HASH_BYTES, SubtreeHash, hash_leaves
+from glasslog.crypto.signed_note import Note, NoteLine
+from glasslog.crypto.tiles import Edge, HashReader, split_entries
 from glasslog.errors import ProofError, ProtocolError
-from glasslog.identity import TYPE_ED25519, VerifierKey
-from glasslog.merkle import HASH_BYTES, SubtreeHash, hash_leaves
-from glasslog.policy import Bft, PolicyMember
-from glasslog.signed_note import Note, NoteLine
-from glasslog.tiles import Edge, HashReader, split_entries
+from glasslog.trust.policy import Bft, PolicyMember
 
 TWO_ROOTS = "two-roots"
 

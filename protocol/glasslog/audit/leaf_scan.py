@@ -11,13 +11,17 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from hashlib import sha256
 
-from glasslog import merkle
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
 from glasslog.audit.log_source import LeafRun
 from glasslog.audit.report import FindingKind, Findings
 from glasslog.audit.tile_check import Tree, differing
-from glasslog.block import Header, Ref, decode_header_leaf
-from glasslog.entry import (
+from glasslog.crypto import merkle
+from glasslog.crypto.identity import verify_ed25519
+from glasslog.crypto.merkle import HASH_BYTES
+from glasslog.crypto.tiles import Edge, split_complete_entries, split_entries
+from glasslog.errors import DecodeError, MissingError, ProtocolError
+from glasslog.ledger.block import Header, Ref, decode_header_leaf
+from glasslog.ledger.entry import (
     CHANGE_START,
     ENDING_START,
     FOUNDING_STARTS,
@@ -34,17 +38,13 @@ from glasslog.entry import (
     decode_leaf,
     leaf_kind,
 )
-from glasslog.errors import DecodeError, MissingError, ProtocolError
-from glasslog.identity import verify_ed25519
-from glasslog.ledger import Tip
+from glasslog.ledger.ledger import Tip
+from glasslog.ledger.membership import Membership, read_genesis
+from glasslog.ledger.validation_cache import ShapeCache
 from glasslog.limits import BLOCK_BYTES_MAX, HEIGHT_BYTES_MAX, HEIGHT_ENTRIES_MAX
-from glasslog.membership import Membership, read_genesis
-from glasslog.merkle import HASH_BYTES
 from glasslog.predicates.misbehaviour import EVIDENCE_TYPE
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 from glasslog.reconfiguration.epoch_reader import read_change, read_epoch
-from glasslog.tiles import Edge, split_complete_entries, split_entries
-from glasslog.validation_cache import ShapeCache
 
 _LONG_TEXT = 0x78  # the head of a text of 24 to 255 bytes
 _STRUCTURAL_STARTS = frozenset(

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from typing import Any, Protocol, cast
 
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
-from glasslog.entry import Genesis
-from glasslog.membership import Membership
+from glasslog.ledger.entry import Genesis
+from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.epoch_history import EpochMembership
 
 

@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
-from glasslog.block import Header, Ref
-from glasslog.entry import Genesis, HeightEnd
-from glasslog.membership import Membership
+from glasslog.ledger.block import Header, Ref
+from glasslog.ledger.entry import Genesis, HeightEnd
+from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.epoch_history import EpochMembership
 
 

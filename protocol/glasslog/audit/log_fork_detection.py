@@ -22,8 +22,8 @@ from glasslog.audit.fork_proof import (
 )
 from glasslog.audit.log_source import Source, estimate_epochs
 from glasslog.errors import ProtocolError
-from glasslog.policy import Bft, make_policy
 from glasslog.reconfiguration.epoch_history import EpochHistory, list_signing
+from glasslog.trust.policy import Bft, make_policy
 
 Earlier: TypeAlias = Callable[[int], Sequence[Bft]]
 

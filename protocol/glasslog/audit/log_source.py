@@ -9,13 +9,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
-from glasslog.entry import ENDING_START, FOUNDING_STARTS, HeightEnd, decode_leaf
+from glasslog.crypto.tiles import split_entries
 from glasslog.errors import ProtocolError
-from glasslog.ledger import Tip
-from glasslog.membership import read_genesis
+from glasslog.ledger.entry import ENDING_START, FOUNDING_STARTS, HeightEnd, decode_leaf
+from glasslog.ledger.ledger import Tip
+from glasslog.ledger.membership import read_genesis
 from glasslog.reconfiguration.epoch_history import EpochHistory
 from glasslog.reconfiguration.epoch_reader import find_epochs, is_reconfigured
-from glasslog.tiles import split_entries
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,11 +8,11 @@ from dataclasses import dataclass, replace
 from glasslog.audit.log_source import Source
 from glasslog.audit.report import Finding, FindingKind, Report
 from glasslog.audit.tile_check import TrustedTiles
-from glasslog.checkpoint import Checkpoint
-from glasslog.entry import ENDING_START, GENESIS_START, Genesis, HeightEnd, decode_leaf
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.merkle import HASH_BYTES, hash_leaves
+from glasslog.crypto.tiles import TILE_WIDTH, split_entries
 from glasslog.errors import ProtocolError
-from glasslog.merkle import HASH_BYTES, hash_leaves
-from glasslog.tiles import TILE_WIDTH, split_entries
+from glasslog.ledger.entry import ENDING_START, GENESIS_START, Genesis, HeightEnd, decode_leaf
 
 # Rules that depend on earlier leaves or on the whole log, and so fail after a gap without any tampering.
 _BY_OTHERS = {f"AUDIT-{number:02}" for number in (1, 2, 3, 4, 5, 7, 8, 9, 10, 12, 14, 17, 19, 21, 25)}

@@ -13,7 +13,6 @@ from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from typing import Protocol
 
-from glasslog import codec
 from glasslog.audit.clock_skew import ClockLead, ClockReader
 from glasslog.audit.finality import FinalityCheck
 from glasslog.audit.leaf_scan import AuditState, LeafScan, ScanAbortedError
@@ -23,17 +22,18 @@ from glasslog.audit.log_source import LeafRun, Source, estimate_epochs, read_gen
 from glasslog.audit.reconfigurations import HeightRecorder, RangeEvents
 from glasslog.audit.report import Report
 from glasslog.audit.tile_check import Tree
-from glasslog.codec import ArrayReader, Value
-from glasslog.entry import ENDING_START, ChangeLeaf, HeightEnd, decode_leaf, encode_leaf
+from glasslog.crypto.merkle import HASH_BYTES, hash_leaves
+from glasslog.crypto.tiles import TILE_WIDTH, Edge, join_entries, split_entries, tile_width
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader, Value
 from glasslog.errors import DecodeError, ProtocolError
-from glasslog.ledger import Tip
-from glasslog.membership import Membership, read_genesis
-from glasslog.merkle import HASH_BYTES, hash_leaves
+from glasslog.ledger.entry import ENDING_START, ChangeLeaf, HeightEnd, decode_leaf, encode_leaf
+from glasslog.ledger.ledger import Tip
+from glasslog.ledger.membership import Membership, read_genesis
+from glasslog.ledger.timestamps import ClockDeclaration
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_at
 from glasslog.reconfiguration.epoch_reader import read_next_members
 from glasslog.reconfiguration.messages import Change
-from glasslog.tiles import TILE_WIDTH, Edge, join_entries, split_entries, tile_width
-from glasslog.timestamps import ClockDeclaration
 
 _read_genesis = lru_cache(1)(read_genesis)  # the same for every range of a log
 

@@ -6,13 +6,13 @@ from glasslog.audit.listeners import ClosedHeight, Listener
 from glasslog.audit.report import FindingKind, Report
 from glasslog.audit.tile_check import Tree
 from glasslog.bundle.verifier import read_finalizers
-from glasslog.checkpoint import Checkpoint
-from glasslog.entry import Genesis
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import Note
 from glasslog.errors import ProtocolError
-from glasslog.membership import Membership
-from glasslog.policy import Policy, make_policy
+from glasslog.ledger.entry import Genesis
+from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, list_signing
-from glasslog.signed_note import Note
+from glasslog.trust.policy import Policy, make_policy
 
 
 class CheckpointCheck(Listener):

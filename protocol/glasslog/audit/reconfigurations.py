@@ -11,9 +11,9 @@ from glasslog.audit.log_source import Source
 from glasslog.audit.report import AuditedEpoch, FindingKind, Findings, Report
 from glasslog.consensus.change_validation import check_decision
 from glasslog.consensus.messages import Proposal
-from glasslog.entry import Genesis, Member
 from glasslog.errors import ProtocolError
-from glasslog.membership import Membership
+from glasslog.ledger.entry import Genesis, Member
+from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.approvals import decode_decision
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 from glasslog.reconfiguration.validation import list_new_keys

@@ -9,9 +9,9 @@ from enum import Enum
 from glasslog.audit.fork_proof import Culprit
 from glasslog.audit.log_fork_detection import Comparison, collect_culprits
 from glasslog.bundle.verifier import Finalizer
-from glasslog.clock_rule import ClockRuleTracker
-from glasslog.independence import EpochLabels, name_jurisdiction
-from glasslog.timestamps import DATE_WITHIN_SECONDS, Date
+from glasslog.ledger.clock_rule import ClockRuleTracker
+from glasslog.ledger.independence import EpochLabels, name_jurisdiction
+from glasslog.ledger.timestamps import DATE_WITHIN_SECONDS, Date
 
 NO_TRUTH = "No audit shows that an attestation is true."
 _HISTORIES = {"AUDIT-22", "AUDIT-23"}  # broken only by two copies together

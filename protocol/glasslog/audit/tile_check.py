@@ -6,12 +6,12 @@ from collections.abc import Callable, Iterator
 from functools import lru_cache
 from typing import TypeAlias
 
-from glasslog import merkle
 from glasslog.audit.log_source import Source
 from glasslog.audit.report import FindingKind, Findings
+from glasslog.crypto import merkle
+from glasslog.crypto.merkle import HASH_BYTES
+from glasslog.crypto.tiles import TILE_WIDTH, Edge, Tile, tile_path, tile_width
 from glasslog.errors import MissingError, ProofError
-from glasslog.merkle import HASH_BYTES
-from glasslog.tiles import TILE_WIDTH, Edge, Tile, tile_path, tile_width
 
 ReadTile: TypeAlias = Callable[[int, int, int], bytes | None]
 """A function from ``(level, index, width)`` to an untrusted tile's bytes, or None if it is unavailable."""

@@ -6,14 +6,14 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from hashlib import sha256
 
-from glasslog import codec
-from glasslog.block import decode_header_leaf
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, PUBLISHER_HEAD, entry_bundle, with_opening
 from glasslog.bundle.verifier import Verified, verify_bundle
-from glasslog.codec import ArrayReader
-from glasslog.entry import SealedEntry, StatementEntry, decode_leaf
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader
+from glasslog.encoding.statement import Statement, decode_statement
 from glasslog.errors import DecodeError, ProofError, ProtocolError
-from glasslog.policy import Policy
+from glasslog.ledger.block import decode_header_leaf
+from glasslog.ledger.entry import SealedEntry, StatementEntry, decode_leaf
 from glasslog.predicates import network_members as predicate
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import Commitment
@@ -28,7 +28,7 @@ from glasslog.sealing.openings import (
     read_openings,
 )
 from glasslog.sealing.publisher_commitments import check_commitment
-from glasslog.statement import Statement, decode_statement
+from glasslog.trust.policy import Policy
 
 DISCLOSURE_DOMAIN = "glasslog/disclosed/v1"
 DISCLOSURE_PURPOSE = "disclosure"

@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, replace
 
-from glasslog import codec
-from glasslog.codec import ArrayReader, Value
+from glasslog.crypto.signed_note import NOTE_BYTES_MAX
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader, Value
 from glasslog.errors import DecodeError
 from glasslog.limits import HEADER_LEAF_BYTES_MAX, LEAF_BYTES_MAX, MEMBERS_MAX, VALIDATORS_MAX
 from glasslog.sealing.commitments import Opening, opening_value, read_opening
-from glasslog.signed_note import NOTE_BYTES_MAX
 
 BUNDLE_DOMAIN = "glasslog/bundle/v1"
 DATED_DOMAIN = "glasslog/bundle/v2"

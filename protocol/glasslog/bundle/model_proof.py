@@ -11,11 +11,11 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from hashlib import sha256
 
-from glasslog import codec
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, Bundle, decode_bundle
-from glasslog.codec import ArrayReader
+from glasslog.crypto.signed_note import NOTE_BYTES_MAX
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader
 from glasslog.errors import DecodeError, MissingError
-from glasslog.signed_note import NOTE_BYTES_MAX
 
 PROOF_NAME = "glasslog.proof"
 DOMAIN = "glasslog/model-proof/v1"

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from glasslog.checkpoint import Checkpoint
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import Note
 from glasslog.errors import ProtocolError, UndecidedError
-from glasslog.policy import Bft, EarlierEpoch, Policy
-from glasslog.signed_note import Note
+from glasslog.trust.policy import Bft, EarlierEpoch, Policy
 
 UPDATE_POLICY = (
     "if the log's validators have changed, run `glasslog log policy update`, with `--earlier-epochs all` for a proof "

@@ -13,14 +13,19 @@ from functools import partial
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
-from glasslog import merkle
-from glasslog.block import Header, verify_header
 from glasslog.bundle.encoding import Bundle, DateProof, PlacedLeaf, PublisherBundle, decode_bundle
 from glasslog.bundle.signers import UPDATE_POLICY, Signers, find_signers
-from glasslog.checkpoint import Checkpoint
-from glasslog.codec import Value
-from glasslog.cose import find_rules, is_newer
-from glasslog.entry import (
+from glasslog.crypto import merkle
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.cose import find_rules, is_newer
+from glasslog.crypto.identity import verify_ed25519
+from glasslog.crypto.merkle import HASH_BYTES, hash_leaf, split_path
+from glasslog.crypto.signed_note import Note
+from glasslog.encoding.codec import Value
+from glasslog.encoding.statement import ENVELOPE_TYPE, Statement, decode_statement
+from glasslog.errors import DecodeError, ProofError, ProtocolError, UndecidedError
+from glasslog.ledger.block import Header, verify_header
+from glasslog.ledger.entry import (
     HEADER_START,
     Genesis,
     HeaderLeaf,
@@ -33,19 +38,14 @@ from glasslog.entry import (
     decode_leaf,
     leaf_kind,
 )
-from glasslog.errors import DecodeError, ProofError, ProtocolError, UndecidedError
-from glasslog.identity import verify_ed25519
-from glasslog.independence import Independence, Kind, name_jurisdiction
-from glasslog.membership import Membership, read_members
-from glasslog.merkle import HASH_BYTES, hash_leaf, split_path
-from glasslog.policy import Bft, Policy, select_validators, select_witnesses
+from glasslog.ledger.independence import Independence, Kind, name_jurisdiction
+from glasslog.ledger.membership import Membership, read_members
+from glasslog.ledger.timestamps import Date, Voting, read_clock_declarer
 from glasslog.predicates.base import read_subjects, statement_id
 from glasslog.rule_versions import FIRST_TERM, NEWEST, EpochRules
 from glasslog.sealing.commitments import Opening, StatementOpening, compute_commitment, open_field, statement_root
-from glasslog.sentences import say
-from glasslog.signed_note import Note
-from glasslog.statement import ENVELOPE_TYPE, Statement, decode_statement
-from glasslog.timestamps import Date, Voting, read_clock_declarer
+from glasslog.text.sentences import say
+from glasslog.trust.policy import Bft, Policy, select_validators, select_witnesses
 
 if TYPE_CHECKING:
     from glasslog.publishers.registry import Credit

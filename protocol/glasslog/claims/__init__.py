@@ -5,15 +5,15 @@ from typing import TYPE_CHECKING
 from glasslog.lazy_exports import export_lazily
 
 if TYPE_CHECKING:
-    from glasslog.claims.attestation_index import Claims, ClaimsReader
-    from glasslog.claims.digest_search import Hit, Search
-    from glasslog.claims.lineage import Lineage, trace
-    from glasslog.claims.mistaken_digests import identify
-    from glasslog.claims.model_summary import Answer
-    from glasslog.claims.rule_engine import RULE_SET, Outcome, Question, Result, Severity
+    from glasslog.claims.assessment.mistaken_digests import identify
+    from glasslog.claims.assessment.model_summary import Answer
+    from glasslog.claims.index.attestation_index import Claims, ClaimsReader
+    from glasslog.claims.index.digest_search import Hit, Search
+    from glasslog.claims.lineage.lineage import Lineage, trace
+    from glasslog.claims.lineage.usage_terms import Terms, list_terms
     from glasslog.claims.rules import CUSTODY_RULES
-    from glasslog.claims.usage_terms import Terms, list_terms
-    from glasslog.claims.verdicts import (
+    from glasslog.claims.rules.rule_engine import RULE_SET, Outcome, Question, Result, Severity
+    from glasslog.claims.rules.verdicts import (
         ClaimsResult,
         ClaimsVerdict,
         Judgement,
@@ -25,15 +25,15 @@ else:
     __getattr__ = export_lazily(
         __name__,
         {
-            "glasslog.claims.attestation_index": ["Claims", "ClaimsReader"],
-            "glasslog.claims.digest_search": ["Hit", "Search"],
-            "glasslog.claims.lineage": ["Lineage", "trace"],
-            "glasslog.claims.mistaken_digests": ["identify"],
-            "glasslog.claims.model_summary": ["Answer"],
-            "glasslog.claims.rule_engine": ["RULE_SET", "Outcome", "Question", "Result", "Severity"],
+            "glasslog.claims.index.attestation_index": ["Claims", "ClaimsReader"],
+            "glasslog.claims.index.digest_search": ["Hit", "Search"],
+            "glasslog.claims.lineage.lineage": ["Lineage", "trace"],
+            "glasslog.claims.assessment.mistaken_digests": ["identify"],
+            "glasslog.claims.assessment.model_summary": ["Answer"],
+            "glasslog.claims.rules.rule_engine": ["RULE_SET", "Outcome", "Question", "Result", "Severity"],
             "glasslog.claims.rules": ["CUSTODY_RULES"],
-            "glasslog.claims.usage_terms": ["Terms", "list_terms"],
-            "glasslog.claims.verdicts": [
+            "glasslog.claims.lineage.usage_terms": ["Terms", "list_terms"],
+            "glasslog.claims.rules.verdicts": [
                 "ClaimsResult",
                 "ClaimsVerdict",
                 "Judgement",

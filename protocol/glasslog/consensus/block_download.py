@@ -11,11 +11,11 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from itertools import takewhile
 
-from glasslog.block import Ref
-from glasslog.block_body import Block
 from glasslog.consensus.messages import BlockRequest, Proposal
 from glasslog.consensus.replica_state import ReplicaState
 from glasslog.errors import AdmissionError
+from glasslog.ledger.block import Ref
+from glasslog.ledger.block_body import Block
 from glasslog.limits import REQUEST_BLOCKS_MAX
 
 PEERS_MAX = 4  # that serve blocks at the same time

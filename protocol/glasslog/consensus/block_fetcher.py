@@ -8,12 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from glasslog.block import Ref
 from glasslog.consensus.config import Timing
 from glasslog.consensus.epoch_transition import EpochTransition
 from glasslog.consensus.messages import BlockRequest, Proposal, VoteKind
 from glasslog.consensus.replica_state import ReplicaState
 from glasslog.errors import AdmissionError
+from glasslog.ledger.block import Ref
 from glasslog.limits import PENDING_BLOCKS_PER_AUTHOR_MAX
 
 HINTS_PER_AUTHOR_MAX = 8  # only the newest: their ancestors are fetched with them

@@ -10,7 +10,7 @@ from glasslog.consensus.checkpoint_publisher import TransitionCheckpoints
 from glasslog.consensus.effects import Audience, KeepChange, SignReadiness
 from glasslog.consensus.messages import ApprovedChange, Readiness
 from glasslog.consensus.replica_state import ReplicaState
-from glasslog.membership import Membership
+from glasslog.ledger.membership import Membership
 from glasslog.rule_versions import NEWEST
 
 CHANGES_MAX = 16

@@ -10,9 +10,9 @@ from collections.abc import Container, Sequence
 from glasslog.consensus.messages import ApprovedChange, ChangeSupport, Proposal, Readiness, VoteKind
 from glasslog.consensus.vote_tally import Tally
 from glasslog.consensus.wire import decode_certificate, decode_proposal
+from glasslog.crypto.identity import Verify, verify_ed25519
 from glasslog.errors import AdmissionError
-from glasslog.identity import Verify, verify_ed25519
-from glasslog.membership import Membership
+from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.approvals import ChangeTerms, Decision, check_approvals
 from glasslog.reconfiguration.epoch_reader import read_next_members
 from glasslog.reconfiguration.messages import Change, check_order

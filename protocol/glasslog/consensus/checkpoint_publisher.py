@@ -24,7 +24,7 @@ from glasslog.consensus.effects import (
 from glasslog.consensus.messages import CheckpointMessage, Cosignature, NoteRequest, Status
 from glasslog.consensus.replica_state import ReplicaState
 from glasslog.errors import SignatureError
-from glasslog.ledger import LedgerState
+from glasslog.ledger.ledger import LedgerState
 
 LINES_MAX = 64  # deferred per validator; further cosignatures are verified at once
 

@@ -9,15 +9,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from glasslog import codec
-from glasslog.codec import ArrayReader
 from glasslog.consensus.messages import SIGNATURE_BYTES, Certificate, VoteKind
 from glasslog.consensus.vote_tally import Tally
 from glasslog.consensus.wire import certificate_value, read_certificate
+from glasslog.crypto.identity import Verify
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader
 from glasslog.errors import AdmissionError
-from glasslog.identity import Verify
+from glasslog.ledger.membership import Membership
 from glasslog.limits import LEAF_BYTES_MAX
-from glasslog.membership import Membership
 
 CLOSING_DOMAIN = "glasslog/closing/v1"
 

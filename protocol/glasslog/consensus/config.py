@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from glasslog.consensus.messages import Cosignature
-from glasslog.identity import Verify
+from glasslog.crypto.identity import Verify
 
 
 class NoteScheme(Protocol):

@@ -6,15 +6,15 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 
-from glasslog.checkpoint import Checkpoint, Cosigner, check_line, cosignature_lines, format_checkpoint
 from glasslog.consensus.config import NoteScheme
 from glasslog.consensus.effects import CosignIntent, PublishedNote
 from glasslog.consensus.messages import Cosignature
-from glasslog.entry import Member
+from glasslog.crypto.checkpoint import Checkpoint, Cosigner, check_line, cosignature_lines, format_checkpoint
+from glasslog.crypto.signed_note import NOTE_LINES_MAX, TIME_BYTES, Note, NoteLine
 from glasslog.errors import ProofError, SignatureError
+from glasslog.ledger.entry import Member
+from glasslog.ledger.membership import Membership
 from glasslog.limits import CLOCK_SKEW_MS_MAX
-from glasslog.membership import Membership
-from glasslog.signed_note import NOTE_LINES_MAX, TIME_BYTES, Note, NoteLine
 
 HELD_SIZES_MAX = 4_096  # recent sizes whose roots are kept, to check slower or faster peers' cosignatures
 AHEAD_MAX = 64  # cosignatures kept per validator for sizes not executed here yet

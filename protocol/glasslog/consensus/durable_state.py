@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from glasslog.block import Ref
 from glasslog.consensus.closing_statement import ClosingStatement
 from glasslog.consensus.effects import (
     CosignIntent,
@@ -29,10 +28,11 @@ from glasslog.consensus.effects import (
     StateRecovered,
 )
 from glasslog.consensus.messages import Certificate, SignedProposal, Vote, VoteKind
-from glasslog.entry import Genesis, decode_leaf
-from glasslog.ledger import Tip, genesis_state
-from glasslog.membership import Membership, read_genesis
-from glasslog.tiles import Edge
+from glasslog.crypto.tiles import Edge
+from glasslog.ledger.block import Ref
+from glasslog.ledger.entry import Genesis, decode_leaf
+from glasslog.ledger.ledger import Tip, genesis_state
+from glasslog.ledger.membership import Membership, read_genesis
 
 
 @dataclass(frozen=True, slots=True)

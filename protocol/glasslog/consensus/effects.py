@@ -13,8 +13,6 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import TypeAlias
 
-from glasslog.block import Ref
-from glasslog.block_body import Block
 from glasslog.consensus.closing_statement import ClosingStatement
 from glasslog.consensus.messages import (
     ApprovedChange,
@@ -29,11 +27,13 @@ from glasslog.consensus.messages import (
     SignedProposal,
     Vote,
 )
-from glasslog.entry import Member
-from glasslog.ledger import Tip
-from glasslog.membership import Membership
+from glasslog.crypto.tiles import Edge, Tile
+from glasslog.ledger.block import Ref
+from glasslog.ledger.block_body import Block
+from glasslog.ledger.entry import Member
+from glasslog.ledger.ledger import Tip
+from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.approvals import Decision
-from glasslog.tiles import Edge, Tile
 
 # --- time -----------------------------------------------------------------------------------------
 

@@ -13,7 +13,6 @@ from dataclasses import dataclass, replace
 from hashlib import sha256
 from typing import NamedTuple
 
-from glasslog.block import decode_header_leaf
 from glasslog.consensus.catch_up_sync import Anchor, check_links
 from glasslog.consensus.change_validation import check_decision, is_online, read_following
 from glasslog.consensus.checkpoint_publisher import CheckpointPublisher
@@ -48,17 +47,18 @@ from glasslog.consensus.messages import (
 )
 from glasslog.consensus.peer_state import VOTING
 from glasslog.consensus.replica_state import ReplicaState
-from glasslog.entry import HeightEnd, encode_leaf
+from glasslog.crypto.identity import Verify
+from glasslog.crypto.merkle import hash_leaves
+from glasslog.crypto.tiles import Tile
 from glasslog.errors import AdmissionError, ProtocolError
-from glasslog.identity import Verify
-from glasslog.ledger import LedgerState
-from glasslog.membership import Membership
-from glasslog.merkle import hash_leaves
+from glasslog.ledger.block import decode_header_leaf
+from glasslog.ledger.entry import HeightEnd, encode_leaf
+from glasslog.ledger.ledger import LedgerState
+from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.approvals import Decision
 from glasslog.reconfiguration.messages import Change
 from glasslog.reconfiguration.validation import check_change
 from glasslog.rule_versions import Rules
-from glasslog.tiles import Tile
 
 DRAINING_OR_CLOSED = frozenset((Participation.DRAINS, Participation.CLOSED))
 

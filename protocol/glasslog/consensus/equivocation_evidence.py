@@ -9,14 +9,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import Enum
 
-from glasslog import codec
-from glasslog.codec import ArrayReader
 from glasslog.consensus.messages import Vote, VoteKind, vote_bytes
 from glasslog.consensus.wire import decode_message, encode_message
+from glasslog.crypto.identity import Verify
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader
 from glasslog.errors import AdmissionError, DecodeError
-from glasslog.identity import Verify
+from glasslog.ledger.membership import Membership
 from glasslog.limits import HEADER_LEAF_BYTES_MAX, LEAF_BYTES_MAX
-from glasslog.membership import Membership
 
 EVIDENCE_DOMAIN = "glasslog/evidence/v1"
 

@@ -8,8 +8,8 @@ from functools import lru_cache
 from hashlib import sha256
 from typing import TypeAlias
 
-from glasslog import codec
-from glasslog.block import Ref
+from glasslog.encoding import codec
+from glasslog.ledger.block import Ref
 from glasslog.reconfiguration.approvals import Approval, ChangeTerms, Decision
 from glasslog.reconfiguration.messages import Change
 

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from glasslog.block import Ref
 from glasslog.consensus.config import Timing
 from glasslog.consensus.effects import Now
 from glasslog.consensus.messages import Participation, RecoveryReply, Status
+from glasslog.ledger.block import Ref
 from glasslog.limits import CLOCK_SKEW_MS_MAX
 
 STALE_MS = 60_000  # a clock reading older than this is ignored

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from glasslog.block import Ref
 from glasslog.consensus.block_pool import BlockPool
 from glasslog.consensus.durable_state import LastFinalized
 from glasslog.consensus.messages import VoteKind
 from glasslog.consensus.vote_tally import Round
-from glasslog.ledger import BlockSummary, LedgerState
+from glasslog.ledger.block import Ref
+from glasslog.ledger.ledger import BlockSummary, LedgerState
+from glasslog.ledger.membership import Membership
 from glasslog.limits import HEIGHT_BYTES_MAX, HEIGHT_ENTRIES_MAX
-from glasslog.membership import Membership
 
 
 @dataclass(slots=True)

@@ -9,9 +9,9 @@ from glasslog.consensus.block_pool import BlockPool
 from glasslog.consensus.durable_state import LastFinalized
 from glasslog.consensus.messages import Proposal
 from glasslog.errors import AdmissionError
-from glasslog.ledger import HeightPlan, HeightPosition, LedgerState, Tip, extend
+from glasslog.ledger.ledger import HeightPlan, HeightPosition, LedgerState, Tip, extend
+from glasslog.ledger.membership import Membership
 from glasslog.limits import CLOCK_SKEW_MS_MAX
-from glasslog.membership import Membership
 
 
 @dataclass(frozen=True, slots=True)

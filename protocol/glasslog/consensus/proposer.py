@@ -15,7 +15,7 @@ from glasslog.consensus.messages import ChangeSupport, Proposal, SignedProposal
 from glasslog.consensus.proposal_builder import NOTHING, Penalties, parent_of, select
 from glasslog.consensus.replica_state import ReplicaState
 from glasslog.errors import AdmissionError
-from glasslog.ledger import HeightPosition, extend
+from glasslog.ledger.ledger import HeightPosition, extend
 
 
 class Draft(NamedTuple):

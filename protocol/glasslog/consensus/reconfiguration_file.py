@@ -15,17 +15,17 @@ from functools import cached_property
 from hashlib import sha256
 from typing import TypeVar
 
-from glasslog import codec
-from glasslog.codec import ArrayReader
 from glasslog.consensus.change_validation import read_following
 from glasslog.consensus.closing_statement import ClosingStatement, check_closing, find_tip, read_closing
 from glasslog.consensus.messages import ApprovedChange, Proposal
 from glasslog.consensus.wire import read_proposal
-from glasslog.entry import Genesis, decode_leaf
+from glasslog.crypto.identity import verify_ed25519
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader
 from glasslog.errors import AdmissionError, DecodeError
-from glasslog.identity import verify_ed25519
+from glasslog.ledger.entry import Genesis, decode_leaf
+from glasslog.ledger.membership import Membership, read_members
 from glasslog.limits import LEAF_BYTES_MAX, MEMBERS_MAX, RUN_HEIGHTS_MAX, VALIDATORS_MAX
-from glasslog.membership import Membership, read_members
 from glasslog.reconfiguration.approvals import Approval, ChangeTerms, read_approvals, read_expiry
 from glasslog.reconfiguration.messages import Candidate, Change, check_order, read_candidate
 from glasslog.reconfiguration.validation import check_keys_rotated, decide_members

@@ -32,8 +32,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from glasslog.block import Ref, ref_of
-from glasslog.block_body import Block, verify_body
 from glasslog.consensus.block_fetcher import BlockFetcher, SentBlocks
 from glasslog.consensus.catch_up_sync import SyncClient
 from glasslog.consensus.certificate_relay import Relay
@@ -111,7 +109,9 @@ from glasslog.consensus.rollback_detection import RollbackDetector
 from glasslog.consensus.state_loss_recovery import Recovery
 from glasslog.consensus.vote_tally import Round
 from glasslog.errors import AdmissionError, ProtocolError
-from glasslog.ledger import BlockSummary, HeightPlan
+from glasslog.ledger.block import Ref, ref_of
+from glasslog.ledger.block_body import Block, verify_body
+from glasslog.ledger.ledger import BlockSummary, HeightPlan
 from glasslog.limits import CLOCK_SKEW_MS_MAX, HAVES_MAX, REQUEST_BLOCKS_MAX, WAY_MS_MAX
 
 HAVES_KEPT = 10_000  # ms; every status repeats them

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 
-from glasslog.block import Header
 from glasslog.consensus.block_pool import BlockPool, Support
 from glasslog.consensus.config import ReplicaConfig
 from glasslog.consensus.cosigning import CosignaturePool
@@ -18,7 +17,8 @@ from glasslog.consensus.messages import Certificate, Message, Status
 from glasslog.consensus.peer_state import Clocks, PeerTracker, Presence, RecoveryReplies
 from glasslog.consensus.proposal_tree import ProposalTree
 from glasslog.consensus.vote_tally import Tally
-from glasslog.ledger import HeightPlan, LedgerState
+from glasslog.ledger.block import Header
+from glasslog.ledger.ledger import HeightPlan, LedgerState
 
 
 class ReplicaState(ABC):

@@ -9,13 +9,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from glasslog.block import Ref, ref_of
 from glasslog.consensus.checkpoint_publisher import CheckpointPublisher
 from glasslog.consensus.effects import Audience, AuthorRecovered, StateRecovered
 from glasslog.consensus.epoch_transition import EpochTransition
 from glasslog.consensus.messages import RecoveryReply, RecoveryRequest, VoteKind
 from glasslog.consensus.replica_state import ReplicaState
 from glasslog.errors import AdmissionError
+from glasslog.ledger.block import Ref, ref_of
 
 VIEWS_ASKED_FOR = 4  # two for the rule, and two for late replies
 PAUSE_DOUBLINGS_MAX = 9  # 8 s become 68 minutes

@@ -12,9 +12,9 @@ from dataclasses import dataclass, field
 
 from glasslog.consensus.equivocation_evidence import Evidence, fault_of, of_votes
 from glasslog.consensus.messages import Certificate, SignedProposal, Vote, VoteKind, vote_bytes
+from glasslog.crypto.identity import Verify
 from glasslog.errors import AdmissionError, SignatureError
-from glasslog.identity import Verify
-from glasslog.membership import Membership
+from glasslog.ledger.membership import Membership
 
 
 @dataclass(slots=True)

@@ -12,9 +12,6 @@ from __future__ import annotations
 
 from itertools import pairwise
 
-from glasslog import codec
-from glasslog.block import Ref
-from glasslog.codec import ArrayReader
 from glasslog.consensus.messages import (
     LINK_VERSION,
     SIGNATURE_BYTES,
@@ -46,7 +43,10 @@ from glasslog.consensus.messages import (
     Vote,
     VoteKind,
 )
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader
 from glasslog.errors import DecodeError
+from glasslog.ledger.block import Ref
 from glasslog.limits import (
     ANNOUNCED_MAX,
     BLOCK_BYTES_MAX,

@@ -6,7 +6,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from hashlib import sha256
 
-from glasslog import codec, merkle
+from glasslog.crypto import merkle
+from glasslog.crypto.merkle import HASH_BYTES
 from glasslog.custody.run_records import (
     BUDGET,
     FROZEN_READ,
@@ -23,8 +24,8 @@ from glasslog.custody.run_records import (
     Segment,
     count_event,
 )
+from glasslog.encoding import codec
 from glasslog.errors import DecodeError, ProofError
-from glasslog.merkle import HASH_BYTES
 from glasslog.predicates.coverage import Coverage
 
 PROOF_LABEL = "glasslog/step-proof/v1"

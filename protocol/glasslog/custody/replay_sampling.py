@@ -8,7 +8,8 @@ from fractions import Fraction
 from hashlib import sha256
 from math import comb
 
-from glasslog import codec, merkle
+from glasslog.crypto import merkle
+from glasslog.encoding import codec
 
 RANK_DOMAIN = b"glasslog/rank/v1\x00"
 BEACON_DOMAIN = b"glasslog/replay/v1\x00"

@@ -9,7 +9,7 @@ from hashlib import sha256
 from struct import pack, unpack
 from typing import cast
 
-from glasslog import codec
+from glasslog.encoding import codec
 from glasslog.errors import DecodeError
 from glasslog.predicates.coverage import Coverage
 

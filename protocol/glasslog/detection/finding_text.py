@@ -21,8 +21,8 @@ from glasslog.predicates.examiner_results import (
     WeightWatermarkFinding,
 )
 from glasslog.predicates.field_types import Resource
-from glasslog.quoting import truncate
-from glasslog.sentences import say
+from glasslog.text.quoting import truncate
+from glasslog.text.sentences import say
 
 _WHY_MAX = 300  # characters of a reason
 _LISTED = 12  # rules and multiple-testing factors listed individually

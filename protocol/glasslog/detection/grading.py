@@ -12,7 +12,7 @@ from typing import Literal, TypeAlias
 
 from glasslog.detection.log_order import doubt_order
 from glasslog.detection.p_value_bound import log10_p_bound
-from glasslog.independence import EpochLabels
+from glasslog.ledger.independence import EpochLabels
 from glasslog.predicates.examiner_results import (
     FINGERPRINT_TEST,
     KEYLESS_TEST,
@@ -24,7 +24,7 @@ from glasslog.predicates.examiner_results import (
     Tries,
     WeightWatermarkFinding,
 )
-from glasslog.sentences import say
+from glasslog.text.sentences import say
 
 Grade: TypeAlias = Literal["evidence", "lead", "nothing"]
 EVIDENCE_BOUND = -6.0  # log10 of the p-value bound

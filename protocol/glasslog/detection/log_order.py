@@ -11,10 +11,10 @@ from dataclasses import dataclass
 
 from glasslog.bundle.encoding import PublisherBundle, decode_bundle
 from glasslog.bundle.verifier import Verified
-from glasslog.entry import Genesis, decode_leaf
-from glasslog.independence import EpochLabels, Independence
+from glasslog.ledger.entry import Genesis, decode_leaf
+from glasslog.ledger.independence import EpochLabels, Independence
 from glasslog.predicates.examiner_results import GradedFinding, TestedRule
-from glasslog.sentences import say
+from glasslog.text.sentences import say
 
 ORDER_RULE = "Z11"
 

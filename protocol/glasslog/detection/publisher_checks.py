@@ -6,13 +6,13 @@ from collections.abc import Collection, Mapping
 from typing import Literal, cast
 
 from glasslog.bundle.encoding import PublisherBundle, decode_bundle
-from glasslog.entry import StatementEntry, decode_leaf
+from glasslog.encoding.statement import decode_statement
+from glasslog.ledger.entry import StatementEntry, decode_leaf
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.examiner_results import TestedRule
 from glasslog.predicates.publishers import Envelope, KeySet
 from glasslog.publishers.statements import sponsor_of
-from glasslog.sentences import say
-from glasslog.statement import decode_statement
+from glasslog.text.sentences import say
 
 PUBLISHER_RULE = "PB13"
 

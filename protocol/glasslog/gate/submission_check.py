@@ -14,20 +14,20 @@ from typing import Any, cast
 
 import cbor2
 
-from glasslog.codec import Map, Tagged, Value
-from glasslog.cose import SIGNED_START, parse_signed_statement
+from glasslog.crypto.cose import SIGNED_START, parse_signed_statement
+from glasslog.encoding.codec import Map, Tagged, Value
+from glasslog.encoding.lenient_cbor import decode_wellformed
+from glasslog.encoding.statement import Statement, check_statement, decode_statement, from_json
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.gate.rejections_and_waivers import Fault, GateError, Place, make_waiver
 from glasslog.gate.secret_scan import format_field_name, format_path, is_text, search, search_text
 from glasslog.gate.template_cache import CachedTemplate, build_template
-from glasslog.lenient_cbor import decode_wellformed
 from glasslog.predicates.field_types import DIGEST_BYTES
 from glasslog.predicates.name_suggestions import find_near
 from glasslog.predicates.publishers import Envelope, KeySet
 from glasslog.predicates.registry import BY_TYPE
 from glasslog.predicates.schema import ListKind, RecordKind, TextKind, ValueKind, list_members, load_record
 from glasslog.rule_versions import FIRST
-from glasslog.statement import Statement, check_statement, decode_statement, from_json
 
 _OUR_TYPE = re.compile(r"(?i)urn:glass?log:(?:predicates?:)?([^:]+)(?::.*)?")
 _BY_NAME = {uri.split(":")[-2]: uri for uri in BY_TYPE}

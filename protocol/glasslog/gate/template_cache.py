@@ -17,7 +17,7 @@ from typing import Any, cast
 
 import cbor2
 
-from glasslog.codec import read_head
+from glasslog.encoding.codec import read_head
 from glasslog.errors import DecodeError
 from glasslog.gate.credential_patterns import LIKELY, names_secret
 from glasslog.gate.secret_scan import search_text

@@ -12,18 +12,19 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import NamedTuple
 
-from glasslog import codec, merkle
 from glasslog.bundle.verifier import Finalizer, read_finalizers
-from glasslog.checkpoint import Checkpoint
-from glasslog.codec import ArrayReader
-from glasslog.entry import HeightEnd, decode_leaf
+from glasslog.crypto import merkle
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import NOTE_BYTES_MAX, Note
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader
 from glasslog.errors import DecodeError, ProtocolError
-from glasslog.independence import Independence
+from glasslog.ledger.entry import HeightEnd, decode_leaf
+from glasslog.ledger.independence import Independence
+from glasslog.ledger.membership import Membership, read_members
 from glasslog.light.errors import LightError
 from glasslog.limits import LEAF_BYTES_MAX, MEMBERS_MAX
-from glasslog.membership import Membership, read_members
-from glasslog.policy import EarlierEpoch, Policy, make_policy, replace_validators
-from glasslog.signed_note import NOTE_BYTES_MAX, Note
+from glasslog.trust.policy import EarlierEpoch, Policy, make_policy, replace_validators
 
 _RECENT_SECONDS = 366 * 86_400
 HANDOVER_DOMAIN = "glasslog/handover/v1"

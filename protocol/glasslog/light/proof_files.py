@@ -6,12 +6,12 @@ from dataclasses import dataclass
 
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.bundle.verifier import Verified, verify_bundles
+from glasslog.crypto.signed_note import Note
 from glasslog.errors import UndecidedError
-from glasslog.independence import Independence
+from glasslog.ledger.independence import Independence
 from glasslog.light.epoch_transitions import Epoch, advance_policy, follow_carried, warn_of_retired_keys
 from glasslog.light.errors import LightError
-from glasslog.policy import Policy, select_validators
-from glasslog.signed_note import Note
+from glasslog.trust.policy import Policy, select_validators
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,7 +38,7 @@ def verify_proof_file(proof: ModelProof, policy: Policy, now: int) -> VerifiedBu
     """
     if not policy.has_witnesses:
         return _verify_signed(proof, policy, now)
-    from glasslog.witness_protocol import check_witnesses
+    from glasslog.trust.witness_protocol import check_witnesses
 
     signed = _verify_signed(proof, select_validators(policy), now)
     text = Note.parse(proof.bundles[0].checkpoint).text

@@ -16,8 +16,8 @@ from glasslog.light.epoch_transitions import (
     verify_checkpoint,
 )
 from glasslog.light.errors import LightError
-from glasslog.policy import Policy
 from glasslog.reconfiguration.approvals import decode_decision
+from glasslog.trust.policy import Policy
 
 
 class EpochFiles(Protocol):

@@ -12,15 +12,19 @@ from dataclasses import dataclass, replace
 from functools import reduce
 from hashlib import sha256
 
-from glasslog import codec, merkle
 from glasslog.audit.fork_proof import Fork
 from glasslog.bundle.builder import LedgerReader
 from glasslog.bundle.encoding import entry_bundle
 from glasslog.bundle.verifier import Verified, read_policy, verify_bundle
-from glasslog.checkpoint import Checkpoint
-from glasslog.codec import ArrayReader, Value
-from glasslog.entry import MEMBERSHIP_START, Genesis, HeightEnd, LeafKind, MembershipLeaf, decode_leaf, leaf_kind
+from glasslog.crypto import merkle
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import NOTE_BYTES_MAX, Note
+from glasslog.crypto.tiles import HashReader, tile_path
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader, Value
 from glasslog.errors import DecodeError, ProofError, ProtocolError
+from glasslog.ledger.entry import MEMBERSHIP_START, Genesis, HeightEnd, LeafKind, MembershipLeaf, decode_leaf, leaf_kind
+from glasslog.ledger.membership import read_genesis
 from glasslog.light.epoch_transitions import (
     EPOCHS_MAX,
     Epoch,
@@ -31,10 +35,7 @@ from glasslog.light.epoch_transitions import (
 )
 from glasslog.light.errors import UNKNOWABLE, Claim, EpochError, ForkError, LightError, RollbackError, UnknowableError
 from glasslog.limits import MEMBERS_MAX
-from glasslog.membership import read_genesis
-from glasslog.policy import POLICY_BYTES_MAX, Policy, make_policy, replace_validators, select_validators
-from glasslog.signed_note import NOTE_BYTES_MAX, Note
-from glasslog.tiles import HashReader, tile_path
+from glasslog.trust.policy import POLICY_BYTES_MAX, Policy, make_policy, replace_validators, select_validators
 
 
 class ServedTree:

@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import Any, ClassVar, Self, cast
 
-from glasslog.codec import Map, Value
+from glasslog.encoding.codec import Map, Value
+from glasslog.encoding.statement import STATEMENT_TYPE, Statement, check_statement, encode_statement
 from glasslog.errors import DecodeError
 from glasslog.predicates.field_types import DigestSet, Resource
 from glasslog.predicates.schema import dump_record, load_record, member, record
 from glasslog.rule_versions import NEWEST
-from glasslog.statement import STATEMENT_TYPE, Statement, check_statement, encode_statement
 
 TYPE_PREFIX = "urn:glasslog:predicate:"
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from glasslog.predicates.schema import member, record
-from glasslog.sentences import say
+from glasslog.text.sentences import say
 
 
 @record

@@ -10,7 +10,6 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Annotated, Any, TypeAlias
 
-from glasslog.predicates.licences import check_licence
 from glasslog.predicates.schema import BoolKind, DigestSetKind, ObjectKind, TextKind, UintKind, member, record
 
 
@@ -26,6 +25,13 @@ def is_date(text: str) -> bool:
     leap = year % 4 == 0 and (year % 100 != 0 or year % 400 == 0)
     days = (31, 29 if leap else 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31)
     return 1 <= month <= 12 and 1 <= day <= days[month - 1]
+
+
+def check_licence(expression: str) -> str | None:
+    """Check a licence before submission. The lists of licences are imported here, because readers do not need them."""
+    from glasslog.predicates import licences
+
+    return licences.check_licence(expression)
 
 
 Text: TypeAlias = Annotated[str, TextKind()]

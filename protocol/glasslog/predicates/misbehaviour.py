@@ -10,8 +10,8 @@ import base64
 import binascii
 from hashlib import sha256
 
+from glasslog.encoding.statement import STATEMENT_TYPE, Statement, check_statement
 from glasslog.errors import DecodeError
-from glasslog.statement import STATEMENT_TYPE, Statement, check_statement
 
 EVIDENCE_TYPE = "urn:glasslog:predicate:evidence:v1"
 

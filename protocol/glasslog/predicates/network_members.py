@@ -5,6 +5,7 @@ from __future__ import annotations
 from hashlib import sha256
 from typing import Annotated, Literal
 
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Predicate, Subject
 from glasslog.predicates.field_types import (
     Base64,
@@ -19,7 +20,6 @@ from glasslog.predicates.field_types import (
     Uri,
 )
 from glasslog.predicates.schema import UintKind, member, record
-from glasslog.statement import Statement
 
 
 @record

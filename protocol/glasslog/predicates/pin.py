@@ -5,6 +5,7 @@ from __future__ import annotations
 from hashlib import sha256
 from typing import Annotated, Literal, TypeAlias
 
+from glasslog.encoding.statement import Statement
 from glasslog.limits import SUBJECTS_MAX
 from glasslog.predicates._source_names import list_former_sources
 from glasslog.predicates.base import Predicate, Subject
@@ -23,8 +24,7 @@ from glasslog.predicates.field_types import (
 )
 from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.predicates.schema import TextKind, member, record
-from glasslog.quoting import quote_source
-from glasslog.statement import Statement
+from glasslog.text.quoting import quote_source
 
 HUB_PREFIX = "hf://"
 _SOURCE_DOMAIN = b"glasslog/pin-source/v1\0"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated, Literal, TypeAlias
 
-from glasslog.codec import is_name
+from glasslog.encoding.codec import is_name
 from glasslog.limits import NAME_BYTES_MAX
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import Commitment, Count, Date, Organisation, Uri

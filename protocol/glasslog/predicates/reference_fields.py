@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import read_subjects, statement_id
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
@@ -16,7 +17,6 @@ from glasslog.predicates.release import ContentSummary, Release, Source
 from glasslog.predicates.training import BuildDefinition, TrainingRun, TrainingSegment
 from glasslog.predicates.usage_terms_and_reports import ApiUsage, Rights
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.statement import Statement
 
 # These types are referenced by content digest, whoever attests them; all others by statement id (V6).
 CONTENT: Mapping[PredicateType, str] = {Model: TENSORS, Dataset: RECORDS, TrainingRun: HEAD, TrainingSegment: HEAD}

@@ -10,9 +10,9 @@ from functools import cache
 from importlib import import_module
 from typing import TYPE_CHECKING, TypeAlias
 
+from glasslog.encoding.statement import Statement, check_statement
 from glasslog.predicates.base import TYPE_PREFIX, Predicate
 from glasslog.predicates.schema import list_unknown
-from glasslog.statement import Statement, check_statement
 
 PredicateType: TypeAlias = type[Predicate]
 

@@ -28,7 +28,7 @@ from typing import (
     get_type_hints,
 )
 
-from glasslog.codec import INT_MAX, Map, Value
+from glasslog.encoding.codec import INT_MAX, Map, Value
 from glasslog.errors import DecodeError
 
 T = TypeVar("T")

@@ -9,12 +9,12 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import Literal, TypeAlias
 
+from glasslog.encoding.statement import Statement
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import TYPE_PREFIX, Predicate, Subject, read_subjects
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Date, Resource, Text
 from glasslog.predicates.files_digest import find_files_digest
 from glasslog.predicates.schema import load_record, member, record
-from glasslog.statement import Statement
 
 Key: TypeAlias = tuple[str, bytes]  # algorithm, digest
 WithdrawalReason: TypeAlias = Literal[

@@ -9,16 +9,16 @@ from dataclasses import dataclass, field
 from hashlib import sha256
 from typing import TypeAlias, cast
 
-from glasslog import codec
-from glasslog.codec import Map
+from glasslog.crypto.identity import ED25519_SIGNATURE_BYTES, Ed25519Key, verify_ed25519
+from glasslog.encoding import codec
+from glasslog.encoding.codec import Map
+from glasslog.encoding.statement import ENVELOPE_TYPE, STATEMENT_TYPE, Statement, encode_statement
 from glasslog.errors import AdmissionError, DecodeError, SignatureError
-from glasslog.identity import ED25519_SIGNATURE_BYTES, Ed25519Key, verify_ed25519
 from glasslog.predicates.base import TYPE_PREFIX, Subject, read_subjects, statement_id
 from glasslog.predicates.field_types import PUBLISHER, SEALED, STATEMENT, Commitment
 from glasslog.predicates.publishers import Admission, DisownedKey, Envelope, KeySet, Sealed, is_publisher_name
 from glasslog.predicates.schema import dump_record, load_record
 from glasslog.rule_versions import NEWEST
-from glasslog.statement import ENVELOPE_TYPE, STATEMENT_TYPE, Statement, encode_statement
 
 ENVELOPE_DOMAIN = "glasslog/relayed/v1"
 KEY_SET_DOMAIN = "glasslog/publisher-keys/v1"

@@ -8,12 +8,12 @@ from enum import IntEnum
 from functools import cached_property
 from hashlib import sha256
 
-from glasslog import codec
-from glasslog.codec import ArrayReader
+from glasslog.crypto.identity import Verify, verify_ed25519
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader
 from glasslog.errors import AdmissionError, DecodeError
-from glasslog.identity import Verify, verify_ed25519
+from glasslog.ledger.membership import Membership
 from glasslog.limits import LEAF_BYTES_MAX, MESSAGE_BYTES_MAX, VALIDATORS_MAX
-from glasslog.membership import Membership
 from glasslog.reconfiguration.messages import TIME_MAX, Change, check_order
 
 APPROVAL_DOMAIN = "glasslog/approval/v1"

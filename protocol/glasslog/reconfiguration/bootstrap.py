@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from glasslog import codec
-from glasslog.codec import ArrayReader
-from glasslog.entry import Member
+from glasslog.crypto.identity import verify_ed25519
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader
 from glasslog.errors import AdmissionError, DecodeError
-from glasslog.identity import verify_ed25519
-from glasslog.membership import Membership
+from glasslog.ledger.entry import Member
+from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.messages import NO_NETWORK, TIME_MAX, Candidate, read_candidate
 from glasslog.reconfiguration.validation import check_candidate
 

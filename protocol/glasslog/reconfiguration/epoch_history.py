@@ -6,8 +6,8 @@ from bisect import bisect_right
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeAlias
 
-from glasslog.membership import Membership
-from glasslog.timestamps import Voting
+from glasslog.ledger.membership import Membership
+from glasslog.ledger.timestamps import Voting
 
 if TYPE_CHECKING:
     from glasslog.reconfiguration.messages import Change

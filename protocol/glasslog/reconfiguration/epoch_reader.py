@@ -6,11 +6,11 @@ from bisect import bisect_left
 from collections.abc import Callable, Sequence
 from typing import TypeAlias
 
-from glasslog import codec
-from glasslog.entry import CHANGE_START, MEMBERSHIP_START, ChangeLeaf, HeightEnd, MembershipLeaf, decode_leaf
+from glasslog.encoding import codec
 from glasslog.errors import AdmissionError, MissingError
+from glasslog.ledger.entry import CHANGE_START, MEMBERSHIP_START, ChangeLeaf, HeightEnd, MembershipLeaf, decode_leaf
+from glasslog.ledger.membership import Membership, read_members
 from glasslog.limits import MEMBERS_MAX
-from glasslog.membership import Membership, read_members
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 from glasslog.reconfiguration.messages import CHANGE_DOMAIN, Change
 from glasslog.reconfiguration.validation import check_change, check_governed, check_keys_rotated

@@ -11,11 +11,11 @@ from functools import cached_property
 from hashlib import sha256
 from itertools import pairwise
 
-from glasslog import codec
-from glasslog.codec import ArrayReader
-from glasslog.entry import ChangeLeaf, Member, encode_leaf, member_value, read_member
+from glasslog.crypto.identity import MLDSA44_SIGNATURE_BYTES
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader
 from glasslog.errors import DecodeError
-from glasslog.identity import MLDSA44_SIGNATURE_BYTES
+from glasslog.ledger.entry import ChangeLeaf, Member, encode_leaf, member_value, read_member
 from glasslog.limits import LEAF_BYTES_MAX, VALIDATORS_MAX
 
 CHANGE_DOMAIN = "glasslog/change/v1"

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from glasslog.entry import Member, Role
+from glasslog.crypto.identity import Verify, verify_ed25519, verify_mldsa44
 from glasslog.errors import AdmissionError
-from glasslog.identity import Verify, verify_ed25519, verify_mldsa44
-from glasslog.independence import UNDECLARED
-from glasslog.membership import Membership
+from glasslog.ledger.entry import Member, Role
+from glasslog.ledger.independence import UNDECLARED
+from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.messages import RULES_MIN, Candidate, Change, candidate_bytes, check_order
 
 _MLDSA44_PLACE = 4  # the position of a member's only non-Ed25519 key

@@ -14,9 +14,10 @@ from hashlib import sha256
 from struct import iter_unpack
 from typing import TYPE_CHECKING
 
-from glasslog import codec, merkle
+from glasslog.crypto import merkle
+from glasslog.crypto.merkle import HASH_BYTES
+from glasslog.encoding import codec
 from glasslog.errors import ProofError
-from glasslog.merkle import HASH_BYTES
 
 if TYPE_CHECKING:
     from _hashlib import HASH

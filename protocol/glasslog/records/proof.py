@@ -17,10 +17,11 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import NamedTuple, TypeAlias
 
-from glasslog import codec, merkle
-from glasslog.codec import ArrayReader, Value
+from glasslog.crypto import merkle
+from glasslog.crypto.merkle import HASH_BYTES
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader, Value
 from glasslog.errors import DecodeError, ProofError
-from glasslog.merkle import HASH_BYTES
 from glasslog.records.digests import DIGEST_BYTES, BucketOpening
 
 KEY_BYTES = 32

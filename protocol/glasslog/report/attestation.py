@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Literal, TypeAlias, cast
 
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import AuditReport, RuleResult
 from glasslog.predicates.field_types import TENSORS, Commitment, Organisation, Resource
-from glasslog.quoting import truncate
 from glasslog.report.document import CustodyRuleResult, ReportDocument
-from glasslog.statement import Statement
+from glasslog.text.quoting import truncate
 
 _Ledger: TypeAlias = Literal["intact", "broken", "unable"]
 _Signer: TypeAlias = Literal["known", "unknown", "unable"]

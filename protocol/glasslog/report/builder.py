@@ -10,16 +10,17 @@ from hashlib import sha256
 from glasslog.audit.fork_proof import Culprit
 from glasslog.audit.log_fork_detection import Comparison
 from glasslog.audit.report import RULES, FindingKind, Report, Software, Verdict
-from glasslog.checkpoint import Checkpoint
 from glasslog.claims import RULE_SET, Claims, Judgement, Outcome, Result, check_claims
-from glasslog.claims.finding_descriptions import Examination, group_examinations, list_examinations, list_links
-from glasslog.claims.lineage import Lineage, Node
-from glasslog.claims.model_assessment import Assessment, assess
+from glasslog.claims.assessment.model_assessment import Assessment, assess
+from glasslog.claims.disputes.finding_descriptions import Examination, group_examinations, list_examinations, list_links
+from glasslog.claims.index.typed_attestation import Claim, digest_of
+from glasslog.claims.index.weights_attribution import Basis
+from glasslog.claims.lineage.lineage import Lineage, Node
 from glasslog.claims.rules.provenance import count_unrevealed
-from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.verdicts import WORLD
-from glasslog.claims.weights_attribution import Basis
-from glasslog.policy import Bft, Policy, select_validators
+from glasslog.claims.rules.verdicts import WORLD
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import Note
+from glasslog.ledger.timestamps import BY_OPERATOR, DATE_WITHIN_SECONDS, DateOf, format_timestamp
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.reconfiguration.epoch_history import EpochHistory
 from glasslog.report.document import (
@@ -57,9 +58,8 @@ from glasslog.report.document import (
 )
 from glasslog.report.family import list_descendants
 from glasslog.report.summary import count_others, describe_standing, list_stated, summarize
-from glasslog.sentences import say
-from glasslog.signed_note import Note
-from glasslog.timestamps import BY_OPERATOR, DATE_WITHIN_SECONDS, DateOf, format_timestamp
+from glasslog.text.sentences import say
+from glasslog.trust.policy import Bft, Policy, select_validators
 
 PARTS_MAX = 200
 LINKS_MAX = 400

@@ -12,10 +12,10 @@ from hashlib import sha256
 from typing import Any, cast
 
 from glasslog.audit.report import ClockFinding, Software
-from glasslog.claims import model_cards
-from glasslog.claims.headline import Headline
-from glasslog.claims.model_summary import Answer
-from glasslog.independence import EpochLabels
+from glasslog.claims.assessment import model_cards
+from glasslog.claims.assessment.model_summary import Answer
+from glasslog.claims.disputes.headline import Headline
+from glasslog.ledger.independence import EpochLabels
 
 FORMAT = "glasslog-report/2"
 

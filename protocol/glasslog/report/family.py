@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from glasslog.claims import Claims
-from glasslog.claims.finding_descriptions import Examination
-from glasslog.claims.lineage import Lineage, Node
-from glasslog.claims.lineage_parts import PartKind
-from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.weights_attribution import Basis, resolve
+from glasslog.claims.disputes.finding_descriptions import Examination
+from glasslog.claims.index.typed_attestation import Claim, digest_of
+from glasslog.claims.index.weights_attribution import Basis, resolve
+from glasslog.claims.lineage.lineage import Lineage, Node
+from glasslog.claims.lineage.lineage_parts import PartKind
 from glasslog.detection.grading import Grade
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import TENSORS, Resource

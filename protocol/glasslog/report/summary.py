@@ -9,16 +9,17 @@ from glasslog.audit.author_forks import AUTHOR_FORK
 from glasslog.audit.report import Report, Verdict
 from glasslog.bundle.verifier import Finalizer, name_finalizers
 from glasslog.claims import Claims, Judgement, Outcome, Question, Result, SignerVerdict, standing_sentence
-from glasslog.claims.finding_descriptions import Examination
-from glasslog.claims.lineage import Lineage
-from glasslog.claims.lineage_pins import describe_card
-from glasslog.claims.model_assessment import Assessment
-from glasslog.claims.model_summary import describe_base
-from glasslog.claims.typed_attestation import Claim
-from glasslog.claims.weights_attribution import Claimant
-from glasslog.claims.withdrawals import list_withdrawals
+from glasslog.claims.assessment.lineage_pins import describe_card
+from glasslog.claims.assessment.model_assessment import Assessment
+from glasslog.claims.assessment.model_summary import describe_base
+from glasslog.claims.disputes.finding_descriptions import Examination
+from glasslog.claims.index.typed_attestation import Claim
+from glasslog.claims.index.weights_attribution import Claimant
+from glasslog.claims.index.withdrawals import list_withdrawals
+from glasslog.claims.lineage.lineage import Lineage
 from glasslog.detection.finding_text import list_caveats
-from glasslog.independence import name_jurisdiction
+from glasslog.ledger.independence import name_jurisdiction
+from glasslog.ledger.timestamps import DateOf, format_timestamp
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.examiner_results import Finding
@@ -30,10 +31,9 @@ from glasslog.predicates.release import ContentSummary, Release
 from glasslog.predicates.training import TrainingSegment
 from glasslog.predicates.usage_terms_and_reports import ApiUsage, Rights, Rule
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.quoting import truncate
 from glasslog.report.document import Quotation, ShownAttestation, ShownClaim, ShownClaims, Summary, VerdictAnswer
-from glasslog.sentences import format_log_indices, say
-from glasslog.timestamps import DateOf, format_timestamp
+from glasslog.text.quoting import truncate
+from glasslog.text.sentences import format_log_indices, say
 
 DESCRIPTION_MAX = 1_000  # characters; the log has all
 CLAIMS_MAX = 10  # shown besides the publisher's claim

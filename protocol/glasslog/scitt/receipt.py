@@ -11,13 +11,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from glasslog import codec, merkle
-from glasslog.checkpoint import Checkpoint
-from glasslog.codec import Map, Tagged, Value
-from glasslog.cose import SIGNATURE_BYTES, TAG, signature_structure
+from glasslog.crypto import merkle
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.cose import SIGNATURE_BYTES, TAG, signature_structure
+from glasslog.crypto.merkle import HASH_BYTES, SIZE_MAX
+from glasslog.encoding import codec
+from glasslog.encoding.codec import Map, Tagged, Value
 from glasslog.errors import DecodeError, ProofError, ProtocolError, SignatureError
-from glasslog.merkle import HASH_BYTES, SIZE_MAX
-from glasslog.tlog_proof import PATH_HASHES_MAX
+from glasslog.trust.tlog_proof import PATH_HASHES_MAX
 
 if TYPE_CHECKING:
     from glasslog.scitt.receipt_keys import ReceiptKey, ReceiptSigner

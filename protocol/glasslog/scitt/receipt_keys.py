@@ -25,15 +25,15 @@ from cryptography.hazmat.primitives.asymmetric.ec import (
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature, encode_dss_signature
 from cryptography.hazmat.primitives.hashes import SHA256
 
-from glasslog import codec
-from glasslog.codec import Map, Value
-from glasslog.cose import SIGNATURE_BYTES
-from glasslog.entry import StatementEntry, decode_leaf
+from glasslog.crypto.cose import SIGNATURE_BYTES
+from glasslog.crypto.identity import ED25519_KEY_BYTES, SEED_BYTES, Ed25519Key, decode_base64, verify_ed25519
+from glasslog.encoding import codec
+from glasslog.encoding.codec import Map, Value
+from glasslog.encoding.statement import Statement, decode_statement
 from glasslog.errors import DecodeError, ProtocolError
-from glasslog.identity import ED25519_KEY_BYTES, SEED_BYTES, Ed25519Key, decode_base64, verify_ed25519
+from glasslog.ledger.entry import StatementEntry, decode_leaf
 from glasslog.predicates.base import Subject
 from glasslog.predicates.network_members import CompromiseNotice, DeclaredReceiptKey
-from glasslog.statement import Statement, decode_statement
 
 ES256, EDDSA = -7, -8
 KEY_SET_BYTES_MAX = 65_536

@@ -9,11 +9,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from hashlib import sha256
 
-from glasslog import codec
-from glasslog.codec import Value
-from glasslog.cose import TAG, SignedStatement, parse_signed_statement
+from glasslog.crypto.cose import TAG, SignedStatement, parse_signed_statement
+from glasslog.encoding import codec
+from glasslog.encoding.codec import Value
+from glasslog.encoding.lenient_cbor import read_wellformed
 from glasslog.errors import DecodeError
-from glasslog.lenient_cbor import read_wellformed
 from glasslog.limits import LEAF_BYTES_MAX, VALIDATORS_MAX
 from glasslog.scitt.receipt import RECEIPT_BYTES_MAX
 

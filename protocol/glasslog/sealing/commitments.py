@@ -6,11 +6,12 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import TypeAlias
 
-from glasslog import codec, merkle
-from glasslog.codec import ArrayReader, Value
+from glasslog.crypto import merkle
+from glasslog.crypto.merkle import hash_leaf
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader, Value
 from glasslog.errors import DecodeError
 from glasslog.limits import STATEMENT_BYTES_MAX
-from glasslog.merkle import hash_leaf
 
 SEAL_DOMAIN = "glasslog/seal/v1"
 SEALED_ITEM = b"\x82\x58\x20"

@@ -19,10 +19,10 @@ from nacl.exceptions import CryptoError
 from nacl.public import PrivateKey, SealedBox
 from nacl.secret import SecretBox
 
-from glasslog import codec
-from glasslog.codec import ArrayReader
+from glasslog.crypto.identity import decode_base64
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader
 from glasslog.errors import DecodeError, ProofError
-from glasslog.identity import decode_base64
 
 ENVELOPE_DOMAIN = "glasslog/envelope/v1"
 ENVELOPE_BYTES_MAX = 16 << 20

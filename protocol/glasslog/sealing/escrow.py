@@ -10,8 +10,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from hashlib import sha256
 
-from glasslog import codec
-from glasslog.codec import ArrayReader
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader
 from glasslog.errors import DecodeError, ProofError
 
 SHARE_DOMAIN = "glasslog/escrow-share/v1"

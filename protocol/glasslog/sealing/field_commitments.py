@@ -13,10 +13,12 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import cast
 
-from glasslog import codec, merkle
-from glasslog.codec import Map, Value
+from glasslog.crypto import merkle
+from glasslog.crypto.merkle import hash_leaf, hash_leaves
+from glasslog.encoding import codec
+from glasslog.encoding.codec import Map, Value
+from glasslog.encoding.statement import Statement, check_statement, encode_statement
 from glasslog.errors import DecodeError
-from glasslog.merkle import hash_leaf, hash_leaves
 from glasslog.sealing.commitments import (
     FIELD_NAME_BYTES_MAX,
     FIELDS_MAX,
@@ -27,7 +29,6 @@ from glasslog.sealing.commitments import (
     field_root,
     statement_root,
 )
-from glasslog.statement import Statement, check_statement, encode_statement
 
 SECRET_BYTES = 32
 FIELDS_MIN = 8

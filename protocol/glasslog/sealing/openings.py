@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from glasslog import codec
-from glasslog.codec import ArrayReader, Value
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader, Value
+from glasslog.encoding.statement import Statement, decode_statement
 from glasslog.errors import DecodeError, ProofError, ProtocolError
 from glasslog.sealing.commitments import (
     FieldOpening,
@@ -18,7 +19,6 @@ from glasslog.sealing.commitments import (
     statement_root,
 )
 from glasslog.sealing.field_commitments import PADDING, commit_member, join_fields, list_fields
-from glasslog.statement import Statement, decode_statement
 
 OPENINGS_DOMAIN = "glasslog/openings/v1"
 OPENINGS_BYTES_MAX = 8 << 20

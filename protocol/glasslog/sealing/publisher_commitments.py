@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from glasslog.entry import SealedEntry, StatementEntry, decode_leaf
+from glasslog.crypto.merkle import HASH_BYTES
+from glasslog.encoding.statement import Statement, decode_statement
 from glasslog.errors import ProofError
-from glasslog.merkle import HASH_BYTES
+from glasslog.ledger.entry import SealedEntry, StatementEntry, decode_leaf
 from glasslog.predicates.base import read_subjects
 from glasslog.predicates.field_types import PUBLISHER, SEALED
 from glasslog.predicates.publishers import Envelope, Sealed
 from glasslog.publishers.statements import commit_as_publisher, make_sealed, unwrap
 from glasslog.sealing.commitments import decode_item
-from glasslog.statement import Statement, decode_statement
 
 SEALED_TYPE = Sealed.type_uri()
 

@@ -14,14 +14,14 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from typing import NamedTuple
 
-from glasslog.codec import Map, Value
+from glasslog.encoding.codec import Map, Value
+from glasslog.encoding.statement import Statement, check_statement, encode_statement
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.evaluation import EvaluationBar, SealedBar
 from glasslog.predicates.field_types import SEALED, Commitment
 from glasslog.publishers.statements import commit_as_publisher
 from glasslog.sealing.commitments import compute_commitment, statement_root
-from glasslog.statement import Statement, check_statement, encode_statement
 
 THRESHOLD_TYPE = EvaluationBar.type_uri()
 _DAY = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")

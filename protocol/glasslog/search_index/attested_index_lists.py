@@ -7,10 +7,11 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from glasslog import codec, merkle
-from glasslog.codec import ArrayReader, Value
-from glasslog.entry import MEMBERSHIP_START, STATEMENT_START, MembershipLeaf, Role, decode_leaf, read_entry
+from glasslog.crypto import merkle
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader, Value
 from glasslog.errors import DecodeError
+from glasslog.ledger.entry import MEMBERSHIP_START, STATEMENT_START, MembershipLeaf, Role, decode_leaf, read_entry
 from glasslog.limits import VALIDATORS_MAX
 from glasslog.predicates.network_members import SearchIndex
 from glasslog.search_index.shards import SMALL, TAIL_FOLDER, Range, cut_tail

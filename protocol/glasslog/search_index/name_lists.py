@@ -11,11 +11,11 @@ from functools import lru_cache
 from itertools import groupby
 from typing import NamedTuple
 
-from glasslog.codec import Value
-from glasslog.entry import STATEMENT_START, DecodedEntry, read_entry
+from glasslog.encoding.codec import Value
+from glasslog.encoding.statement import ENVELOPE_TYPE
+from glasslog.ledger.entry import STATEMENT_START, DecodedEntry, read_entry
 from glasslog.search_index.search_keys import list_words
 from glasslog.search_index.shards import SMALL, Range
-from glasslog.statement import ENVELOPE_TYPE
 
 _HEADER = b"glasslog/search-names/v1\n"
 _NAME_MAX = 255

@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from enum import IntEnum
 from functools import cached_property
 
-from glasslog.percent_encoding import unquote
 from glasslog.search_index.name_lists import Named, join_words, list_name_words
 from glasslog.search_index.search_keys import list_query_words
+from glasslog.text.percent_encoding import unquote
 
 QUERY_MAX = 500
 _WRAPPING = " \t\r\n\u00a0<>\"'`“”"

@@ -12,8 +12,8 @@ from enum import IntEnum
 from functools import lru_cache
 from hashlib import sha256
 
-from glasslog.codec import Map, Value
-from glasslog.entry import ENDING_START, HEADER_START, SEALED_START, STATEMENT_START, DecodedEntry
+from glasslog.encoding.codec import Map, Value
+from glasslog.ledger.entry import ENDING_START, HEADER_START, SEALED_START, STATEMENT_START, DecodedEntry
 
 # The folded forms of U+00C0 to U+017F.
 _LATIN = (

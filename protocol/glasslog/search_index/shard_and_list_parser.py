@@ -9,7 +9,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from struct import Struct
 from typing import NamedTuple
 
-from glasslog import codec, merkle
+from glasslog.crypto import merkle
+from glasslog.encoding import codec
 from glasslog.errors import DecodeError
 from glasslog.search_index.attested_index_lists import RangeSummary, encode_list
 from glasslog.search_index.search_keys import KEY_BYTES, TYPE_BYTES

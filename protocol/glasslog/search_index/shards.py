@@ -9,10 +9,10 @@ from itertools import chain, groupby
 from operator import itemgetter
 from struct import Struct
 
-from glasslog import merkle
-from glasslog.entry import DecodedEntry
+from glasslog.crypto import merkle
+from glasslog.crypto.tiles import TILE_WIDTH
+from glasslog.ledger.entry import DecodedEntry
 from glasslog.search_index.search_keys import TERM_BYTES, list_terms
-from glasslog.tiles import TILE_WIDTH
 
 SMALL = 1 << 12
 LARGE = 1 << 16

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from glasslog.encoding.statement import from_json
 from glasslog.predicates.examiner_results import AuditReport
-from glasslog.statement import from_json
 from glasslog_reader._auditing.auditor import measure_software
 from support.audit_ledger import flip, write_tiles_folder
 from support.claims_ledger import Story, root

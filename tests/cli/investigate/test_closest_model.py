@@ -7,7 +7,7 @@ from tempfile import mkdtemp
 import numpy as np
 import pytest
 
-from glasslog.statement import from_json
+from glasslog.encoding.statement import from_json
 from glasslog_lab._detection.fingerprint import matrix_search, shared_matrices
 from support.audit_ledger import LAB, OTHER_LAB
 from support.command_line import run_cli

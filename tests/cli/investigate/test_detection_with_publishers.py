@@ -8,10 +8,10 @@ import pytest
 
 from glasslog.bundle.builder import make_dated_bundle, make_publisher_bundle
 from glasslog.bundle.disclosure import open_bundle
+from glasslog.encoding.statement import from_json
 from glasslog.predicates.base import read_subjects
 from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.sealing.publisher_commitments import attest_item
-from glasslog.statement import from_json
 from glasslog_host.errors import OperatingError
 from glasslog_lab._detection.fingerprint.model_matching import PUBLISHERS_MAX
 from glasslog_lab._sealing.vault import Vault

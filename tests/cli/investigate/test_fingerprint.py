@@ -11,9 +11,9 @@ import pytest
 
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.disclosure import open_bundle
-from glasslog.entry import SealedEntry, encode_leaf
+from glasslog.encoding.statement import from_json
+from glasslog.ledger.entry import SealedEntry, encode_leaf
 from glasslog.sealing.commitments import seal_item
-from glasslog.statement import from_json
 from glasslog_cli.__main__ import run
 from glasslog_lab._sealing.vault import Vault
 from glasslog_lab._weights.model_digests import measure

@@ -12,10 +12,10 @@ import pytest
 from glasslog.detection.watermark.g_value_scoring import derive_key
 from glasslog.detection.watermark.key_commitment_proof import CaseFile
 from glasslog.detection.watermark.token_pair_score_table import Table, make_table
-from glasslog.entry import HeightEnd, decode_leaf
+from glasslog.encoding.statement import from_json
+from glasslog.ledger.entry import HeightEnd, decode_leaf
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.sealing.openings import encode_openings
-from glasslog.statement import from_json
 from glasslog_cli.__main__ import run
 from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_reader._watermark_null_distribution import sample_null_distribution

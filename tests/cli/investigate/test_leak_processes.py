@@ -16,10 +16,10 @@ from typing import Any
 
 import pytest
 
-from glasslog.entry import SealedEntry, StatementEntry, decode_leaf
+from glasslog.encoding.statement import Statement, decode_statement
+from glasslog.ledger.entry import SealedEntry, StatementEntry, decode_leaf
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.weight_watermark import WeightWatermarkPlan
-from glasslog.statement import Statement, decode_statement
 from glasslog_lab._sealing.vault import Vault
 from glasslog_lab.client import Client
 from glasslog_store import Store

@@ -14,17 +14,17 @@ from typing import Any
 
 import pytest
 
-from glasslog import codec
 from glasslog.audit import audit
-from glasslog.block import decode_header_leaf
-from glasslog.cose import TAG
-from glasslog.entry import HeaderLeaf, HeightEnd, SealedEntry, StatementEntry, decode_leaf
+from glasslog.crypto.cose import TAG
+from glasslog.encoding import codec
+from glasslog.encoding.statement import decode_statement, from_json
 from glasslog.errors import ProofError
-from glasslog.statement import decode_statement, from_json
+from glasslog.ledger.block import decode_header_leaf
+from glasslog.ledger.entry import HeaderLeaf, HeightEnd, SealedEntry, StatementEntry, decode_leaf
 from glasslog_cli.command_dispatch import build_app
 from glasslog_cli.investigate.log.list_entries import ENTRY_COLUMNS, WORDS, name_type, to_row, write_csv
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import hold_lock
+from glasslog_host.files.file_io import hold_lock
 from glasslog_reader._entry_listing import CheckedLog, EntryFilter, ListedEntry, list_entries
 from glasslog_reader._sources import open_source
 from glasslog_store import SearchIndex, Store, create_guard, default_guard_path

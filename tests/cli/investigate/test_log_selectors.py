@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.statement import from_json
+from glasslog.encoding.statement import from_json
 from glasslog_cli.investigate import overlap_case
 from support.audit_ledger import LAB, OTHER_LAB, write_tiles_folder
 from support.command_line import run_cli

@@ -8,8 +8,9 @@ import glasslog
 from glasslog.audit import audit
 from glasslog.audit.report import Software
 from glasslog.claims import Claims
-from glasslog.claims.claim_store import MemoryClaimStore
-from glasslog.claims.weights_identity import cite_variant
+from glasslog.claims.index.claim_store import MemoryClaimStore
+from glasslog.claims.index.weights_identity import cite_variant
+from glasslog.encoding.statement import encode_statement
 from glasslog.gate.submission_check import Gate
 from glasslog.predicates.field_types import TENSORS, Commitment, File, Resource
 from glasslog.predicates.fingerprint import WeightFingerprint
@@ -17,8 +18,7 @@ from glasslog.predicates.pin import Pin
 from glasslog.report.builder import ReportInputs, build_report
 from glasslog.report.summary import describe_claim
 from glasslog.search_index.name_lists import read_named
-from glasslog.sentences import say
-from glasslog.statement import encode_statement
+from glasslog.text.sentences import say
 from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
 from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
 from glasslog_lab._detection.fingerprint.withdrawn_matches import describe_withdrawals, withdrawals_to_value

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 from typer.testing import Result
 
-from glasslog.identity import TYPE_COSIGNATURE_V1, Ed25519Key, VerifierKey
+from glasslog.crypto.identity import TYPE_COSIGNATURE_V1, Ed25519Key, VerifierKey
 from glasslog.light.epoch_transitions import EpochTransitionProof
-from glasslog.policy import Policy, select_validators, write_addresses
+from glasslog.trust.policy import Policy, select_validators, write_addresses
 from support.audit_ledger import LAB, World, make_validator, seed, write_tiles_folder
 from support.command_line import invoke
 

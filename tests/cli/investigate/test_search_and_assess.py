@@ -16,8 +16,8 @@ from prov.model import ProvDocument
 from glasslog.audit import Report
 from glasslog.bundle.verifier import read_policy, verify_bundle
 from glasslog.claims import Lineage
-from glasslog.claims.lineage import Derivation, Node
-from glasslog.claims.lineage_parts import PartKind
+from glasslog.claims.lineage.lineage import Derivation, Node
+from glasslog.claims.lineage.lineage_parts import PartKind
 from glasslog.predicates.field_types import TENSORS
 from glasslog.report.builder import PARTS_MAX, truncate_lineage
 from glasslog_cli.investigate.lineage_text import draw_text

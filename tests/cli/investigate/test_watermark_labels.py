@@ -12,9 +12,9 @@ import pytest
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.disclosure import open_bundle
 from glasslog.detection.watermark.g_value_scoring import derive_g_value, derive_key
+from glasslog.encoding.statement import from_json
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.sealing.openings import encode_openings
-from glasslog.statement import from_json
 from glasslog_cli.__main__ import run
 from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_lab._detection.watermark.measurement_plan import describe_plan, read_plan

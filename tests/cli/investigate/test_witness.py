@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.checkpoint import Checkpoint, cosignature_v1_message
-from glasslog.identity import TYPE_COSIGNATURE_V1, Ed25519Key, VerifierKey
-from glasslog.signed_note import Note, NoteLine
-from glasslog.witness_protocol import add_cosignatures
+from glasslog.crypto.checkpoint import Checkpoint, cosignature_v1_message
+from glasslog.crypto.identity import TYPE_COSIGNATURE_V1, Ed25519Key, VerifierKey
+from glasslog.crypto.signed_note import Note, NoteLine
+from glasslog.trust.witness_protocol import add_cosignatures
 from glasslog_cli.__main__ import run
 from support.independent_policy import judge
 from support.small_log import TIME, SmallLog, make_checkpoint, make_policy, make_validators, seed

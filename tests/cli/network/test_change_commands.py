@@ -10,16 +10,16 @@ from pathlib import Path
 import pytest
 
 from glasslog.consensus.durable_state import Epoch
-from glasslog.membership import Membership
+from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.approvals import Stopped, check_approvals
 from glasslog_cli.__main__ import run
 from glasslog_cli.network.check_change import _find_open_ends, _list_old_keys, _LocalState
 from glasslog_cli.network.review_change import format_fingerprint
 from glasslog_host.errors import OperatingError
-from glasslog_host.governance_approval import approve_change
-from glasslog_host.key_files import Purpose, SecretKey, encode_key, key_path
-from glasslog_host.membership_requests import find_key
-from glasslog_host.reconfiguration_file import load_change, write_change
+from glasslog_host.files.reconfiguration_file import load_change, write_change
+from glasslog_host.keys.governance_approval import approve_change
+from glasslog_host.keys.key_files import Purpose, SecretKey, encode_key, key_path
+from glasslog_host.keys.membership_requests import find_key
 from glasslog_store import Store
 from glasslog_trials.testnet import new_testnet
 from support.change_files import PRESENT, TIP, close, decide

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from glasslog.consensus.durable_state import Epoch
-from glasslog.entry import Member, Role
+from glasslog.ledger.entry import Member, Role
 from glasslog_cli.__main__ import run
 from glasslog_cli.network.check_change import _find_missing, _find_old_rules, _LocalState, _warn_of_old_followers
 from glasslog_trials.testnet import new_testnet

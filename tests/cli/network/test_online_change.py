@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog_host.reconfiguration_file import load_change, write_change
+from glasslog_host.files.reconfiguration_file import load_change, write_change
 from support.change_files import EMPTY, PRESENT
 from support.command_line import run_cli
 from support.reconfigurations import candidate_of

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from glasslog.policy import Policy
+from glasslog.trust.policy import Policy
 from glasslog_cli.__main__ import run
-from glasslog_host.reconfiguration_file import write_change
+from glasslog_host.files.reconfiguration_file import write_change
 from support.change_files import EMPTY, PRESENT, decide
 from support.reconfigurations import candidate_of
 

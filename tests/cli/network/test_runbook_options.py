@@ -11,8 +11,8 @@ import pytest
 from glasslog.consensus.durable_state import Epoch
 from glasslog_cli.network import check_change
 from glasslog_host.errors import RequestError
-from glasslog_host.key_files import Purpose, read_key
-from glasslog_host.membership_requests import signing_key
+from glasslog_host.keys.key_files import Purpose, read_key
+from glasslog_host.keys.membership_requests import signing_key
 from glasslog_trials.testnet import Testnet as Network
 from glasslog_trials.testnet import new_testnet
 from support.command_line import run_cli

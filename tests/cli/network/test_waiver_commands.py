@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog_host.reconfiguration_file import load_change
+from glasslog_host.files.reconfiguration_file import load_change
 from glasslog_node.operations.single_operator import NewLog, create_log
 from glasslog_trials.testnet import new_testnet
 from support.command_line import run_cli

@@ -9,8 +9,8 @@ from unittest.mock import patch
 
 import pytest
 
-from glasslog.identity import VerifierKey
-from glasslog.witness_protocol import demand_witnesses
+from glasslog.crypto.identity import VerifierKey
+from glasslog.trust.witness_protocol import demand_witnesses
 from glasslog_node.config import load_config
 from glasslog_reader._trust_files import load_policy
 from support.command_line import run_cli, run_process

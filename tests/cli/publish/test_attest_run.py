@@ -11,17 +11,17 @@ from typing import Any
 import pytest
 from typer.testing import Result
 
+from glasslog.encoding.statement import Statement, decode_statement, from_json
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.examiner_results import Replay
 from glasslog.predicates.field_types import Resource
 from glasslog.predicates.model import Model, pin_base
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.training import TrainingRun, TrainingSegment
-from glasslog.statement import Statement, decode_statement, from_json
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder._digests import content_root
 from glasslog_lab.recorder._journal import read_journal
-from glasslog_lab.recorder._replay import Replayed
+from glasslog_lab.recorder._replay.segments import Replayed
 from support.command_line import invoke
 from support.waiting import PATIENCE
 from support.weights_files import make_raw_safetensors

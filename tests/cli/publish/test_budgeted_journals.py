@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 import glasslog
-from glasslog import merkle
+from glasslog.crypto import merkle
 from glasslog.custody import EventKind, prove_step
 from glasslog.predicates.coverage import Coverage
 from glasslog.predicates.training import TrainingRun, TrainingSegment

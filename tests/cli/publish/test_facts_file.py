@@ -13,12 +13,12 @@ import typer
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from glasslog.encoding.statement import from_json
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.publishers import Envelope, KeySet
 from glasslog.predicates.registry import PREDICATES, read_statement
 from glasslog.predicates.schema import list_members
-from glasslog.statement import from_json
 from glasslog_api.attest.references import References
 from glasslog_cli.publish.facts_file import build_statement, explain_kind, format_template, read_facts, read_subjects
 from glasslog_cli.publish.generated_attest import make_command

@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 import typer
 
+from glasslog.encoding.statement import Statement, encode_statement, from_json, to_json
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.import_record import ImportRecord
-from glasslog.statement import Statement, encode_statement, from_json, to_json
 from glasslog_api.attest.attestation_lookup import read_statements
 from glasslog_cli.output import explain
 from glasslog_cli.publish.destination import PUBLISHABLE

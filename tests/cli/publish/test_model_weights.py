@@ -14,12 +14,12 @@ from typing import Any, NamedTuple, cast
 import pytest
 from blake3 import blake3
 
-from glasslog import codec
+from glasslog.encoding import codec
+from glasslog.encoding.statement import encode_statement, from_json
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.model import Model
-from glasslog.statement import encode_statement, from_json
-from glasslog.tensor_proofs import TensorProof, decode_list, encode_list, prove_tensor, verify_tensor
-from glasslog.tensors import CONTENT_ROOT, content_root
+from glasslog.weights.tensor_proofs import TensorProof, decode_list, encode_list, prove_tensor, verify_tensor
+from glasslog.weights.tensors import CONTENT_ROOT, content_root
 from support.weights_files import (
     Given,
     make_given,

@@ -6,11 +6,11 @@ from types import SimpleNamespace
 
 import pytest
 
+from glasslog.encoding.statement import to_json
 from glasslog.predicates.base import list_subjects, statement_id
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.model import Model
-from glasslog.statement import to_json
 from glasslog_reader._log_view import open_lookup
 from lab.formats.world import ROOT, evaluation_statement, model_statement, run_statement
 from support.audit_ledger import LAB, OTHER_LAB

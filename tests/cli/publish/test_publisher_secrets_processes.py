@@ -9,13 +9,13 @@ import pytest
 
 from glasslog.detection.watermark.g_value_scoring import derive_g_values
 from glasslog.detection.watermark.token_pair_score_table import make_table
+from glasslog.encoding.statement import to_json
 from glasslog.predicates.base import Subject
 from glasslog.predicates.evaluation import EvaluationBar
 from glasslog.predicates.field_types import TENSORS, Commitment, Resource
 from glasslog.predicates.model import Model
 from glasslog.sealing.commitments import decode_item
 from glasslog.sealing.sealed_evaluation_thresholds import LoggedAttestation, ThresholdState, list_thresholds
-from glasslog.statement import to_json
 from glasslog_cli.publish.beacon import list_beacons, open_own_log
 from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_lab._publisher.folder import PublisherFolder

@@ -12,6 +12,7 @@ import pytest
 import typer
 from typer.testing import Result
 
+from glasslog.encoding.statement import encode_statement, from_json, to_json
 from glasslog.predicates.base import Predicate, statement_id
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.examiner_results import Replay
@@ -23,7 +24,6 @@ from glasslog.predicates.schema import ListKind, RecordKind, list_members
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.usage_terms_and_reports import ApiUsage, Rights
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.statement import encode_statement, from_json, to_json
 from glasslog_api.attest.references import References, parse_resource
 from glasslog_cli.command_dispatch import build_app
 from glasslog_cli.command_table import COMMANDS

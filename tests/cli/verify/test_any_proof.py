@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
-from glasslog import codec
 from glasslog.bundle.builder import export_tlog_proof, make_bundle
 from glasslog.bundle.encoding import Bundle
-from glasslog.identity import Ed25519Key, MlDsa44Key
-from glasslog.tensor_proofs import prove_tensor
-from glasslog.tensors import Tensor, content_root
+from glasslog.crypto.identity import Ed25519Key, MlDsa44Key
+from glasslog.encoding import codec
+from glasslog.weights.tensor_proofs import prove_tensor
+from glasslog.weights.tensors import Tensor, content_root
 from glasslog_cli.__main__ import run
 from glasslog_reader._reporting.signature import ExaminerKeys
 from support.audit_ledger import make_world

@@ -4,11 +4,11 @@ from dataclasses import fields, replace
 
 import pytest
 
-from glasslog.entry import SealedEntry, encode_leaf
+from glasslog.ledger.entry import SealedEntry, encode_leaf
 from glasslog.predicates.base import read_subjects
 from glasslog.predicates.examiner_results import WEIGHT_WATERMARK_TEST, MarkedCopy, WeightWatermarkFinding
 from glasslog.predicates.field_types import RECORDS, TENSORS, Commitment, Resource
-from glasslog.sentences import say as say_sentence
+from glasslog.text.sentences import say as say_sentence
 from glasslog_api.monitor.watchlist import fold_name
 from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
 from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint

@@ -39,7 +39,7 @@ interface Request {
   translate?: [string, string][];
 }
 
-const CATALOGUE = new URL("../../../protocol/glasslog/sentences/en.json", import.meta.url);
+const CATALOGUE = new URL("../../../protocol/glasslog/text/sentences/en.json", import.meta.url);
 const ENGLISH = new Language("en", JSON.parse(readFileSync(CATALOGUE, "utf8")));
 
 /** Dates and times are formatted as the commands format them. An unfilled placeholder is an error. */

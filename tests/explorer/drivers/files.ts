@@ -40,7 +40,7 @@ interface Question {
   counts?: [number, number];
 }
 
-const CATALOGUE = new URL("../../../protocol/glasslog/sentences/en.json", import.meta.url);
+const CATALOGUE = new URL("../../../protocol/glasslog/text/sentences/en.json", import.meta.url);
 const ENGLISH = new Language("en", JSON.parse(readFileSync(CATALOGUE, "utf8")));
 
 async function open({ paths = [], files = [] }: Question): Promise<NamedFile[]> {

@@ -16,7 +16,7 @@ import { equal, fromHex, sha256, toHex, utf8 } from "../../../node/glasslog_expl
 import { Log } from "../../../node/glasslog_explorer/verifier/log.ts";
 import { readStatement } from "../../../node/glasslog_explorer/verifier/statement.ts";
 import type { Entry } from "../../../node/glasslog_explorer/verifier/types.ts";
-import ENGLISH from "../../../protocol/glasslog/sentences/en.json" with { type: "json" };
+import ENGLISH from "../../../protocol/glasslog/text/sentences/en.json" with { type: "json" };
 import { folderSource } from "./folder.ts";
 
 /** Typed, or the bytes of a file. */

@@ -18,7 +18,7 @@ import pytest
 import typer
 from typer.testing import CliRunner
 
-from glasslog import merkle
+from glasslog.crypto import merkle
 from glasslog.records import (
     Blinding,
     Exclusion,

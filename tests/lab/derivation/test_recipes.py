@@ -13,7 +13,7 @@ from typing import Any
 import numpy as np
 import pytest
 
-from glasslog import codec
+from glasslog.encoding import codec
 from glasslog_host.errors import OperatingError
 from glasslog_lab._derivation import recipe as nodes
 from glasslog_lab._derivation.model_linking import Link, Weights, link_average, link_model, redo

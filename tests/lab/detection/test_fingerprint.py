@@ -13,9 +13,9 @@ import pytest
 
 from glasslog.detection.finding_text import describe_grade
 from glasslog.detection.grading import recompute_grade
+from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.fingerprint import WeightFingerprint
-from glasslog.statement import Statement, encode_statement
 from glasslog_host.errors import OperatingError
 from glasslog_lab._detection.fingerprint.attestations import (
     LoggedFingerprint,

@@ -19,7 +19,7 @@ from hypothesis import strategies as st
 from glasslog.detection.overlap.challenge_file_formats import Challenge, rank
 from glasslog.detection.overlap.ngrams import WORDS, hash_sequence, largest_kept, split_words
 from glasslog.detection.overlap.overlap_inputs import PUBLIC_EPOCH
-from glasslog.statement import from_json
+from glasslog.encoding.statement import from_json
 from glasslog_lab._detection.overlap.ngram_hashing import Hasher
 from support.audit_ledger import LAB, OTHER_LAB, World, make_single_operator
 from support.example_counts import few

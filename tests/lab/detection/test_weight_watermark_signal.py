@@ -9,7 +9,7 @@ import struct
 import numpy as np
 import pytest
 
-from glasslog.tensor_proofs import encode_list
+from glasslog.weights.tensor_proofs import encode_list
 from glasslog_host.errors import OperatingError
 from glasslog_lab._derivation.rounding_bounds import to_bits
 from glasslog_lab._detection.weight_watermark import measurement

@@ -15,13 +15,13 @@ from typing import Any
 
 import pytest
 
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Subject
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.field_types import RECORDS, TENSORS, File
 from glasslog.predicates.model import Model
 from glasslog.predicates.registry import read_statement
-from glasslog.statement import Statement
 from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.bom import Bom, collect_bom
 from glasslog_lab._formats.croissant import import_croissant, read_description, write_croissant

@@ -10,13 +10,13 @@ import pytest
 import typer
 from typer.testing import CliRunner, Result
 
+from glasslog.encoding.statement import Statement, from_json, to_json
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
-from glasslog.statement import Statement, from_json, to_json
 from glasslog_cli.publish.export_formats import export
 from glasslog_host.errors import OperatingError
 from lab.formats.world import (

@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
+from glasslog.encoding.statement import to_json
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.import_record import ImportedRun, ImportRecord
-from glasslog.statement import to_json
 from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.autodetect import FORMATS, ImportOptions, detect, import_data, import_path
 from glasslog_lab._formats.bom import collect_bom

@@ -13,10 +13,10 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa
 from hypothesis import given
 from hypothesis import strategies as st
 
+from glasslog.encoding.statement import from_json, to_json
 from glasslog.predicates.base import list_subjects, statement_id
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.predicates.import_record import ImportRecord
-from glasslog.statement import from_json, to_json
 from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.bom import collect_bom
 from glasslog_lab._formats.dsse import dump_json, make_envelope, pae

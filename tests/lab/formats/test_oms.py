@@ -17,9 +17,9 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519
 from cryptography.hazmat.primitives.serialization import Encoding
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
+from glasslog.encoding.statement import to_json
 from glasslog.predicates.base import list_subjects
 from glasslog.predicates.import_record import ImportRecord
-from glasslog.statement import to_json
 from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.certificates import describe_identity
 from glasslog_lab._formats.dsse import INTOTO_PAYLOAD, pae

@@ -12,7 +12,7 @@ import typer
 from typer.testing import CliRunner, Result
 
 from glasslog.bundle.builder import make_bundle
-from glasslog.statement import from_json, to_json
+from glasslog.encoding.statement import from_json, to_json
 from glasslog_cli.publish.export_formats import export
 from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.dsse import read_envelope, verify_envelope

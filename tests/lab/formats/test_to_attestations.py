@@ -11,13 +11,13 @@ from typing import Any
 
 import pytest
 
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Subject, list_subjects, statement_id
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment, File
 from glasslog.predicates.import_record import ImportRecord
 from glasslog.predicates.model import Model
-from glasslog.statement import Statement
 from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.bom import collect_bom
 from glasslog_lab._formats.croissant import import_croissant, write_croissant

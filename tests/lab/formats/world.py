@@ -14,6 +14,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Subject
 from glasslog.predicates.dataset import Dataset, SizeBand
 from glasslog.predicates.evaluation import Evaluation
@@ -31,7 +32,6 @@ from glasslog.predicates.field_types import (
 from glasslog.predicates.model import Model, RecordedState
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import BuildDefinition, TrainingRun, TrainingSegment
-from glasslog.statement import Statement
 from glasslog_lab._formats.to_attestations import make_attestations
 
 ROOT = sha256(b"tensors").digest()

@@ -10,10 +10,11 @@ import pytest
 
 from glasslog.custody import Event, EventKind, Level, Record
 from glasslog_host.errors import OperatingError
-from glasslog_lab.recorder import Memory, Recorder, _weight_hashing
+from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder._budget import Budget
 from glasslog_lab.recorder._digests import content_root
 from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder._pytorch import weight_hashing
 from support.waiting import PATIENCE
 
 NOTHING = 1e-9  # a budget that allows no step's commitment
@@ -192,7 +193,7 @@ def test_a_core_is_spare_only_within_affinity_quota_threads_and_ranks(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, quota: str, ranks: int, threads: int, spare: bool
 ) -> None:
     (tmp_path / "cpu.max").write_text(f"{quota} 100000\n")
-    monkeypatch.setattr(_weight_hashing, "_CGROUPS", tmp_path)
+    monkeypatch.setattr(weight_hashing, "_CGROUPS", tmp_path)
     monkeypatch.setattr("os.sched_getaffinity", lambda _: range(8), raising=False)
     monkeypatch.setenv("LOCAL_WORLD_SIZE", str(ranks))
-    assert _weight_hashing.has_spare_core(threads) is spare
+    assert weight_hashing.has_spare_core(threads) is spare

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.tensors import content_root
+from glasslog.weights.tensors import content_root
 from glasslog_host.errors import OperatingError
 from glasslog_lab._dataset_input import DatasetInput
 from glasslog_lab.recorder import Memory, Recorder, _tensor_lists

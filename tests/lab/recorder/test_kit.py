@@ -22,7 +22,7 @@ from glasslog_lab.recorder import Recorder, _checkpoint_files
 from glasslog_lab.recorder._checkpoint_files import FileDigest, commit_checkpoint, find_checkpoint, stage_checkpoint
 from glasslog_lab.recorder._environment import KIT
 from glasslog_lab.recorder._kit import Kit, kit_path, read_kit, write_kit
-from glasslog_lab.recorder._kit_staging import stage_kit
+from glasslog_lab.recorder._replay.kit_staging import stage_kit
 from support.command_line import run_cli
 from support.waiting import PATIENCE
 

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
+from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.predicates.training import TrainingSegment
-from glasslog.statement import Statement, encode_statement
 from glasslog_lab.recorder import Level, Recorder
 from glasslog_lab.recorder._attestations import journal_statements
 from glasslog_lab.recorder._journal import read_journal

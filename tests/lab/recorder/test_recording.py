@@ -208,7 +208,9 @@ def test_one_changed_parameter_changes_the_chain(tmp_path: Path) -> None:
 
 
 def test_the_root_is_the_content_root_of_the_same_tensors() -> None:
-    tensors = pytest.importorskip("glasslog.tensors", reason="the content root of glasslog.tensors is not there")
+    tensors = pytest.importorskip(
+        "glasslog.weights.tensors", reason="the content root of glasslog.weights.tensors is not there"
+    )
     from blake3 import blake3
 
     data = bytes(range(24))

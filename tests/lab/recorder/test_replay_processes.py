@@ -20,7 +20,7 @@ from glasslog_lab.recorder._checkpoint_files import FileDigest, hash_file
 from glasslog_lab.recorder._digests import content_root
 from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._kit import Kit, write_kit
-from glasslog_lab.recorder._replay import Replayed
+from glasslog_lab.recorder._replay.segments import Replayed
 from glasslog_reader._log_view import open_lookup
 from glasslog_trials.testnet import Testnet as Network
 from support.command_line import run_cli

@@ -20,7 +20,7 @@ from glasslog_lab.recorder._digests import content_root
 from glasslog_lab.recorder._environment import describe_runs
 from glasslog_lab.recorder._journal import list_journals, read_journal
 from glasslog_lab.recorder._launch import launch_environment
-from glasslog_lab.recorder._replay import Replayed, replay_run
+from glasslog_lab.recorder._replay.segments import Replayed, replay_run
 from support.paths import ROOT
 from support.waiting import PATIENCE
 

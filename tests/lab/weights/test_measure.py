@@ -14,9 +14,9 @@ from blake3 import blake3
 from hypothesis import given
 from hypothesis import strategies as st
 
+from glasslog.encoding.statement import encode_statement, from_json, to_json
 from glasslog.predicates.model import Model as ModelPredicate
-from glasslog.statement import encode_statement, from_json, to_json
-from glasslog.tensors import content_root
+from glasslog.weights.tensors import content_root
 from glasslog_host.errors import OperatingError
 from glasslog_lab._weights.attestation import make_model, make_model_attestation
 from glasslog_lab._weights.diff import compare_tensors

@@ -13,7 +13,7 @@ import pytest
 
 import glasslog
 from glasslog.predicates.field_types import TENSORS
-from glasslog.tensors import content_root
+from glasslog.weights.tensors import content_root
 from glasslog_api.model_argument_resolution import identify_weights, read_model, resolve_digests
 from glasslog_host.errors import OperatingError
 from glasslog_lab._weights.model_digests import measure

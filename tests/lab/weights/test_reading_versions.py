@@ -10,7 +10,7 @@ from functools import partial
 import pytest
 
 import glasslog
-from glasslog.tensors import content_root
+from glasslog.weights.tensors import content_root
 from glasslog_lab import _digest_cache
 from glasslog_lab._weights.attestation import measure_to_attest
 from glasslog_lab._weights.model_digests import measure

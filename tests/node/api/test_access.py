@@ -9,11 +9,11 @@ from typing import Any
 import pytest
 import trio
 
-from glasslog import codec
-from glasslog.codec import Tagged
+from glasslog.encoding import codec
+from glasslog.encoding.codec import Tagged
 from glasslog_cli.node import tokens as commands
 from glasslog_host.errors import OperatingError, RequestError
-from glasslog_host.file_io import write_private
+from glasslog_host.files.file_io import write_private
 from glasslog_node.api import audit_log, token_store
 from glasslog_node.api.access import Call
 from glasslog_node.api.audit_log import AuditLog

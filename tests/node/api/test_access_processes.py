@@ -14,7 +14,7 @@ import pytest
 from glasslog_cli.node import tokens
 from glasslog_cli.node.client import connect_admin, connect_to_submit
 from glasslog_host.errors import RequestError
-from glasslog_host.http_client import NO_TLS
+from glasslog_host.http.http_client import NO_TLS
 from glasslog_lab.client import Client, ClientError
 from glasslog_trials import testnet as testnets
 from support.command_line import COMMAND

@@ -22,13 +22,13 @@ import httpx
 import pytest
 from jsonschema import Draft202012Validator
 
+from glasslog.encoding.statement import encode_statement
 from glasslog.publishers.request import encode_request
 from glasslog.scitt.receipt_keys import decode_key_set
-from glasslog.statement import encode_statement
 from glasslog_cli.__main__ import run
-from glasslog_host.http_client import NO_TLS
-from glasslog_host.key_files import read_token
-from glasslog_host.reconfiguration_file import load_change
+from glasslog_host.files.reconfiguration_file import load_change
+from glasslog_host.http.http_client import NO_TLS
+from glasslog_host.keys.key_files import read_token
 from glasslog_node.api.openapi import load_description
 from glasslog_trials import testnet as testnets
 from node.relay_world import note

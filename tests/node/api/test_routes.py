@@ -12,12 +12,12 @@ import trio.testing
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from glasslog import codec
-from glasslog.entry import number_entry
-from glasslog.merkle import hash_leaf, root
+from glasslog.crypto.merkle import hash_leaf, root
+from glasslog.crypto.tiles import split_entries
+from glasslog.encoding import codec
+from glasslog.encoding.statement import decode_statement, encode_statement, from_json, to_json
+from glasslog.ledger.entry import number_entry
 from glasslog.rule_versions import FIRST_TERM, NEWEST, EpochRules
-from glasslog.statement import decode_statement, encode_statement, from_json, to_json
-from glasslog.tiles import split_entries
 from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.dsse import dump_json, make_envelope
 from glasslog_node.api.app import open_listener

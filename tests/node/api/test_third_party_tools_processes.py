@@ -13,10 +13,10 @@ from urllib.request import urlopen
 import pytest
 
 from glasslog.audit.tile_check import TrustedTiles
-from glasslog.checkpoint import Checkpoint
-from glasslog.policy import Policy
-from glasslog.signed_note import Note
-from glasslog.tiles import entries_path, split_entries, tile_path
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import Note
+from glasslog.crypto.tiles import entries_path, split_entries, tile_path
+from glasslog.trust.policy import Policy
 from glasslog_trials import testnet as testnets
 from reader.mirror.test_served import NGINX, serve_by_nginx
 from support.aics_oracle import install_oracle

@@ -6,7 +6,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.block import Ref
 from glasslog.consensus.effects import Send
 from glasslog.consensus.messages import (
     NO_DIGEST,
@@ -28,6 +27,7 @@ from glasslog.consensus.messages import (
     VoteKind,
 )
 from glasslog.consensus.wire import encode_message
+from glasslog.ledger.block import Ref
 from glasslog.limits import REQUEST_BLOCKS_MAX
 from glasslog_node.network.rate_limit import ASKED_MAX, BURST_UNITS, UNITS_PER_SECOND, PeerRateLimiter, cost_of
 

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from glasslog.consensus.durable_state import Epoch
-from glasslog.identity import Ed25519Key
-from glasslog.membership import Membership
-from glasslog_host.key_files import Purpose, create_key
+from glasslog.crypto.identity import Ed25519Key
+from glasslog.ledger.membership import Membership
+from glasslog_host.keys.key_files import Purpose, create_key
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import PeerConnected
 from glasslog_node.startup import make_transport

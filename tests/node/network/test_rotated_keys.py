@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from glasslog.consensus.durable_state import Epoch
-from glasslog.membership import Membership
-from glasslog_host.key_files import Purpose, create_key, key_path
-from glasslog_host.membership_requests import signing_key
+from glasslog.ledger.membership import Membership
+from glasslog_host.keys.key_files import Purpose, create_key, key_path
+from glasslog_host.keys.membership_requests import signing_key
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import Endpoint, MessageReceived, PeerConnected, PeerLost
 from glasslog_node.startup import find_member, list_peer_keys

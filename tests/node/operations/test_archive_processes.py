@@ -15,8 +15,8 @@ import pytest
 import trio
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.key_files import read_token
-from glasslog_host.static_log_files import LogFolder
+from glasslog_host.files.static_log_files import LogFolder
+from glasslog_host.keys.key_files import read_token
 from glasslog_store import Store
 from glasslog_store.archive_writer import archive_store
 from glasslog_trials import testnet as testnets

@@ -16,13 +16,14 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog.entry import Role
 from glasslog.errors import AdmissionError, DecodeError
+from glasslog.ledger.entry import Role
 from glasslog.reconfiguration.bootstrap import Card, list_founders
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import write_private
-from glasslog_host.genesis_file import NetworkGenesis, load_genesis, print_genesis
-from glasslog_host.key_files import KeyEncryption, Purpose, create_key, key_path
+from glasslog_host.files.file_io import write_private
+from glasslog_host.files.genesis_file import NetworkGenesis, load_genesis, print_genesis
+from glasslog_host.keys.key_files import KeyEncryption, Purpose, create_key, key_path
+from glasslog_host.keys.passphrases import KdfParams
 from glasslog_host.member_cards import (
     Signature,
     check_signatures,
@@ -32,7 +33,6 @@ from glasslog_host.member_cards import (
     read_bootstrap_files,
 )
 from glasslog_host.node_address import split_address
-from glasslog_host.passphrases import KdfParams
 from glasslog_node.config import load_config
 from glasslog_node.operations.bootstrap import (
     MemberDetails,

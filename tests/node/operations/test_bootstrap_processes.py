@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import chdir, contextmanager
 from pathlib import Path
 
-from glasslog.entry import Role
+from glasslog.ledger.entry import Role
 from glasslog_node.config import load_config
 from glasslog_trials import testnet as testnets
 from support.command_line import run_command

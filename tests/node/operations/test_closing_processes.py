@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from glasslog_cli.__main__ import run
-from glasslog_host.reconfiguration_file import load_change
+from glasslog_host.files.reconfiguration_file import load_change
 from node.operations.test_reconfiguration_processes import PAGE, ask, is_published, submit
 from support.command_line import COMMAND, run_cli
 from support.running_testnet import find_free_ports, run_testnet, wait_until_idle

@@ -20,12 +20,12 @@ import pytest
 from glasslog.consensus import messages as m
 from glasslog.consensus.effects import OwnVote, SavedCertificate, SavedProposal
 from glasslog.consensus.epoch_transition import build_transition_height
-from glasslog.identity import Ed25519Key
-from glasslog.ledger import LedgerState
+from glasslog.crypto.identity import Ed25519Key
+from glasslog.ledger.ledger import LedgerState
 from glasslog.limits import RUN_HEIGHTS_MAX
 from glasslog_cli.network import epoch_transition
-from glasslog_host.key_files import Purpose, read_key
-from glasslog_host.reconfiguration_file import load_change
+from glasslog_host.files.reconfiguration_file import load_change
+from glasslog_host.keys.key_files import Purpose, read_key
 from glasslog_node.config import load_config
 from glasslog_store import Store, schema
 from glasslog_trials.testnet import load_testnet, new_testnet

@@ -15,9 +15,9 @@ import httpx
 import pytest
 
 from glasslog_cli.__main__ import run
-from glasslog_host.http_client import NO_TLS
-from glasslog_host.key_files import read_token
-from glasslog_host.reconfiguration_file import load_change
+from glasslog_host.files.reconfiguration_file import load_change
+from glasslog_host.http.http_client import NO_TLS
+from glasslog_host.keys.key_files import read_token
 from glasslog_reader.light import LightClient
 from glasslog_trials import testnet as testnets
 from support.command_line import COMMAND

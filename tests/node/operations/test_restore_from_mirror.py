@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 import trio
 
+from glasslog.crypto.tiles import entries_path
 from glasslog.errors import MissingError
-from glasslog.tiles import entries_path
 from glasslog_host.errors import OperatingError
 from glasslog_node.operations.health import HealthMonitor
 from glasslog_reader._mirror.store_records import read_records

@@ -9,10 +9,10 @@ from dataclasses import dataclass, field
 import httpx
 import pytest
 
-from glasslog.entry import STATEMENT_START, decode_leaf
+from glasslog.encoding.statement import encode_statement
+from glasslog.ledger.entry import STATEMENT_START, decode_leaf
 from glasslog.publishers.request import encode_request
-from glasslog.statement import encode_statement
-from glasslog_host.genesis_file import load_genesis
+from glasslog_host.files.genesis_file import load_genesis
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
 from node.relay_world import note

@@ -16,7 +16,7 @@ import pytest
 from glasslog.scitt.receipt import CoseReceipt
 from glasslog.scitt.receipt_keys import decode_key_set, parse_keyring
 from glasslog.scitt.transparent_statement import TransparentStatement
-from glasslog_host.key_files import decode_token, read_private_file
+from glasslog_host.keys.key_files import decode_token, read_private_file
 from glasslog_trials import testnet as testnets
 from node.scitt_world import signed_statement
 from support.command_line import COMMAND, run_cli

@@ -11,13 +11,13 @@ import httpx
 import pytest
 import trio
 
-from glasslog import codec
-from glasslog.checkpoint import Checkpoint
-from glasslog.codec import Map, Tagged
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.encoding import codec
+from glasslog.encoding.codec import Map, Tagged
+from glasslog.encoding.statement import encode_statement
 from glasslog.scitt.receipt import CoseReceipt
 from glasslog.scitt.receipt_keys import EdDsaSigner, Es256Signer, ReceiptKey, declare, decode_key_set
 from glasslog.scitt.transparent_statement import TransparentStatement
-from glasslog.statement import encode_statement
 from glasslog_node.api.scitt_routes import RegistrationPolicy
 from glasslog_node.scitt import receipt_signing_proxy
 from node.api_world import TOKEN

@@ -12,9 +12,9 @@ from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 from cryptography.hazmat.primitives.hashes import SHA256, SHA384, SHA512, HashAlgorithm
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from glasslog import codec
-from glasslog.codec import Tagged
-from glasslog.cose import signature_structure
+from glasslog.crypto.cose import signature_structure
+from glasslog.encoding import codec
+from glasslog.encoding.codec import Tagged
 from glasslog_host.errors import OperatingError, RequestError
 from glasslog_node.api.scitt_routes import RegistrationPolicy
 from glasslog_node.scitt.trusted_issuers import Issuers

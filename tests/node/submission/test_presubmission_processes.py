@@ -12,10 +12,10 @@ from typing import Any
 import httpx
 import pytest
 
-from glasslog.statement import Statement, encode_statement, to_json
+from glasslog.encoding.statement import Statement, encode_statement, to_json
 from glasslog_cli.publish.destination import Destination, emit
 from glasslog_host.errors import OperatingError
-from glasslog_host.key_files import read_token
+from glasslog_host.keys.key_files import read_token
 from glasslog_lab.client import Client
 from glasslog_lab.spool import Spool, pack
 from glasslog_store import Store

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import trio
 
-from glasslog.clock_rule import ClockRuleTracker
-from glasslog.statement import encode_statement
+from glasslog.encoding.statement import encode_statement
+from glasslog.ledger.clock_rule import ClockRuleTracker
 from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_node.submission.voting_rules_declaration import declare_rules, withdrawal_of_rules
 from glasslog_store.search_index import SearchIndex

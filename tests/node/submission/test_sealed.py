@@ -16,11 +16,11 @@ import trio
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog import codec
-from glasslog.block_body import Block
-from glasslog.entry import SealedEntry, decode_leaf, number_entry
+from glasslog.crypto.tiles import split_entries
+from glasslog.encoding import codec
+from glasslog.ledger.block_body import Block
+from glasslog.ledger.entry import SealedEntry, decode_leaf, number_entry
 from glasslog.sealing.commitments import compute_commitment, encode_item
-from glasslog.tiles import split_entries
 from glasslog_host.errors import RequestError
 from glasslog_node.submission.request_body_parser import (
     StatementRefusedError,

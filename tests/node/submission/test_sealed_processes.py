@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
+from glasslog.encoding.statement import Statement, to_json
 from glasslog.predicates.examiner_results import AuditReport
 from glasslog.predicates.field_types import Resource
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.sealing.openings import encode_openings
-from glasslog.statement import Statement, to_json
 from glasslog_lab._sealing.vault import Vault
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder._attestations import PUBLISHABLE, RunDetails, journal_statements

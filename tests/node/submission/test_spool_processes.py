@@ -12,11 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.entry import StatementEntry, decode_leaf
+from glasslog.encoding.statement import decode_statement
+from glasslog.ledger.entry import StatementEntry, decode_leaf
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.training import TrainingRun, TrainingSegment
-from glasslog.statement import decode_statement
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder._journal import read_journal
 from glasslog_store import Store

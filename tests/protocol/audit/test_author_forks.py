@@ -7,9 +7,9 @@ import pytest
 from glasslog.audit import Side, audit, audit_against
 from glasslog.audit.log_fork_detection import Comparison, compare
 from glasslog.claims import Claims, Outcome, check_claims
-from glasslog.claims.claim_store import MemoryClaimStore
+from glasslog.claims.index.claim_store import MemoryClaimStore
 from glasslog.consensus.equivocation_evidence import decode_evidence, verify_evidence
-from glasslog.identity import verify_ed25519
+from glasslog.crypto.identity import verify_ed25519
 from support.audit_ledger import LAB, OTHER_LAB, World, flip, rebuild_tiles
 from support.forked_ledger import Branch
 

@@ -11,13 +11,13 @@ from hypothesis import strategies as st
 
 from glasslog.audit import RangeResult, Report, Verdict, audit
 from glasslog.audit.parallel_ranges import decode_range, encode_range
-from glasslog.block_body import Block, build_block
-from glasslog.checkpoint import Checkpoint
 from glasslog.claims import Claims, ClaimsVerdict, Outcome, check_claims
-from glasslog.claims.claim_store import MemoryClaimStore
+from glasslog.claims.index.claim_store import MemoryClaimStore
 from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.messages import Cosignature
-from glasslog.entry import HeightEnd, decode_leaf, number_entry
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.ledger.block_body import Block, build_block
+from glasslog.ledger.entry import HeightEnd, decode_leaf, number_entry
 from support.audit_ledger import LAB, OTHER_LAB, START, MemorySource, World, make_dated_world, make_keys, make_statement
 from support.audit_workers import Scouts, verify_once
 from support.example_counts import few

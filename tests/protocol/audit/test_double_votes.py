@@ -13,9 +13,9 @@ from glasslog.audit import Report, Side, Verdict, audit, audit_against
 from glasslog.consensus.equivocation_evidence import decode_evidence, verify_evidence
 from glasslog.consensus.messages import NO_DIGEST, Certificate, VoteKind, vote_bytes
 from glasslog.consensus.wire import decode_certificate, decode_proposal, encode_certificate
-from glasslog.entry import Member
-from glasslog.identity import Ed25519Key, verify_ed25519
-from glasslog.membership import read_genesis
+from glasslog.crypto.identity import Ed25519Key, verify_ed25519
+from glasslog.ledger.entry import Member
+from glasslog.ledger.membership import read_genesis
 from support import audit_ledger
 from support.audit_ledger import MemorySource, World, flip, make_keys, make_validator, seed
 from support.example_counts import few

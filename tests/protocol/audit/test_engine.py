@@ -11,15 +11,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog.audit import RULES, Finding, LeafRun, Report, Verdict, audit
-from glasslog.checkpoint import Checkpoint
-from glasslog.entry import number_entry
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import Note
+from glasslog.crypto.tiles import join_entries
+from glasslog.encoding.statement import encode_statement
 from glasslog.errors import ProofError
-from glasslog.membership import read_genesis
-from glasslog.policy import make_policy
+from glasslog.ledger.entry import number_entry
+from glasslog.ledger.membership import read_genesis
 from glasslog.predicates.misbehaviour import evidence_statement
-from glasslog.signed_note import Note
-from glasslog.statement import encode_statement
-from glasslog.tiles import join_entries
+from glasslog.trust.policy import make_policy
 from support.audit_ledger import (
     LAB,
     OTHER_LAB,

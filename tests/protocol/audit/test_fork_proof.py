@@ -13,11 +13,11 @@ from hypothesis import strategies as st
 from glasslog.audit import Archive, Fork, LeafRun, Relation, Side, check_fork, find_equivocators
 from glasslog.audit.fork_proof import first_difference, prove_prefix, read_signed, read_tiles
 from glasslog.audit.log_fork_detection import Comparison, compare
-from glasslog.checkpoint import Checkpoint, Cosigner, cosignature_lines
+from glasslog.crypto.checkpoint import Checkpoint, Cosigner, cosignature_lines
+from glasslog.crypto.merkle import hash_leaf, root
+from glasslog.crypto.signed_note import Note, NoteLine
+from glasslog.crypto.tiles import join_entries, tile_path
 from glasslog.errors import DecodeError, ProofError
-from glasslog.merkle import hash_leaf, root
-from glasslog.signed_note import Note, NoteLine
-from glasslog.tiles import join_entries, tile_path
 from support.example_counts import few
 from support.small_log import NETWORK, ORIGIN, SmallLog, make_checkpoint, make_policy, make_validator, make_validators
 

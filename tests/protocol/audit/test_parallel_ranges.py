@@ -13,10 +13,10 @@ from glasslog.audit import Report, audit
 from glasslog.audit.listener_groups import GrowthCounter, ListenerGroup
 from glasslog.audit.parallel_ranges import is_prefix_of
 from glasslog.claims import Claims, Search, check_claims
-from glasslog.claims.claim_store import MemoryClaimStore
-from glasslog.entry import number_entry
+from glasslog.claims.index.claim_store import MemoryClaimStore
+from glasslog.encoding.statement import encode_statement, from_json
+from glasslog.ledger.entry import number_entry
 from glasslog.predicates.misbehaviour import EVIDENCE_TYPE
-from glasslog.statement import encode_statement, from_json
 from support.audit_ledger import (
     LAB,
     OTHER_LAB,

@@ -12,12 +12,12 @@ from glasslog.audit import FindingKind, Relation, Report, Side, Verdict, audit, 
 from glasslog.audit.log_fork_detection import compare
 from glasslog.audit.parallel_ranges import decode_range, encode_range
 from glasslog.claims import Claims, Outcome, check_claims
-from glasslog.claims.claim_store import MemoryClaimStore
-from glasslog.codec import encode
+from glasslog.claims.index.claim_store import MemoryClaimStore
 from glasslog.consensus.equivocation_evidence import Evidence, Fault, of_votes
 from glasslog.consensus.messages import Vote, VoteKind, vote_bytes
 from glasslog.consensus.wire import decode_proposal
-from glasslog.entry import CHANGE_START, ChangeLeaf, encode_leaf
+from glasslog.encoding.codec import encode
+from glasslog.ledger.entry import CHANGE_START, ChangeLeaf, encode_leaf
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import RECORDS, Resource
 from glasslog.predicates.misbehaviour import evidence_statement

@@ -9,9 +9,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog.audit.tile_check import TrustedTiles
+from glasslog.crypto.merkle import EMPTY_ROOT, hash_leaf
+from glasslog.crypto.tiles import Edge, tile_width
 from glasslog.errors import ProofError
-from glasslog.merkle import EMPTY_ROOT, hash_leaf
-from glasslog.tiles import Edge, tile_width
 
 LARGEST = 66_000  # three levels
 

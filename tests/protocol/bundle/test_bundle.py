@@ -11,19 +11,19 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog import codec, merkle
-from glasslog import policy as policy_module
-from glasslog.block_body import build_block
 from glasslog.bundle import verifier
 from glasslog.bundle.builder import export_tlog_proof, make_bundle, make_dated_bundle
 from glasslog.bundle.encoding import BUNDLE_DOMAIN, DATED_DOMAIN, Bundle, DateProof, PlacedLeaf
 from glasslog.bundle.verifier import read_policy, verify_bundle
-from glasslog.checkpoint import Checkpoint, check_line
-from glasslog.entry import LeafKind
+from glasslog.crypto import merkle
+from glasslog.crypto.checkpoint import Checkpoint, check_line
+from glasslog.crypto.identity import Ed25519Key
+from glasslog.crypto.signed_note import Note, NoteLine
+from glasslog.encoding import codec
 from glasslog.errors import ProofError, ProtocolError
-from glasslog.identity import Ed25519Key
-from glasslog.ledger import Tip
-from glasslog.policy import Policy
+from glasslog.ledger.block_body import build_block
+from glasslog.ledger.entry import LeafKind
+from glasslog.ledger.ledger import Tip
 from glasslog.sealing.commitments import (
     FieldOpening,
     Opening,
@@ -32,8 +32,9 @@ from glasslog.sealing.commitments import (
     field_root,
     statement_root,
 )
-from glasslog.signed_note import Note, NoteLine
-from glasslog.tlog_proof import TlogProof
+from glasslog.trust import policy as policy_module
+from glasslog.trust.policy import Policy
+from glasslog.trust.tlog_proof import TlogProof
 from support.audit_ledger import (
     LAB,
     NETWORK,

@@ -8,17 +8,17 @@ from functools import cache, partial
 
 import pytest
 
-from glasslog import codec
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.bundle.encoding import Bundle, DateProof
 from glasslog.bundle.verifier import Verified, verify_bundle
-from glasslog.entry import HeightEnd, decode_leaf
+from glasslog.encoding import codec
 from glasslog.errors import ProofError
+from glasslog.ledger.entry import HeightEnd, decode_leaf
+from glasslog.ledger.timestamps import Date
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, Resource
 from glasslog.predicates.network_members import state_rules
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.timestamps import Date
 from support.audit_ledger import LAB, World, make_dated_world, make_keys, make_world
 from support.paths import SPECS
 

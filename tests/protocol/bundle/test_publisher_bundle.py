@@ -8,13 +8,13 @@ from glasslog.bundle.builder import export_tlog_proof
 from glasslog.bundle.encoding import Bundle, PublisherBundle, is_dated
 from glasslog.bundle.model_proof import merge_bundles
 from glasslog.bundle.verifier import read_policy, verify_bundle
-from glasslog.entry import LeafKind
+from glasslog.encoding.statement import ENVELOPE_TYPE
 from glasslog.errors import ProtocolError
+from glasslog.ledger.entry import LeafKind
 from glasslog.light.errors import Claim, UnknowableError
 from glasslog.light.trusted_state import TrustedLog
 from glasslog.predicates.base import statement_id
-from glasslog.statement import ENVELOPE_TYPE
-from glasslog.tlog_proof import TlogProof
+from glasslog.trust.tlog_proof import TlogProof
 from support.audit_ledger import LAB, flip
 from support.paths import SPECS
 from support.publisher_bundles import INNER, NAME, make_cases, read_vectors

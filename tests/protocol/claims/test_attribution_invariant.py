@@ -15,11 +15,12 @@ from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
 from glasslog.claims import Claims, ClaimsReader, Judgement, Outcome, check_claims
-from glasslog.claims.claim_store import Height, MemoryClaimStore, SealedCommitment
-from glasslog.claims.model_assessment import assess
-from glasslog.claims.typed_attestation import read_entry
-from glasslog.entry import STATEMENT_START, number_entry
+from glasslog.claims.assessment.model_assessment import assess
+from glasslog.claims.index.claim_store import Height, MemoryClaimStore, SealedCommitment
+from glasslog.claims.index.typed_attestation import read_entry
+from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.errors import ProtocolError
+from glasslog.ledger.entry import STATEMENT_START, number_entry
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import GradedFinding, Replay, WeightWatermarkFinding
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Quantity, Resource
@@ -28,7 +29,6 @@ from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.usage_terms_and_reports import Rule as Term
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.publishers.statements import check_relayable
-from glasslog.statement import Statement, encode_statement
 from support import claims_ledger as told
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Step, Story, names, root, subject

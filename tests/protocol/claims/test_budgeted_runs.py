@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from glasslog.claims import Outcome
-from glasslog.claims.model_assessment import assess
+from glasslog.claims.assessment.model_assessment import assess
 from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, TENSORS
 from glasslog.predicates.model import RecordedState
 from support import claims_ledger as told

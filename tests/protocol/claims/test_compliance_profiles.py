@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from glasslog.claims.compliance_profiles import PROFILES, SYSTEMIC_RISK, Coverage, RequirementResult
+from glasslog.claims.assessment.compliance_profiles import PROFILES, SYSTEMIC_RISK, Coverage, RequirementResult
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.usage_terms_and_reports import Rights
 from glasslog.predicates.usage_terms_and_reports import Rule as Term

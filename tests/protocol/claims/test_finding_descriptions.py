@@ -14,8 +14,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog.claims import Answer, Judgement, Outcome
-from glasslog.claims.finding_descriptions import Examination, list_examinations
-from glasslog.claims.model_assessment import assess
+from glasslog.claims.assessment.model_assessment import assess
+from glasslog.claims.disputes.finding_descriptions import Examination, list_examinations
 from glasslog.detection.grading import count_tries, format_odds, recompute_grade
 from glasslog.detection.p_value_bound import log10_p_bound
 from glasslog.gate.submission_check import find_statement_faults

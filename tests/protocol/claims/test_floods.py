@@ -8,18 +8,18 @@ from itertools import combinations
 import pytest
 
 from glasslog.claims import Claims, ClaimsReader, Outcome, check_claims
-from glasslog.claims.claim_store import Height, MemoryClaimStore
-from glasslog.claims.model_assessment import assess
-from glasslog.claims.rule_engine import KEPT_MAX, Case, Result
+from glasslog.claims.assessment.model_assessment import assess
+from glasslog.claims.index.claim_store import Height, MemoryClaimStore
+from glasslog.claims.index.weights_attribution import resolve
 from glasslog.claims.rules import CUSTODY_RULES
-from glasslog.claims.weights_attribution import resolve
-from glasslog.entry import number_entry
+from glasslog.claims.rules.rule_engine import KEPT_MAX, Case, Result
+from glasslog.encoding.statement import encode_statement
+from glasslog.ledger.entry import number_entry
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Quantity, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.statement import encode_statement
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Story, evidence, fixes, names, root, subject
 

@@ -22,17 +22,17 @@ from glasslog.claims import (
     standing_sentence,
     trace,
 )
-from glasslog.claims.claim_store import MemoryClaimStore
-from glasslog.claims.compliance_profiles import PROFILES, Coverage
-from glasslog.claims.digest_search import HITS_MAX
-from glasslog.claims.lineage_parts import PartKind
-from glasslog.claims.model_assessment import Assessment, assess
-from glasslog.claims.usage_terms import Trait, read_traits
-from glasslog.codec import Value
+from glasslog.claims.assessment.compliance_profiles import PROFILES, Coverage
+from glasslog.claims.assessment.model_assessment import Assessment, assess
+from glasslog.claims.index.claim_store import MemoryClaimStore
+from glasslog.claims.index.digest_search import HITS_MAX
+from glasslog.claims.lineage.lineage_parts import PartKind
+from glasslog.claims.lineage.usage_terms import Trait, read_traits
+from glasslog.encoding.codec import Value
+from glasslog.encoding.statement import decode_statement
+from glasslog.ledger.timestamps import format_timestamp
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
 from glasslog.predicates.model import Operation, RecordedState
-from glasslog.statement import decode_statement
-from glasslog.timestamps import format_timestamp
 from support import claims_ledger as told
 from support.audit_ledger import LAB, OTHER_LAB, make_dated_world, make_statement
 from support.claims_ledger import Step, Story, fixes, model, names, root, subject
@@ -128,7 +128,7 @@ def test_statement_that_has_several_of_the_digests_is_counted_once() -> None:
 
 
 def test_search_keeps_a_bounded_number_and_counts_all(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("glasslog.claims.digest_search.HITS_MAX", 3)
+    monkeypatch.setattr("glasslog.claims.index.digest_search.HITS_MAX", 3)
     search, _ = searched(Story(), root("tuned"))
     assert (len(search.hits), search.count) == (3, 10)
     assert HITS_MAX > 3

@@ -8,11 +8,11 @@ import pytest
 
 from glasslog.audit import audit
 from glasslog.claims import Answer, Claims, ClaimsVerdict
-from glasslog.claims.claim_store import MemoryClaimStore
-from glasslog.claims.model_assessment import assess
+from glasslog.claims.assessment.model_assessment import assess
+from glasslog.claims.index.claim_store import MemoryClaimStore
+from glasslog.encoding.statement import decode_statement
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Operation
-from glasslog.statement import decode_statement
 from support.audit_ledger import LAB, OTHER_LAB, flip, make_statement
 from support.claims_ledger import Step, Story, model, names, root, withdrawal, withdrawal_of
 from support.hostile_attestations import SPOILERS, STRANGER, make_unspoilt

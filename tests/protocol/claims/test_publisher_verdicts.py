@@ -6,8 +6,8 @@ from dataclasses import replace
 import pytest
 
 from glasslog.claims import ClaimsVerdict, Outcome
-from glasslog.claims.lineage import describe_withdrawn
-from glasslog.claims.model_assessment import assess
+from glasslog.claims.assessment.model_assessment import assess
+from glasslog.claims.lineage.lineage import describe_withdrawn
 from glasslog.errors import ProtocolError
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
 from glasslog.predicates.usage_terms_and_reports import Rule as Term

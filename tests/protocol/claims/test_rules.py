@@ -15,7 +15,6 @@ from hypothesis import strategies as st
 
 from glasslog.audit import Report, Verdict, audit, audit_against
 from glasslog.audit.log_fork_detection import Side
-from glasslog.block_body import build_block
 from glasslog.claims import (
     CUSTODY_RULES,
     Claims,
@@ -27,9 +26,12 @@ from glasslog.claims import (
     SignerVerdict,
     check_claims,
 )
-from glasslog.claims.claim_store import MemoryClaimStore
-from glasslog.claims.rule_engine import failed, undetermined
-from glasslog.entry import number_entry
+from glasslog.claims.index.claim_store import MemoryClaimStore
+from glasslog.claims.rules.rule_engine import failed, undetermined
+from glasslog.encoding.statement import Statement
+from glasslog.ledger.block_body import build_block
+from glasslog.ledger.entry import number_entry
+from glasslog.ledger.timestamps import day_of, format_timestamp
 from glasslog.predicates.base import Predicate, Subject
 from glasslog.predicates.field_types import (
     HEAD,
@@ -47,8 +49,6 @@ from glasslog.predicates.release import Source
 from glasslog.predicates.usage_terms_and_reports import Constraint
 from glasslog.predicates.usage_terms_and_reports import Rule as Term
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.statement import Statement
-from glasslog.timestamps import day_of, format_timestamp
 from support import claims_ledger as told
 from support.audit_ledger import LAB, OTHER_LAB, START, World, leaves_of, make_keys, make_statement
 from support.claims_ledger import LAB_ORG, OTHER_ORG, Step, Story, fixes, names, root, subject

@@ -8,9 +8,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.claims import CUSTODY_RULES, Outcome, Result, attestation_index, check_claims
-from glasslog.claims.rule_engine import KEPT_MAX, Case, RuleInstance, for_each
-from glasslog.claims.single_pass import SinglePass
+from glasslog.claims import CUSTODY_RULES, Outcome, Result, check_claims
+from glasslog.claims.index import attestation_index
+from glasslog.claims.rules.rule_engine import KEPT_MAX, Case, RuleInstance, for_each
+from glasslog.claims.rules.single_pass import SinglePass
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model

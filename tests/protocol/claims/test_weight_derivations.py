@@ -9,9 +9,9 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from glasslog.claims import ClaimsVerdict, Judgement, Outcome, Result
-from glasslog.claims.compliance_profiles import PROFILES
-from glasslog.claims.lineage import describe_releases, describe_withdrawn
-from glasslog.claims.model_assessment import Assessment, assess
+from glasslog.claims.assessment.compliance_profiles import PROFILES
+from glasslog.claims.assessment.model_assessment import Assessment, assess
+from glasslog.claims.lineage.lineage import describe_releases, describe_withdrawn
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
 from glasslog.predicates.model import Operation, RecordedState, pin_base, read_pin
 from glasslog.predicates.usage_terms_and_reports import Rule as Term

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from glasslog.claims import ClaimsResult, Outcome
-from glasslog.claims.model_assessment import Assessment, assess
-from glasslog.claims.weights_attribution import Basis
+from glasslog.claims.assessment.model_assessment import Assessment, assess
+from glasslog.claims.index.weights_attribution import Basis
 from glasslog.errors import ProtocolError
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from support import claims_ledger as told

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.claims.file_listing import LocalFiles
-from glasslog.claims.weights_identity import Weights, cite_variant, is_whole_model, name_variant
+from glasslog.claims.index.file_listing import LocalFiles
+from glasslog.claims.index.weights_identity import Weights, cite_variant, is_whole_model, name_variant
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import TENSORS, Commitment, File, Resource
 from glasslog.predicates.model import Model

@@ -5,11 +5,11 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.block import Ref
-from glasslog.block_body import Block
 from glasslog.consensus.block_pool import BlockPool, Support
 from glasslog.consensus.messages import BlockRequest
-from glasslog.ledger import BlockSummary, Tip
+from glasslog.ledger.block import Ref
+from glasslog.ledger.block_body import Block
+from glasslog.ledger.ledger import BlockSummary, Tip
 from glasslog.limits import PENDING_BLOCKS_PER_AUTHOR_MAX
 from system.simulation.suite import make_block, make_network
 

@@ -12,8 +12,8 @@ from glasslog.consensus.effects import Cosign, Now, PeerMessage, PeerMisbehaved,
 from glasslog.consensus.messages import Have, Status, VoteKind
 from glasslog.consensus.peer_state import STALE_MS, Clocks
 from glasslog.consensus.replica import Replica
+from glasslog.ledger.timestamps import DATE_WITHIN_SECONDS
 from glasslog.limits import CLOCK_SKEW_MS_MAX
-from glasslog.timestamps import DATE_WITHIN_SECONDS
 from support.replica_harness import ONE, TIMING, WALL, Bench, body, own_kinds
 from system.simulation.node import copy_durable
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from glasslog.block import Ref
 from glasslog.consensus.durable_state import DurableState
 from glasslog.consensus.effects import (
     CosignIntent,
@@ -18,7 +17,8 @@ from glasslog.consensus.effects import (
     StateRecovered,
 )
 from glasslog.consensus.messages import Certificate, Proposal, SignedProposal, Vote, VoteKind
-from glasslog.ledger import Tip
+from glasslog.ledger.block import Ref
+from glasslog.ledger.ledger import Tip
 from system.simulation.suite import make_block, make_network
 
 NETWORK = make_network(4)

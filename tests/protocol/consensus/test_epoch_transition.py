@@ -46,7 +46,7 @@ from glasslog.consensus.messages import (
     VoteKind,
 )
 from glasslog.consensus.peer_state import Clocks
-from glasslog.membership import Membership
+from glasslog.ledger.membership import Membership
 from support.replica_harness import (
     FOLLOWING,
     NETWORK,

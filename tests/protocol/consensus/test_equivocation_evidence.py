@@ -8,7 +8,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog import codec
 from glasslog.consensus.equivocation_evidence import (
     Evidence,
     Fault,
@@ -20,6 +19,7 @@ from glasslog.consensus.equivocation_evidence import (
 )
 from glasslog.consensus.messages import Vote, VoteKind, vote_bytes
 from glasslog.consensus.wire import encode_message
+from glasslog.encoding import codec
 from glasslog.errors import ProtocolError
 from system.simulation.suite import make_block, make_network, public_key, sign, verify
 

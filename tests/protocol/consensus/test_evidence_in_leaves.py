@@ -10,17 +10,17 @@ from dataclasses import dataclass
 
 import pytest
 
-from glasslog import codec
 from glasslog.audit import audit
 from glasslog.audit.leaf_scan import EVIDENCE_MAX
-from glasslog.block_body import build_block
 from glasslog.consensus.equivocation_evidence import Fault, of_headers, of_votes
 from glasslog.consensus.messages import Vote, VoteKind, vote_bytes
 from glasslog.consensus.wire import encode_message
-from glasslog.entry import number_entry
-from glasslog.identity import verify_ed25519
+from glasslog.crypto.identity import verify_ed25519
+from glasslog.encoding import codec
+from glasslog.encoding.statement import encode_statement
+from glasslog.ledger.block_body import build_block
+from glasslog.ledger.entry import number_entry
 from glasslog.predicates.misbehaviour import evidence_statement
-from glasslog.statement import encode_statement
 from support.audit_ledger import LAB, OTHER_LAB, START, World, make_keys, make_statement, seed
 from system.simulation.oracles.evidence import read_accusations
 

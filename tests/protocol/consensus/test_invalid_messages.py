@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from glasslog.block import Ref
 from glasslog.consensus.config import ReplicaConfig
 from glasslog.consensus.durable_state import DurableState
 from glasslog.consensus.effects import Effect, Now, PeerMessage, PeerMisbehaved, PeerUp, Send
 from glasslog.consensus.messages import BlockRequest, Certificate, Cosignature, Have, Message, VoteKind
 from glasslog.consensus.replica import Replica
+from glasslog.ledger.block import Ref
 from system.simulation.suite import CheapNotes, make_network, signer, verify
 
 NETWORK = make_network(4, ("honest", "mallory"))

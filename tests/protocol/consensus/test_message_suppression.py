@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from glasslog.block_body import Block
 from glasslog.consensus.effects import (
     CloseNow,
     CosignatureMade,
@@ -34,6 +33,7 @@ from glasslog.consensus.messages import (
     Status,
     VoteKind,
 )
+from glasslog.ledger.block_body import Block
 from support.replica_harness import (
     GENESIS_HASH,
     NETWORK,

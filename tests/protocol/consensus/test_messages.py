@@ -4,11 +4,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog import codec
-from glasslog.block import Ref
 from glasslog.consensus import messages as m
 from glasslog.consensus import wire
+from glasslog.encoding import codec
 from glasslog.errors import DecodeError
+from glasslog.ledger.block import Ref
 from glasslog.limits import (
     ANNOUNCED_MAX,
     BLOCK_BYTES_MAX,

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from glasslog.block_body import Block
 from glasslog.consensus.block_pool import BlockPool, Support
 from glasslog.consensus.durable_state import LastFinalized
 from glasslog.consensus.messages import Certificate, VoteKind
 from glasslog.consensus.proposal_builder import Penalties, parent_of, select
 from glasslog.consensus.vote_tally import Round
-from glasslog.ledger import BlockSummary, genesis_state
+from glasslog.ledger.block_body import Block
+from glasslog.ledger.ledger import BlockSummary, genesis_state
 from system.simulation.suite import QUOTA_ENTRIES, make_block, make_network
 
 NETWORK = make_network(4, ("ann", "bob", "cy"))

@@ -11,7 +11,6 @@ from hypothesis import Phase, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
 
-from glasslog.block_body import Block
 from glasslog.consensus.config import ReplicaConfig
 from glasslog.consensus.durable_state import DurableState
 from glasslog.consensus.effects import (
@@ -52,7 +51,8 @@ from glasslog.consensus.messages import (
 from glasslog.consensus.replica import Replica
 from glasslog.consensus.wire import decode_message, encode_message
 from glasslog.errors import AdmissionError
-from glasslog.ledger import HeightPosition, extend
+from glasslog.ledger.block_body import Block
+from glasslog.ledger.ledger import HeightPosition, extend
 from support.example_counts import few
 from system.simulation.node import Disk, copy_durable
 from system.simulation.planted_faults import FAULTS

@@ -18,7 +18,7 @@ from glasslog.consensus.messages import (
     VoteKind,
 )
 from glasslog.consensus.state_loss_recovery import RecoveryThrottle
-from glasslog.ledger import Tip
+from glasslog.ledger.ledger import Tip
 from support.replica_harness import GENESIS_HASH, ONE, TIMING, TWO, Bench, body, certify, own_kinds, records, sent
 from system.simulation.suite import make_block
 

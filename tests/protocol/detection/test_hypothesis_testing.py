@@ -15,7 +15,7 @@ import pytest
 
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.disclosure import open_bundle
-from glasslog.claims.watermark_test_inputs import count_attempts
+from glasslog.claims.disputes.watermark_test_inputs import count_attempts
 from glasslog.detection.grading import count_tries, recompute_grade
 from glasslog.detection.p_value_bound import format_required_z_score, log10_p_bound, required_z_score
 from glasslog.detection.watermark.finding import make_finding
@@ -35,7 +35,7 @@ from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment, Organisation
 from glasslog.predicates.watermark import WatermarkCommitment, WatermarkSecret
-from glasslog.sentences import say
+from glasslog.text.sentences import say
 from support.audit_ledger import seed
 from support.watermark_ledger import (
     ANSWERS,
@@ -111,7 +111,7 @@ def test_of_a_student_of_a_student_and_a_reader_of_posted_answers_the_same_is_sa
 
 
 def test_nothing_that_is_said_accuses_anybody() -> None:
-    sentences = json.loads((files("glasslog.sentences") / "en.json").read_text("utf-8"))
+    sentences = json.loads((files("glasslog.text.sentences") / "en.json").read_text("utf-8"))
     told = [str(sentence).lower() for name, sentence in sentences.items() if name.startswith("finding.")]
     assert len(told) > 60
     assert [

@@ -10,7 +10,7 @@ from glasslog.bundle.builder import make_dated_bundle, make_publisher_bundle
 from glasslog.bundle.disclosure import open_bundle
 from glasslog.bundle.encoding import with_opening
 from glasslog.bundle.verifier import verify_bundle
-from glasslog.claims.watermark_test_inputs import count_attempts, find_case, prove_entry
+from glasslog.claims.disputes.watermark_test_inputs import count_attempts, find_case, prove_entry
 from glasslog.detection.grading import EVIDENCE_BOUND, count_tries, recompute_grade
 from glasslog.detection.p_value_bound import format_required_z_score
 from glasslog.detection.watermark.finding import make_finding

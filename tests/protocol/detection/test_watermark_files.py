@@ -11,7 +11,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog import codec
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.detection.watermark.g_value_scoring import (
     apply_tournament,
@@ -30,6 +29,7 @@ from glasslog.detection.watermark.token_pair_score_table import (
     Table,
     make_table,
 )
+from glasslog.encoding import codec
 from glasslog.errors import DecodeError, ProofError
 from support.audit_ledger import make_world, seed
 from support.example_counts import few

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from glasslog.bundle.builder import make_dated_bundle
-from glasslog.claims.watermark_test_inputs import count_attempts
+from glasslog.claims.disputes.watermark_test_inputs import count_attempts
 from glasslog.detection.finding_text import describe_grade
 from glasslog.detection.grading import recompute_grade
 from glasslog.detection.p_value_bound import required_z_score
@@ -21,14 +21,14 @@ from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, eva
 from glasslog.detection.watermark.key_commitment_proof import open_case
 from glasslog.detection.watermark.multiple_testing import SUSPECTS
 from glasslog.detection.watermark.token_pair_score_table import Table
-from glasslog.entry import SealedEntry, encode_leaf
+from glasslog.encoding.statement import Statement
 from glasslog.errors import MissingError
+from glasslog.ledger.entry import SealedEntry, encode_leaf
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment, Organisation, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.watermark import Beacon, WatermarkSecret
-from glasslog.statement import Statement
 from support.audit_ledger import seed
 from support.watermark_ledger import (
     EXAMINER,

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from glasslog.bundle.disclosure import open_bundle
-from glasslog.claims.watermark_test_inputs import count_attempts, prove_entry
+from glasslog.claims.disputes.watermark_test_inputs import count_attempts, prove_entry
 from glasslog.detection.grading import count_tries, recompute_grade
 from glasslog.detection.watermark.g_value_scoring import derive_key
 from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, evaluate
@@ -29,7 +29,9 @@ from glasslog.detection.watermark.weight_testing import (
     make_weight_finding,
     make_weight_pending,
 )
+from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.errors import MissingError, ProofError
+from glasslog.ledger.timestamps import format_timestamp
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.examiner_results import SuspectSource, WeightWatermarkFinding
 from glasslog.predicates.field_types import SEALED, STATEMENT, TENSORS, Commitment, Organisation, Resource
@@ -41,8 +43,6 @@ from glasslog.predicates.weight_watermark import (
     WeightWatermarkReceipt,
 )
 from glasslog.sealing.commitments import Opening
-from glasslog.statement import Statement, encode_statement
-from glasslog.timestamps import format_timestamp
 from support.audit_ledger import seed
 from support.graded_findings import CAVEATS
 from support.watermark_ledger import (

@@ -10,11 +10,11 @@ from typing import Any
 
 import pytest
 
+from glasslog.encoding.statement import encode_statement
 from glasslog.errors import ProtocolError
 from glasslog.gate.rejections_and_waivers import WAIVERS_MAX, GateError, read_waivers
 from glasslog.gate.secret_scan import search
 from glasslog.gate.submission_check import Gate
-from glasslog.statement import encode_statement
 from support.gate_cases import make_faulty, make_run, make_word
 from support.secret_cases import HEX, KEY_TYPES, place_in_contexts
 

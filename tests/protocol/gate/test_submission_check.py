@@ -15,8 +15,9 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog import codec
 from glasslog.codes import list_families
+from glasslog.encoding import codec
+from glasslog.encoding.statement import STATEMENT_TYPE, encode_statement
 from glasslog.gate.rejections_and_waivers import LISTED_MAX, Fault, GateError
 from glasslog.gate.secret_scan import search, search_text
 from glasslog.gate.submission_check import Gate, find_item_faults, find_statement_faults
@@ -24,7 +25,6 @@ from glasslog.predicates.base import Predicate
 from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.schema import dump_record
 from glasslog.predicates.watermark import WatermarkSecret
-from glasslog.statement import STATEMENT_TYPE, encode_statement
 from node.scitt_world import signed_statement
 from support.example_counts import few
 from support.gate_cases import make_faulty, make_run, make_word

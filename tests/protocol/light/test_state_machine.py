@@ -9,11 +9,11 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
 from glasslog.bundle.builder import make_bundle
-from glasslog.checkpoint import Checkpoint
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.merkle import hash_leaves, root
+from glasslog.crypto.signed_note import Note
 from glasslog.light.errors import ForkError, LightError
 from glasslog.light.trusted_state import TrustedLog, decode_trusted, encode_trusted
-from glasslog.merkle import hash_leaves, root
-from glasslog.signed_note import Note
 from support.audit_ledger import flip
 from support.example_counts import few
 from support.forked_ledger import Branch, make_branches

@@ -11,15 +11,15 @@ import pytest
 from glasslog.audit import find_equivocators
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.bundle.encoding import Bundle
-from glasslog.checkpoint import Checkpoint
-from glasslog.entry import encode_leaf
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.merkle import hash_leaves, root
+from glasslog.crypto.signed_note import Note
+from glasslog.ledger.entry import encode_leaf
+from glasslog.ledger.membership import Membership
 from glasslog.light.epoch_transitions import Epoch, EpochTransitionProof, warn_of_retired_keys
 from glasslog.light.errors import UNKNOWABLE, Claim, ForkError, LightError, RollbackError, UnknowableError
 from glasslog.light.transition_search import follow_policy
 from glasslog.light.trusted_state import TrustedLog, decode_trusted, encode_trusted
-from glasslog.membership import Membership
-from glasslog.merkle import hash_leaves, root
-from glasslog.signed_note import Note
 from support.audit_ledger import (
     LAB,
     ORIGIN,

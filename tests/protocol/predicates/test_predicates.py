@@ -7,10 +7,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog.consensus.equivocation_evidence import Evidence, Fault, decode_evidence
+from glasslog.encoding.statement import decode_statement, encode_statement
 from glasslog.errors import DecodeError
 from glasslog.limits import HEADER_LEAF_BYTES_MAX
 from glasslog.predicates.misbehaviour import EVIDENCE_TYPE, evidence_statement, read_evidence
-from glasslog.statement import decode_statement, encode_statement
 
 
 @given(st.binary(max_size=HEADER_LEAF_BYTES_MAX - 1), st.sampled_from(Fault))

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from glasslog.encoding.statement import STATEMENT_TYPE, Statement
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.field_types import RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.reference_fields import ReferenceTarget, refer_to
-from glasslog.statement import STATEMENT_TYPE, Statement
 
 ONE = Subject("m", {TENSORS: b"\1" * 32, "sha256": b"\2" * 32})
 

@@ -13,14 +13,21 @@ from grammars import rule_name, to_cddl, to_json_schema
 from hypothesis import HealthCheck, assume, given, settings
 from hypothesis import strategies as st
 
-from glasslog.codec import Map, Value
+from glasslog.encoding.codec import Map, Value
+from glasslog.encoding.statement import (
+    STATEMENT_TYPE,
+    Statement,
+    decode_statement,
+    encode_statement,
+    from_json,
+    to_json,
+)
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.predicates.base import Predicate, Subject, list_subjects, statement_id
 from glasslog.predicates.field_types import Commitment, Organisation, Period, Resource, Text, is_date, is_lei
 from glasslog.predicates.model import Model
 from glasslog.predicates.registry import BY_TYPE, PREDICATES, list_misspelt, read_statement
 from glasslog.predicates.schema import dump_record, list_members, list_records, load_record, member, rebuild_record
-from glasslog.statement import STATEMENT_TYPE, Statement, decode_statement, encode_statement, from_json, to_json
 from support.example_counts import few
 from support.predicate_values import SPOILT, dates, list_paths, predicates, spoil, subjects
 

@@ -6,12 +6,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from glasslog.encoding.statement import STATEMENT_TYPE, decode_statement, encode_statement
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import statement_id
 from glasslog.publishers.registry import Registry
 from glasslog.publishers.request import decode_request, encode_request
 from glasslog.publishers.statements import sponsor_of, unwrap, verify_publisher_entry
-from glasslog.statement import STATEMENT_TYPE, decode_statement, encode_statement
 from support.publishers import FakePublisher
 
 GENESIS, DE, FR = bytes(32), "de.example", "fr.example"

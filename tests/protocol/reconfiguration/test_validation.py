@@ -11,11 +11,11 @@ from hypothesis import given
 
 from glasslog.consensus.durable_state import LastFinalized, finalized_at_genesis
 from glasslog.consensus.epoch_transition import build_transition_height
-from glasslog.entry import ChangeLeaf, HeightEnd, Role, decode_leaf
+from glasslog.crypto.merkle import hash_leaves, root
 from glasslog.errors import AdmissionError, ProtocolError
-from glasslog.ledger import genesis_state
-from glasslog.membership import Membership
-from glasslog.merkle import hash_leaves, root
+from glasslog.ledger.entry import ChangeLeaf, HeightEnd, Role, decode_leaf
+from glasslog.ledger.ledger import genesis_state
+from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.approvals import Approval, Stopped, approval_bytes, check_approvals
 from glasslog.reconfiguration.messages import NO_NETWORK, Change
 from glasslog.reconfiguration.validation import check_candidate, decide_members

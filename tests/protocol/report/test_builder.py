@@ -10,14 +10,14 @@ import pytest
 
 from glasslog.audit.report import RULES
 from glasslog.claims import CUSTODY_RULES
+from glasslog.encoding.statement import from_json, to_json
+from glasslog.ledger.timestamps import format_timestamp
 from glasslog.predicates.base import Subject, list_subjects
 from glasslog.predicates.examiner_results import AuditReport
 from glasslog.predicates.field_types import RECORDS, TENSORS, Commitment
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.report import builder, make_statement
 from glasslog.report.summary import DESCRIPTION_MAX
-from glasslog.statement import from_json, to_json
-from glasslog.timestamps import format_timestamp
 from support.audit_ledger import LAB, OTHER_LAB, flip
 from support.claims_ledger import Step, Story, dataset, names, root
 from support.reports import make_order, report_on, report_story

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.cose import parse_signed_statement
+from glasslog.crypto.cose import parse_signed_statement
 from glasslog.scitt.receipt import CONSISTENCY, INCLUSION, sign_root, with_proof
 from glasslog.scitt.receipt_keys import EdDsaSigner, Es256Signer, ReceiptSigner
 from support.cose_libraries import find_judges, judge, make_statement

@@ -9,9 +9,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog import codec
-from glasslog.checkpoint import Checkpoint
-from glasslog.codec import Tagged, Value
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.encoding import codec
+from glasslog.encoding.codec import Tagged, Value
 from glasslog.errors import DecodeError, ProofError, ProtocolError, SignatureError
 from glasslog.scitt.receipt import (
     CONSISTENCY,

@@ -9,7 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog import codec
+from glasslog.encoding import codec
+from glasslog.encoding.statement import Statement
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import Commitment
@@ -24,7 +25,6 @@ from glasslog.scitt.receipt_keys import (
     read_declaration,
     read_receipt_keys,
 )
-from glasslog.statement import Statement
 from support.small_log import ORIGIN, seed
 
 SIGNERS: list[ReceiptSigner] = [Es256Signer(seed(0)), EdDsaSigner(seed(1)), Es256Signer(seed(2))]

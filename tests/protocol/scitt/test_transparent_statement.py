@@ -10,11 +10,11 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from glasslog import codec
-from glasslog.codec import Tagged, Value
-from glasslog.cose import parse_signed_statement
+from glasslog.crypto.cose import parse_signed_statement
+from glasslog.encoding import codec
+from glasslog.encoding.codec import Tagged, Value
+from glasslog.encoding.lenient_cbor import decode_wellformed
 from glasslog.errors import DecodeError, ProtocolError
-from glasslog.lenient_cbor import decode_wellformed
 from glasslog.scitt.transparent_statement import RECEIPTS, TransparentStatement, check_claims
 from support.wire_values import signed_statements, texts
 

@@ -11,11 +11,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog import codec
 from glasslog.bundle.builder import make_bundle
 from glasslog.bundle.disclosure import Disclosure, disclosure_statement, open_bundle
 from glasslog.bundle.encoding import Bundle
 from glasslog.bundle.verifier import verify_bundle
+from glasslog.encoding import codec
+from glasslog.encoding.statement import STATEMENT_TYPE, Statement, decode_statement, encode_statement
 from glasslog.errors import ProtocolError
 from glasslog.sealing.commitments import decode_item, encode_item, seal_item
 from glasslog.sealing.disclosure_encryption import Envelope, Reader, ReaderKey, make_envelope
@@ -36,7 +37,6 @@ from glasslog.sealing.sealed_evaluation_thresholds import (
     list_thresholds,
     reveal_threshold,
 )
-from glasslog.statement import STATEMENT_TYPE, Statement, decode_statement, encode_statement
 from support.audit_ledger import LAB, World, make_sealed_entry, make_statement, make_world
 from support.example_counts import few
 

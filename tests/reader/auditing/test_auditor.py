@@ -25,12 +25,12 @@ from glasslog.audit import RangeTask
 from glasslog.audit.log_source import read_genesis_leaves
 from glasslog.bundle.verifier import read_policy
 from glasslog.claims import Outcome
-from glasslog.claims.claim_store import Batch, ClaimStore, Height, MemoryClaimStore, SealedCommitment, StoredClaim
-from glasslog.entry import Genesis, decode_leaf, encode_leaf
+from glasslog.claims.index.claim_store import Batch, ClaimStore, Height, MemoryClaimStore, SealedCommitment, StoredClaim
+from glasslog.encoding.statement import decode_statement
+from glasslog.ledger.entry import Genesis, decode_leaf, encode_leaf
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import HEAD, STATEMENT, Resource
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.statement import decode_statement
 from glasslog_host.errors import OperatingError, StoreError
 from glasslog_host.process_pool import open_process_pool
 from glasslog_host.task_executors import InlineExecutor, open_cluster

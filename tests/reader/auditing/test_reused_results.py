@@ -12,8 +12,8 @@ import pytest
 import glasslog
 from glasslog.audit import audit
 from glasslog.claims import Claims, check_claims
-from glasslog.claims.check_dependencies import RecordingChecker
-from glasslog.claims.claim_store import MemoryClaimStore
+from glasslog.claims.index.claim_store import MemoryClaimStore
+from glasslog.claims.rules.check_dependencies import RecordingChecker
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_reader._auditing import cluster_checks
 from glasslog_reader._auditing.auditor import AuditOptions, open_auditor

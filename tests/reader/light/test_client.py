@@ -21,7 +21,7 @@ import trio
 
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog_host.errors import OperatingError
-from glasslog_host.genesis_file import found_network, print_genesis
+from glasslog_host.files.genesis_file import found_network, print_genesis
 from glasslog_node.api.app import public_app, serve
 from glasslog_reader.light import Claim, ForkError, LightClient, LightError, RollbackError, UnknowableError
 from glasslog_store import Store, create_guard, default_guard_path

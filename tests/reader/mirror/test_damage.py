@@ -12,7 +12,7 @@ import pytest
 import zstandard
 
 from explorer.mirrors import write_mirror
-from glasslog.date_list import DATES, DateList
+from glasslog.ledger.date_list import DATES, DateList
 from glasslog_cli.__main__ import run
 from glasslog_reader._mirror.explorer_site import SiteOptions, check_site
 from glasslog_reader._mirror.sync import sync_mirror

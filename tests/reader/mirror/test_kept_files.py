@@ -8,8 +8,8 @@ import pytest
 
 from explorer.indexed_logs import bundles_of, grow, vouch
 from explorer.mirrors import write_mirror
-from glasslog.date_list import DATES, DateList, note_path
-from glasslog.entry import number_entry
+from glasslog.ledger.date_list import DATES, DateList, note_path
+from glasslog.ledger.entry import number_entry
 from glasslog.search_index.shards import SMALL
 from glasslog_explorer.search_index import update_index
 from glasslog_reader import _lookup

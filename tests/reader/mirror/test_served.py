@@ -12,7 +12,7 @@ from pathlib import Path
 import httpx
 import pytest
 
-from glasslog.tiles import entries_path, tile_path
+from glasslog.crypto.tiles import entries_path, tile_path
 from glasslog_node.api.public_routes import IMMUTABLE
 from support.paths import ROOT
 from support.ports import free_ports

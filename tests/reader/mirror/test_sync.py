@@ -18,14 +18,14 @@ from typing import Any, ClassVar
 
 import pytest
 
-from glasslog import merkle
 from glasslog.audit.tile_check import TrustedTiles
 from glasslog.bundle.builder import make_dated_bundle
-from glasslog.checkpoint import Checkpoint
-from glasslog.entry import StatementEntry, decode_leaf
+from glasslog.crypto import merkle
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import Note
+from glasslog.crypto.tiles import entries_path, split_entries, tile_path
 from glasslog.errors import ProofError
-from glasslog.signed_note import Note
-from glasslog.tiles import entries_path, split_entries, tile_path
+from glasslog.ledger.entry import StatementEntry, decode_leaf
 from glasslog_reader._mirror.sync import sync_mirror
 from glasslog_reader._sources import open_source
 from glasslog_reader._sources.static_tiles import BUNDLE_BYTES_MAX, TilesFolder

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from glasslog.claims.model_assessment import assess
+from glasslog.claims.assessment.model_assessment import assess
 from glasslog.predicates.field_types import TENSORS
 from glasslog.report import ReportDocument
 from glasslog_reader._lineage.layout import Layout, lay_out_family

@@ -15,7 +15,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from glasslog.audit import Side, audit, audit_against
-from glasslog.tiles import join_entries
+from glasslog.crypto.tiles import join_entries
 from glasslog_host.errors import OperatingError
 from glasslog_reader._reporting.report_bundle import MEMBERS_MAX, name_copies, write_bundle
 from support.audit_ledger import LAB, OTHER_LAB, MemorySource, flip

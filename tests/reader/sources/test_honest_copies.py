@@ -11,10 +11,10 @@ from threading import Event
 import pytest
 
 from glasslog.bundle.builder import make_dated_bundle
-from glasslog.identity import Ed25519Key
-from glasslog.policy import Policy
+from glasslog.crypto.identity import Ed25519Key
+from glasslog.trust.policy import Policy
 from glasslog_cli.__main__ import run
-from glasslog_host import http_client
+from glasslog_host.http import http_client
 from glasslog_reader._sources.entry_reader import SourceReader
 from support.audit_ledger import seed
 from support.command_line import run_cli

@@ -16,14 +16,14 @@ from typing import Any
 import pytest
 import trio
 
-from glasslog.checkpoint import Checkpoint
-from glasslog.identity import TYPE_COSIGNATURE_V1, Ed25519Key, VerifierKey
-from glasslog.signed_note import Note
-from glasslog.witness_protocol import demand_witnesses
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.identity import TYPE_COSIGNATURE_V1, Ed25519Key, VerifierKey
+from glasslog.crypto.signed_note import Note
+from glasslog.trust.witness_protocol import demand_witnesses
 from glasslog_api.fork_detection import run_comparison
 from glasslog_cli.investigate.log.compare_copies import choose_status
 from glasslog_host.errors import StoreError
-from glasslog_host.static_log_files import LogFolder
+from glasslog_host.files.static_log_files import LogFolder
 from glasslog_reader._witnessing import feeder as feeding
 from glasslog_reader._witnessing.feeder import Feeder
 from glasslog_reader._witnessing.published_log import of_source

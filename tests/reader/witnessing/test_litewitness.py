@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from glasslog.witness_protocol import demand_witnesses
+from glasslog.trust.witness_protocol import demand_witnesses
 from reader.witnessing.test_feeder import Mirror, feed_once, served, settings
 from support.independent_policy import judge
 from support.ports import free_ports

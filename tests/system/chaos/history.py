@@ -18,12 +18,12 @@ import psutil  # type: ignore[import-untyped]  # publishes no types
 import trio
 
 from glasslog.consensus.equivocation_evidence import Evidence, decode_evidence, verify_evidence
-from glasslog.entry import StatementEntry, decode_leaf
-from glasslog.identity import verify_ed25519
-from glasslog.membership import read_genesis
-from glasslog.merkle import EMPTY_ROOT, hash_children, hash_leaf
+from glasslog.crypto.identity import verify_ed25519
+from glasslog.crypto.merkle import EMPTY_ROOT, hash_children, hash_leaf
+from glasslog.encoding.statement import decode_statement
+from glasslog.ledger.entry import StatementEntry, decode_leaf
+from glasslog.ledger.membership import read_genesis
 from glasslog.predicates.misbehaviour import EVIDENCE_TYPE, read_evidence
-from glasslog.statement import decode_statement
 from glasslog_store.store import Store
 from glasslog_trials.bench.resource_usage import anonymous_rss
 from glasslog_trials.testnet import Testnet

@@ -8,8 +8,6 @@ from contextlib import asynccontextmanager
 
 import trio
 
-from glasslog.block import Ref
-from glasslog.block_body import Block, build_block
 from glasslog.consensus.messages import (
     Announcement,
     BlockBody,
@@ -25,9 +23,11 @@ from glasslog.consensus.messages import (
     VoteKind,
 )
 from glasslog.consensus.wire import encode_message
-from glasslog.entry import number_entry
-from glasslog.identity import Ed25519Key
-from glasslog_host.key_files import Purpose, read_key
+from glasslog.crypto.identity import Ed25519Key
+from glasslog.ledger.block import Ref
+from glasslog.ledger.block_body import Block, build_block
+from glasslog.ledger.entry import number_entry
+from glasslog_host.keys.key_files import Purpose, read_key
 from glasslog_host.node_address import split_address
 from glasslog_node.network.frames import FRAME_BYTES_MAX
 from glasslog_node.network.libp2p import Libp2pTransport

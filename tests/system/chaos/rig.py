@@ -17,10 +17,10 @@ from typing import Any, TypeAlias
 import httpx
 import trio
 
-from glasslog.merkle import hash_leaves, root
-from glasslog.statement import STATEMENT_TYPE, encode_statement
-from glasslog.timestamps import read_clock_declarer
-from glasslog_host.key_files import read_token
+from glasslog.crypto.merkle import hash_leaves, root
+from glasslog.encoding.statement import STATEMENT_TYPE, encode_statement
+from glasslog.ledger.timestamps import read_clock_declarer
+from glasslog_host.keys.key_files import read_token
 from glasslog_store.store import Store
 from glasslog_trials.testnet import Testnet, TestnetNode, new_testnet
 from glasslog_trials.testnet_runner import LOG_FILE, Fleet, open_client, open_fleet

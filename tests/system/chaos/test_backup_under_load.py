@@ -8,7 +8,7 @@ from pathlib import Path
 
 import trio
 
-from glasslog.merkle import hash_leaves, root
+from glasslog.crypto.merkle import hash_leaves, root
 from glasslog_store.store import Store
 from system.chaos.rig import (
     Load,

@@ -16,7 +16,7 @@ import pytest
 import trio
 
 from glasslog_cli.output import EXIT_AGAIN
-from glasslog_host.key_files import Purpose, key_path
+from glasslog_host.keys.key_files import Purpose, key_path
 from glasslog_store import schema
 from glasslog_store.store import Store
 from system.chaos.rig import Answer, Node, found, glasslog
@@ -44,7 +44,7 @@ def place(tmp_path: Path) -> Place:
 
 
 def begin_store(node: Node, genesis: Path) -> None:
-    from glasslog_host.genesis_file import load_genesis
+    from glasslog_host.files.genesis_file import load_genesis
 
     Store.open(node.config.data, create=True, genesis=load_genesis(genesis).leaves).close()
 
@@ -224,7 +224,7 @@ def test_port_in_use_by_another_process_is_one_line(place: Place) -> None:
 
 
 def test_second_process_on_the_same_data_is_refused(place: Place) -> None:
-    from glasslog_host.genesis_file import load_genesis
+    from glasslog_host.files.genesis_file import load_genesis
 
     with Store.open(place.node.config.data, create=True, genesis=load_genesis(genesis_of(place.node)).leaves):
         check_one_line(run_node(place.node), "STORE-08", EXIT_AGAIN)

@@ -11,10 +11,10 @@ from pathlib import Path
 import pytest
 import trio
 
-from glasslog.cose import sign1
-from glasslog.statement import STATEMENT_TYPE
+from glasslog.crypto.cose import sign1
+from glasslog.encoding.statement import STATEMENT_TYPE
 from glasslog_cli.output import EXIT_AGAIN
-from glasslog_host.key_files import read_token
+from glasslog_host.keys.key_files import read_token
 from glasslog_trials.testnet_runner import Fleet, open_client
 from support.waiting import PATIENCE
 from system.chaos.rig import (

@@ -14,7 +14,7 @@ from random import Random
 import pytest
 import trio
 
-from glasslog.merkle import hash_leaves, root
+from glasslog.crypto.merkle import hash_leaves, root
 from glasslog_store.store import Store
 from glasslog_trials.testnet_runner import Fleet
 from support.waiting import PATIENCE

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.timestamps import DATE_WITHIN_SECONDS, format_timestamp
+from glasslog.ledger.timestamps import DATE_WITHIN_SECONDS, format_timestamp
 from glasslog_store.store import Store
 from glasslog_trials import testnet as testnets
 from glasslog_trials.testnet_runner import Fleet

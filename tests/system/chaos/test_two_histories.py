@@ -9,7 +9,7 @@ from pathlib import Path
 
 import trio
 
-from glasslog.statement import decode_statement, to_json
+from glasslog.encoding.statement import decode_statement, to_json
 from glasslog_trials import testnet as testnets
 from glasslog_trials.testnet_runner import Fleet, open_client
 from support.audit_ledger import make_statement

@@ -19,7 +19,6 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import TypeAlias
 
-from glasslog.block_body import Block
 from glasslog.consensus.config import ReplicaConfig, Timing
 from glasslog.consensus.durable_state import DurableState
 from glasslog.consensus.effects import (
@@ -40,6 +39,7 @@ from glasslog.consensus.effects import (
 )
 from glasslog.consensus.messages import Certificate, Have, SignedProposal, Vote, VoteKind
 from glasslog.consensus.replica import Replica
+from glasslog.ledger.block_body import Block
 from system.exhaustive.clone import clone
 from system.exhaustive.items import Item, Items, bits, item_of
 from system.exhaustive.script import VALIDATORS

@@ -18,7 +18,7 @@ import pytest
 
 from glasslog.consensus.effects import Effect
 from glasslog.consensus.messages import VoteKind
-from glasslog.membership import Membership
+from glasslog.ledger.membership import Membership
 from system.exhaustive import campaign
 from system.exhaustive.clone import clone
 from system.exhaustive.enumeration import Enumeration

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from random import Random
 from typing import Any
 
-from glasslog import codec
+from glasslog.encoding import codec
 from glasslog.errors import DecodeError
 from system.fuzz.target import Mutator
 

@@ -6,16 +6,17 @@ from collections.abc import Sequence
 from functools import cache
 from hashlib import sha256
 
-from glasslog import codec
-from glasslog.block import Ref
-from glasslog.block_body import Block
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.consensus import messages as m
 from glasslog.consensus import wire
 from glasslog.consensus.equivocation_evidence import Evidence, Fault, of_headers, of_votes
-from glasslog.entry import number_entry
-from glasslog.ledger import Tip
-from glasslog.merkle import hash_leaf
+from glasslog.crypto.merkle import hash_leaf
+from glasslog.encoding import codec
+from glasslog.encoding.statement import STATEMENT_TYPE, decode_statement, encode_statement, to_json
+from glasslog.ledger.block import Ref
+from glasslog.ledger.block_body import Block
+from glasslog.ledger.entry import number_entry
+from glasslog.ledger.ledger import Tip
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import Commitment, File
 from glasslog.predicates.misbehaviour import evidence_statement
@@ -28,8 +29,7 @@ from glasslog.sealing.commitments import (
     field_root,
     statement_root,
 )
-from glasslog.statement import STATEMENT_TYPE, decode_statement, encode_statement, to_json
-from glasslog.tensors import CONTENT_ROOT, Tensor, content_root
+from glasslog.weights.tensors import CONTENT_ROOT, Tensor, content_root
 from support.audit_ledger import LAB, World, make_keys, make_sealed_entry, make_statement, make_world
 from system.simulation.suite import make_block as make_cheap_block
 from system.simulation.suite import make_network, public_key, sign

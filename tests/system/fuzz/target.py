@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from random import Random
 
-from glasslog import codec
+from glasslog.encoding import codec
 from glasslog.errors import DecodeError, ProtocolError
 
 Mutator = Callable[[bytes, Random], bytes]

@@ -30,7 +30,7 @@ if sys.argv[1] == "atheris":
     import_instrumented()
 from system.fuzz.slices import start
 from system.fuzz.target import Target
-from glasslog import codec
+from glasslog.encoding import codec
 from glasslog.errors import ProtocolError
 
 def run(data):

@@ -12,14 +12,15 @@ from time import thread_time
 
 import pytest
 
-from glasslog import codec, tiles
+from glasslog.crypto import tiles
+from glasslog.crypto.identity import VerifierKey
+from glasslog.crypto.signed_note import Note
+from glasslog.crypto.tiles import split_entries
+from glasslog.encoding import codec
+from glasslog.encoding.statement import decode_statement, from_json
 from glasslog.errors import ProtocolError
-from glasslog.identity import VerifierKey
-from glasslog.policy import Policy
-from glasslog.signed_note import Note
-from glasslog.statement import decode_statement, from_json
-from glasslog.tiles import split_entries
-from glasslog.validation_cache import ShapeCache
+from glasslog.ledger.validation_cache import ShapeCache
+from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError
 from glasslog_lab._weights.model_file_grouping import read_index
 from glasslog_lab._weights.readers.random_access import MemoryWindow

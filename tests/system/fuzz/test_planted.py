@@ -9,11 +9,13 @@ from typing import Any
 
 import pytest
 
-from glasslog import codec, merkle, statement, tiles, validation_cache
-from glasslog.block import Header
 from glasslog.bundle import verifier
 from glasslog.consensus import replica
+from glasslog.crypto import merkle, tiles
+from glasslog.encoding import codec, statement
 from glasslog.errors import ProtocolError
+from glasslog.ledger import validation_cache
+from glasslog.ledger.block import Header
 from glasslog_node import config
 from glasslog_node.api import public_routes
 from glasslog_node.network import frames, yamux

@@ -6,8 +6,8 @@ import shutil
 from collections import Counter
 from collections.abc import Awaitable, Callable
 
-from glasslog.entry import Role
-from glasslog_host.membership_requests import MEMBER_KEYS
+from glasslog.ledger.entry import Role
+from glasslog_host.keys.membership_requests import MEMBER_KEYS
 from glasslog_store.store import Store
 from glasslog_trials.testnet import load_testnet
 from system.chaos.rig import Load, kill

@@ -11,8 +11,8 @@ from functools import partial
 
 import trio
 
-from glasslog.entry import Role
-from glasslog.membership import quorum_size
+from glasslog.ledger.entry import Role
+from glasslog.ledger.membership import quorum_size
 from glasslog_host.free_ports import find_free_ports
 from glasslog_node.config import load_config
 from support.waiting import PATIENCE

@@ -16,8 +16,8 @@ from typing import Any, NamedTuple, TypeVar
 
 import trio
 
-from glasslog.statement import STATEMENT_TYPE
-from glasslog_host.key_files import Purpose, key_path
+from glasslog.encoding.statement import STATEMENT_TYPE
+from glasslog_host.keys.key_files import Purpose, key_path
 from glasslog_node.config import load_config
 from support.waiting import PATIENCE
 from system.chaos.rig import Load, Node, stop, until

@@ -9,16 +9,16 @@ import trio
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from glasslog import codec
-from glasslog.block_body import build_block
 from glasslog.consensus.messages import BlockBody
 from glasslog.consensus.wire import encode_message
-from glasslog.cose import signature_structure
-from glasslog.entry import number_entry
-from glasslog.identity import Ed25519Key
+from glasslog.crypto.cose import signature_structure
+from glasslog.crypto.identity import Ed25519Key
+from glasslog.encoding import codec
+from glasslog.ledger.block_body import build_block
+from glasslog.ledger.entry import number_entry
 from glasslog.scitt.transparent_statement import CWT_CLAIMS, ISS, SUB
-from glasslog_host.genesis_file import load_genesis
-from glasslog_host.key_files import Purpose, read_key
+from glasslog_host.files.genesis_file import load_genesis
+from glasslog_host.keys.key_files import Purpose, read_key
 from glasslog_node.startup import make_transport
 from glasslog_store.store import Store
 from glasslog_trials.testnet_runner import open_client

@@ -10,8 +10,6 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import ClassVar
 
-from glasslog import codec
-from glasslog.block import Ref
 from glasslog.consensus.effects import Audience
 from glasslog.consensus.messages import (
     Certificate,
@@ -25,8 +23,10 @@ from glasslog.consensus.messages import (
     vote_bytes,
 )
 from glasslog.consensus.replica import Replica
+from glasslog.encoding import codec
 from glasslog.errors import AdmissionError
-from glasslog.ledger import HeightPosition, LedgerState, extend
+from glasslog.ledger.block import Ref
+from glasslog.ledger.ledger import HeightPosition, LedgerState, extend
 from system.simulation.suite import public_key, sign
 
 NOBODYS = b"\5" * 64  # a signature that nobody made

@@ -49,13 +49,15 @@ def test_every_anchor_is_where_it_was() -> None:
 
 
 def test_mutant_whose_anchor_is_gone_is_named(sound: Path, tmp_path: Path) -> None:
-    lost = Mutant("does what was refactored away", "A1", (Edit("ledger.py", "no such line", ""),), ("A1 ",))
+    lost = Mutant("does what was refactored away", "A1", (Edit("ledger/ledger.py", "no such line", ""),), ("A1 ",))
     with pytest.raises(AnchorGone, match="MUTANT anchor gone: does what was refactored away"):
         plant(lost, sound, tmp_path)
 
 
 def test_what_breaks_no_rule_survives(sound: Path) -> None:
     """The judge is no hangman: a change that changes nothing is not killed."""
-    harmless = replace(MUTANTS[0], edits=(Edit("ledger.py", "from __future__ import", "from __future__  import"),))
+    harmless = replace(
+        MUTANTS[0], edits=(Edit("ledger/ledger.py", "from __future__ import", "from __future__  import"),)
+    )
     verdict = judge(harmless, sound, 0, 5)
     assert (verdict.finding, verdict.others) == (None, ())

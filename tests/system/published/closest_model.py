@@ -12,7 +12,7 @@ from pathlib import Path
 
 from huggingface_hub import hf_hub_download
 
-from glasslog.statement import from_json
+from glasslog.encoding.statement import from_json
 from support.audit_ledger import LAB, OTHER_LAB
 from support.command_line import run_process
 from support.publisher_log import PublisherLog

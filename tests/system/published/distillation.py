@@ -23,7 +23,7 @@ from glasslog.detection.grading import EVIDENCE_BOUND
 from glasslog.detection.p_value_bound import log10_p_bound, required_z_score
 from glasslog.detection.watermark.g_value_scoring import correlate
 from glasslog.detection.watermark.multiple_testing import SUSPECTS
-from glasslog_host.file_io import write_atomically
+from glasslog_host.files.file_io import write_atomically
 from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_lab._detection.watermark.language_models import LanguageModel
 from glasslog_lab._detection.watermark.measurement_plan import read_plan

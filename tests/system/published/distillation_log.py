@@ -16,7 +16,7 @@ from pathlib import Path
 from huggingface_hub import snapshot_download
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import write_atomically
+from glasslog_host.files.file_io import write_atomically
 from glasslog_lab.client import Client
 from glasslog_trials.testnet import Testnet, TestnetNode, load_testnet
 from support.command_line import COMMAND, run_cli

@@ -9,7 +9,7 @@ from itertools import product, takewhile
 from pathlib import Path
 from statistics import fmean
 
-from glasslog_host.file_io import write_atomically
+from glasslog_host.files.file_io import write_atomically
 
 TEACHER, REFERENCE = "HuggingFaceTB/SmolLM2-135M-Instruct", "HuggingFaceTB/SmolLM2-135M"
 STUDENT = "EleutherAI/pythia-14m"

@@ -15,7 +15,7 @@ from pathlib import Path
 from huggingface_hub import snapshot_download
 
 import glasslog
-from glasslog.entry import ENDING_START, decode_leaf
+from glasslog.ledger.entry import ENDING_START, decode_leaf
 from glasslog.predicates.field_types import TENSORS
 from glasslog_api.model_argument_resolution import read_model
 from glasslog_store import Store

@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 import trio
 
+from glasslog.crypto.merkle import hash_leaves, root
 from glasslog.light.errors import LightError
-from glasslog.merkle import hash_leaves, root
 from glasslog_host.free_ports import find_free_ports
 from glasslog_node.config import load_config
 from glasslog_reader.light import LightClient

@@ -7,7 +7,7 @@ from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdo
 from dataclasses import dataclass
 from pathlib import Path
 
-from glasslog.policy import Policy
+from glasslog.trust.policy import Policy
 from glasslog_cli.investigate.log.mirror import export
 from glasslog_node.config import load_config
 from support.command_line import run_cli

@@ -6,12 +6,12 @@ from collections.abc import Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
-from glasslog.block_body import Block
 from glasslog.consensus.effects import OwnBlock
 from glasslog.consensus.equivocation_evidence import decode_evidence
 from glasslog.consensus.messages import BlockBody, Have
+from glasslog.crypto.tiles import split_entries
+from glasslog.ledger.block_body import Block
 from glasslog.rule_versions import EpochRules
-from glasslog.tiles import split_entries
 from system.simulation.suite import make_block, make_statement_entry, seal_block
 
 if TYPE_CHECKING:

@@ -46,8 +46,8 @@ from glasslog.consensus.messages import (
     Vote,
 )
 from glasslog.consensus.replica import Replica
-from glasslog.entry import Member, Role
-from glasslog.membership import Membership
+from glasslog.ledger.entry import Member, Role
+from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.approvals import Approval, Decision, Stopped, approval_bytes
 from glasslog.reconfiguration.messages import Change
 from system.simulation.cluster import JUDGE_EVERY, WALL_AT_START, Cluster, MakeReplica

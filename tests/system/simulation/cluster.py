@@ -14,7 +14,6 @@ from functools import partial
 from hashlib import sha256
 from random import Random
 
-from glasslog.block_body import Block
 from glasslog.consensus.config import ReplicaConfig
 from glasslog.consensus.durable_state import DurableState
 from glasslog.consensus.effects import (
@@ -40,6 +39,7 @@ from glasslog.consensus.effects import (
 from glasslog.consensus.equivocation_evidence import Fault, decode_evidence
 from glasslog.consensus.messages import BlockRequest, ChainRequest, Cosignature, Message, RunRequest
 from glasslog.consensus.replica import Replica
+from glasslog.ledger.block_body import Block
 from system.simulation.authors import Desk, Forker, Lab
 from system.simulation.byzantine.behaviour import Byzantine
 from system.simulation.byzantine.registry import make_byzantine

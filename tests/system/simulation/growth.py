@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from random import Random
 
-from glasslog.entry import Member, Role
-from glasslog.membership import Membership
+from glasslog.ledger.entry import Member, Role
+from glasslog.ledger.membership import Membership
 from system.simulation.suite import make_member
 
 

@@ -11,7 +11,6 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
 
-from glasslog.block_body import Block
 from glasslog.consensus.effects import (
     CheckpointPublished,
     Cosign,
@@ -43,6 +42,7 @@ from glasslog.consensus.messages import (
     Vote,
     VoteKind,
 )
+from glasslog.ledger.block_body import Block
 from system.simulation.oracles.certificates import Certificates
 from system.simulation.oracles.dates import Dates
 from system.simulation.oracles.evidence import convicts, read_accusations, read_members

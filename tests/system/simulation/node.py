@@ -9,7 +9,6 @@ from dataclasses import dataclass, field, replace
 from functools import cache
 from hashlib import sha256
 
-from glasslog.block_body import Block
 from glasslog.consensus.config import ReplicaConfig, Timing
 from glasslog.consensus.durable_state import DurableState
 from glasslog.consensus.effects import (
@@ -35,6 +34,7 @@ from glasslog.consensus.messages import (
     VoteKind,
 )
 from glasslog.consensus.replica import Replica
+from glasslog.ledger.block_body import Block
 from system.simulation.suite import CheapNotes, Network, verify
 
 RUN_MAX = 3  # few, so that whoever lags needs several runs, while the others go on

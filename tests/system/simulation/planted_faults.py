@@ -18,8 +18,8 @@ from glasslog.consensus.effects import OwnVote, Record
 from glasslog.consensus.messages import NO_DIGEST, Certificate, Proposal, Vote, VoteKind, vote_bytes
 from glasslog.consensus.replica import Replica
 from glasslog.consensus.vote_tally import Round, Tally
-from glasslog.ledger import HeightPlan, LedgerState
-from glasslog.membership import Membership
+from glasslog.ledger.ledger import HeightPlan, LedgerState
+from glasslog.ledger.membership import Membership
 from system.simulation.swarm import DRAWS, Swarm
 
 COSIGN_EVERY = 900

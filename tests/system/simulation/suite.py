@@ -11,15 +11,24 @@ from dataclasses import dataclass, replace
 from functools import cache
 from hashlib import blake2b, sha256
 
-from glasslog import codec
-from glasslog.block_body import Block, build_block
 from glasslog.consensus.messages import Cosignature
-from glasslog.entry import Genesis, LeafKind, Member, MembershipLeaf, Role, encode_leaf, entry_prefix, number_entry
+from glasslog.encoding import codec
+from glasslog.encoding.statement import encode_statement
 from glasslog.errors import DecodeError
-from glasslog.membership import Membership, read_genesis
+from glasslog.ledger.block_body import Block, build_block
+from glasslog.ledger.entry import (
+    Genesis,
+    LeafKind,
+    Member,
+    MembershipLeaf,
+    Role,
+    encode_leaf,
+    entry_prefix,
+    number_entry,
+)
+from glasslog.ledger.membership import Membership, read_genesis
 from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog.rule_versions import FIRST_TERM, EpochRules
-from glasslog.statement import encode_statement
 
 GENESIS_TIME = 1_000
 QUOTA_ENTRIES = 64

@@ -14,16 +14,16 @@ from random import Random
 import pytest
 
 from glasslog.audit import Verdict, audit, author_forks, finality, leaf_scan
-from glasslog.block_body import Block
 from glasslog.claims import Claims, Outcome, check_claims
-from glasslog.claims.claim_store import MemoryClaimStore
-from glasslog.entry import number_entry
+from glasslog.claims.index.claim_store import MemoryClaimStore
+from glasslog.encoding.statement import Statement, encode_statement
+from glasslog.ledger.block_body import Block
+from glasslog.ledger.entry import number_entry
 from glasslog.predicates.base import Predicate, Subject, statement_id
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.release import Release
 from glasslog.rule_versions import FIRST_TERM, EpochRules
-from glasslog.statement import Statement, encode_statement
 from support.audit_ledger import MemorySource, rebuild_tiles
 from support.claims_ledger import BAR, BUILD, Story, dataset, fixes, model, names, root, run, segment, subject
 from system.simulation import authors, suite

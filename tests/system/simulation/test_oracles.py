@@ -8,7 +8,6 @@ from hashlib import sha256
 
 import pytest
 
-from glasslog.block_body import Block
 from glasslog.consensus.config import Timing
 from glasslog.consensus.effects import (
     EvidenceFound,
@@ -31,7 +30,8 @@ from glasslog.consensus.messages import (
     VoteKind,
     vote_bytes,
 )
-from glasslog.ledger import BlockSummary, HeightPlan, HeightPosition, extend, genesis_state
+from glasslog.ledger.block_body import Block
+from glasslog.ledger.ledger import BlockSummary, HeightPlan, HeightPosition, extend, genesis_state
 from system.simulation.invariants import Oracle, Violation, digest_of
 from system.simulation.oracles.dates import Dates
 from system.simulation.oracles.heights import Subtrees, append_leaf, root_of, tree_root

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from glasslog.block import Ref, decode_header_leaf, ref_of
 from glasslog.consensus.effects import (
     Broadcast,
     Cosign,
@@ -66,6 +65,7 @@ from glasslog.consensus.messages import (
     Status,
     Vote,
 )
+from glasslog.ledger.block import Ref, decode_header_leaf, ref_of
 
 
 @dataclass

@@ -14,12 +14,12 @@ from tempfile import TemporaryDirectory
 
 from hypothesis import strategies as st
 
-from glasslog import codec
 from glasslog.audit import audit
 from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.verifier import verify_bundle
+from glasslog.crypto.tiles import join_entries, split_entries
+from glasslog.encoding import codec
 from glasslog.errors import ProtocolError
-from glasslog.tiles import join_entries, split_entries
 from glasslog_host.errors import OperatingError
 from glasslog_reader._sources import open_source
 from glasslog_store import Store, create_guard, default_guard_path

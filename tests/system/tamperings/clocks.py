@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from glasslog.audit import Verdict, audit
-from glasslog.block_body import Block, build_block
-from glasslog.checkpoint import Checkpoint
-from glasslog.entry import number_entry
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import Note
+from glasslog.ledger.block_body import Block, build_block
+from glasslog.ledger.entry import number_entry
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, Resource
 from glasslog.predicates.network_members import state_rules
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.signed_note import Note
 from support.audit_ledger import LAB, MemorySource, World, make_dated_world, make_keys, make_statement
 from system.tamperings.row import Found, Original, Tampering
 

@@ -8,11 +8,11 @@ from functools import partial
 from typing import Any
 
 from glasslog.audit import audit
-from glasslog.block_body import Block, build_block
 from glasslog.claims import Claims, check_claims
-from glasslog.claims.claim_store import MemoryClaimStore
-from glasslog.entry import number_entry
-from glasslog.identity import Ed25519Key
+from glasslog.claims.index.claim_store import MemoryClaimStore
+from glasslog.crypto.identity import Ed25519Key
+from glasslog.ledger.block_body import Block, build_block
+from glasslog.ledger.entry import number_entry
 from glasslog.limits import HEIGHT_ENTRIES_MAX
 from support.audit_ledger import (
     LAB,

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from glasslog.audit import Side, audit, audit_against
 from glasslog.claims import Claims, check_claims
-from glasslog.claims.claim_store import MemoryClaimStore
+from glasslog.claims.index.claim_store import MemoryClaimStore
 from support.audit_ledger import LAB, OTHER_LAB, World
 from support.forked_ledger import Branch, make_branches
 from system.tamperings.histories import list_failures

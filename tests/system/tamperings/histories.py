@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 from glasslog.audit import Verdict
 from glasslog.claims import ClaimsVerdict, Judgement, Outcome, Question, SignerVerdict
+from glasslog.encoding.statement import Statement, decode_statement
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.dataset import Reservation
 from glasslog.predicates.examiner_results import ReplayedSegment
@@ -15,7 +16,6 @@ from glasslog.predicates.release import Source
 from glasslog.predicates.training import BuildDefinition, Seam
 from glasslog.predicates.usage_terms_and_reports import Constraint
 from glasslog.predicates.usage_terms_and_reports import Rule as Term
-from glasslog.statement import Statement, decode_statement
 from support import claims_ledger as told
 from support.audit_ledger import LAB, OTHER_LAB, make_statement
 from support.claims_ledger import DAY, LAB_ORG, Step, Story, fixes, names, root, subject

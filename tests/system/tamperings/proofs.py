@@ -6,18 +6,18 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import cache
 
-from glasslog import merkle
 from glasslog.bundle.builder import export_tlog_proof, make_bundle, make_dated_bundle
 from glasslog.bundle.encoding import Bundle
 from glasslog.bundle.verifier import read_policy, verify_bundle
-from glasslog.checkpoint import Checkpoint
-from glasslog.entry import HeightEnd, decode_leaf, encode_leaf
-from glasslog.policy import Policy
+from glasslog.crypto import merkle
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.ledger.entry import HeightEnd, decode_leaf, encode_leaf
 from glasslog.predicates.network_members import state_rules
 from glasslog.scitt.receipt import CONSISTENCY, INCLUSION, CoseReceipt, count_signers, sign_root, with_proof
 from glasslog.scitt.receipt_keys import Es256Signer, ReceiptKey
 from glasslog.sealing.commitments import StatementOpening
-from glasslog.tlog_proof import TlogProof
+from glasslog.trust.policy import Policy
+from glasslog.trust.tlog_proof import TlogProof
 from support.audit_ledger import (
     LAB,
     ORIGIN,

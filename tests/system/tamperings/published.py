@@ -11,10 +11,10 @@ from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from glasslog.identity import Ed25519Key, MlDsa44Key
+from glasslog.crypto.identity import Ed25519Key, MlDsa44Key
+from glasslog.crypto.tiles import entries_path, join_entries, tile_path
 from glasslog.light.trusted_state import TrustedLog
-from glasslog.policy import Policy
-from glasslog.tiles import entries_path, join_entries, tile_path
+from glasslog.trust.policy import Policy
 from glasslog_reader._mirror.sync import sync_mirror
 from glasslog_reader._reporting.report_bundle import examine, open_bundle
 from glasslog_reader._reporting.signature import ExaminerKeys, verify_signature

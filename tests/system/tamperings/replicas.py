@@ -7,15 +7,15 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import cache
 
-from glasslog import codec
 from glasslog.audit import Report, Source, audit
-from glasslog.checkpoint import Checkpoint
 from glasslog.consensus.equivocation_evidence import Fault, of_votes
 from glasslog.consensus.messages import NO_DIGEST, Vote, VoteKind, vote_bytes
 from glasslog.consensus.wire import encode_certificate
-from glasslog.entry import number_entry
-from glasslog.ledger import Tip
-from glasslog.policy import Policy
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.encoding import codec
+from glasslog.ledger.entry import number_entry
+from glasslog.ledger.ledger import Tip
+from glasslog.trust.policy import Policy
 from support.audit_ledger import (
     LAB,
     ORIGIN,

@@ -7,14 +7,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import cache
 
-from glasslog import codec
 from glasslog.bundle.builder import make_bundle
 from glasslog.bundle.disclosure import DISCLOSURE_PURPOSE, Disclosure
+from glasslog.encoding import codec
+from glasslog.encoding.statement import Statement, from_json
 from glasslog.sealing.commitments import FieldOpening, Opening, seal_item
 from glasslog.sealing.disclosure_encryption import ReaderKey, make_envelope
 from glasslog.sealing.escrow import Share, check_secret, check_shares, commit_secret, digest_share
 from glasslog.sealing.field_commitments import FieldContent, seal_statement
-from glasslog.statement import Statement, from_json
 from support.audit_ledger import LAB, World, flip, make_sealed_entry, make_world, seed
 from system.tamperings.row import Original, Tampering, refusal
 

@@ -25,7 +25,7 @@ from pathlib import Path
 from typing import Any
 
 import glasslog
-from glasslog.statement import from_json
+from glasslog.encoding.statement import from_json
 from glasslog_lab.client import Client
 from glasslog_node.light import LightClient
 from glasslog_trials.testnet import Testnet, load_testnet

@@ -25,8 +25,8 @@ from typing import Any
 import numpy as np
 
 import glasslog
-from glasslog.policy import Policy
-from glasslog.tensors import Tensor, content_root
+from glasslog.trust.policy import Policy
+from glasslog.weights.tensors import Tensor, content_root
 from glasslog_lab._weights.model_digests import measure
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder._form_lists import AVERAGE, FormLists, write_forms

@@ -6,7 +6,7 @@ import os
 from pathlib import Path
 
 from glasslog.bundle.model_proof import PROOF_BYTES_MAX, ModelProof
-from glasslog.claims.logged_releases import LoggedRelease
+from glasslog.claims.index.logged_releases import LoggedRelease
 from glasslog_api.arguments import OnNote, OnProgress, StrPath
 from glasslog_api.publish.assembly import PublishRequest
 from glasslog_api.publish.destinations.base import Destination, ReleaseCopy

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from glasslog.bundle.model_proof import ModelProof
-from glasslog.claims.file_listing import find_binding
+from glasslog.claims.index.file_listing import find_binding
 from glasslog.predicates.field_types import File
 from glasslog_api.arguments import OneOrMany, list_values
 from glasslog_api.verify.files import difference_causes as causes

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEAD
-from glasslog.claims.typed_attestation import digest_of
+from glasslog.claims.index.typed_attestation import digest_of
 from glasslog_api.verify.files import difference_causes as causes
 from glasslog_api.verify.files.absent_files import Download, is_named
 from glasslog_api.verify.files.comparison import Comparison, Match

@@ -9,8 +9,8 @@ from dataclasses import dataclass, replace
 from hashlib import sha256
 
 from glasslog.bundle.model_proof import ModelProof
-from glasslog.claims.file_listing import ALGORITHMS, LocalFiles
-from glasslog.claims.typed_attestation import digest_of
+from glasslog.claims.index.file_listing import ALGORITHMS, LocalFiles
+from glasslog.claims.index.typed_attestation import digest_of
 from glasslog.predicates.field_types import File, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin

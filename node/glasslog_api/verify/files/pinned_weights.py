@@ -10,7 +10,7 @@ import posixpath
 import re
 from collections.abc import Collection, Iterator
 
-from glasslog.claims.logged_pins import LoggedPin
+from glasslog.claims.index.logged_pins import LoggedPin
 from glasslog.predicates.pin import is_on_hub
 from glasslog_api.verify.result import Reason
 from glasslog_host.shell_commands import format_command

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.errors import ProtocolError
-from glasslog.tensor_proofs import decode_list
-from glasslog.tensors import Tensor, content_root
+from glasslog.weights.tensor_proofs import decode_list
+from glasslog.weights.tensors import Tensor, content_root
 from glasslog_api.verify.files.difference_causes import DOWNLOAD_AGAIN
 from glasslog_api.verify.files.model_files import Reading
 from glasslog_api.verify.result import Reason

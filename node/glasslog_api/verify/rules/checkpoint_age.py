@@ -5,9 +5,9 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator
 
-from glasslog.claims import objections
-from glasslog.claims.objections import Objection
-from glasslog.timestamps import AHEAD_SECONDS_MAX, format_timestamp
+from glasslog.claims.verdict import objections
+from glasslog.claims.verdict.objections import Objection
+from glasslog.ledger.timestamps import AHEAD_SECONDS_MAX, format_timestamp
 from glasslog_api.verify.result import Reason
 from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_api.verify.search.evidence import Evidence

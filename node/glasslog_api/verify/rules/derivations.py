@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from glasslog.bundle.model_proof import ModelProof
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.logged_releases import LoggedRelease
-from glasslog.claims.typed_attestation import digest_of
-from glasslog.claims.weight_derivations import read_export_constants
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.logged_releases import LoggedRelease
+from glasslog.claims.index.typed_attestation import digest_of
+from glasslog.claims.index.weight_derivations import read_export_constants
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
 from glasslog_api.verify.result import REFUSED, Reason, VerificationError

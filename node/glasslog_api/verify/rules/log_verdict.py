@@ -13,7 +13,7 @@ from dataclasses import replace
 from functools import partial
 from typing import cast
 
-from glasslog.claims.objections import Code, Level, Objection
+from glasslog.claims.verdict.objections import Code, Level, Objection
 from glasslog.predicates.examiner_results import GradedFinding, Replay
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.publishers import Admission, KeySet

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from glasslog.claims.logged_pins import LoggedPin
-from glasslog.predicates.licences import is_allowed
+from glasslog.claims.index.logged_pins import LoggedPin
 from glasslog_api.verify.result import Reason
 from glasslog_api.verify.search.evidence import Attested
 
 
 def check_own_licence(attested: Attested, allowed: Sequence[str], next_step: str) -> Iterator[Reason]:
     """Yield a reason unless the licence of a release, or that in a pin's model card, is an allowed one."""
+    from glasslog.predicates.licences import is_allowed
+
     if isinstance(attested, LoggedPin):
         licence, subject = attested.contents.card_license, "the licence in its model card"
     else:

@@ -6,19 +6,19 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from glasslog.encoding.statement import ENVELOPE_TYPE
 from glasslog.errors import ProtocolError
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.publishers.registry import Registry
 from glasslog.publishers.statements import sponsor_of, unwrap, verify_publisher_entry
-from glasslog.statement import ENVELOPE_TYPE
 from glasslog_api.verify.result import Reason
 from glasslog_reader._searching.log_entry import Entry, is_publisher
 
 if TYPE_CHECKING:
     from glasslog.bundle.verifier import Verified
-    from glasslog.claims.attestation_index import Claims
-    from glasslog.claims.typed_attestation import Claim
+    from glasslog.claims.index.attestation_index import Claims
+    from glasslog.claims.index.typed_attestation import Claim
     from glasslog.predicates.base import Predicate
 
 _RELEASE_TYPES = (Model.type_uri(), Release.type_uri())

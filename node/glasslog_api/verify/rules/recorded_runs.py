@@ -5,20 +5,20 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.examiner_checks import list_replays
-from glasslog.claims.logged_releases import LoggedRelease
-from glasslog.claims.objections import name_work
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.examiner_checks import list_replays
+from glasslog.claims.index.logged_releases import LoggedRelease
+from glasslog.claims.index.run_segments import list_outputs, list_segments
+from glasslog.claims.index.typed_attestation import Claim, digest_of
+from glasslog.claims.index.weight_derivations import derive_start, derives
+from glasslog.claims.index.weights_attribution import list_producing_runs, resolve
 from glasslog.claims.rules.training import find_break
-from glasslog.claims.run_segments import list_outputs, list_segments
-from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.weight_derivations import derive_start, derives
-from glasslog.claims.weights_attribution import list_producing_runs, resolve
+from glasslog.claims.verdict.objections import name_work
 from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.training import TrainingRun
 from glasslog.publishers.statements import sponsor_of
-from glasslog.quoting import quote_name
+from glasslog.text.quoting import quote_name
 from glasslog_api.verify.result import Reason
 from glasslog_api.verify.start.facts import list_runs
 

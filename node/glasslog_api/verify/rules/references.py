@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
 
-from glasslog.claims import objections
-from glasslog.claims.objections import Objection
+from glasslog.claims.verdict import objections
+from glasslog.claims.verdict.objections import Objection
 from glasslog_api.verify.result import REFUSED, VerificationError, name_attested
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._hub_addresses import find_hub_repository

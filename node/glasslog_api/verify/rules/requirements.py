@@ -6,13 +6,12 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.logged_pins import LoggedPin
-from glasslog.claims.logged_releases import LoggedRelease
-from glasslog.claims.objections import Level, Objection
-from glasslog.pasted_text import clean_name, clean_value
-from glasslog.predicates.licences import check_licence, correct_case
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.logged_pins import LoggedPin
+from glasslog.claims.index.logged_releases import LoggedRelease
+from glasslog.claims.verdict.objections import Level, Objection
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source
+from glasslog.text.pasted_text import clean_name, clean_value
 from glasslog_api.arguments import OneOrMany, list_values
 from glasslog_api.verify.files.comparison import Scope
 from glasslog_api.verify.result import Reason
@@ -201,6 +200,8 @@ def _has_name(pin: Pin, name: str, commit: str | None) -> bool:
 
 
 def _check_license(text: str) -> str:
+    from glasslog.predicates.licences import check_licence, correct_case
+
     licence = correct_case(clean_value(text))
     if (objection := check_licence(licence)) is not None:
         refuse("VERIFY-06", f"{quote(text)} is not an SPDX licence expression: {objection}", "correct --license")

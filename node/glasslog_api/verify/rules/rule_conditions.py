@@ -7,12 +7,12 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from glasslog.allowlist import Rule, matches, matches_address
-from glasslog.claims.ancestor_licences import Ancestor, list_ancestors
-from glasslog.claims.file_listing import Listing
-from glasslog.claims.logged_pins import LoggedPin
+from glasslog.claims.index.file_listing import Listing
+from glasslog.claims.index.logged_pins import LoggedPin
+from glasslog.claims.verdict.ancestor_licences import Ancestor, list_ancestors
 from glasslog.predicates.licences import is_allowed
 from glasslog.predicates.pin import is_on_hub
-from glasslog.quoting import quote_source
+from glasslog.text.quoting import quote_source
 from glasslog_api.verify.result import Reason
 from glasslog_api.verify.rules.own_licence import check_own_licence
 from glasslog_api.verify.rules.publishers import is_by

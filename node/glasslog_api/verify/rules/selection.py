@@ -6,10 +6,10 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import TypeAlias
 
-from glasslog.claims.file_listing import LocalFiles
-from glasslog.claims.logged_pins import LoggedPin
-from glasslog.claims.objections import Level, Objection
-from glasslog.claims.release_status import release_status
+from glasslog.claims.index.file_listing import LocalFiles
+from glasslog.claims.index.logged_pins import LoggedPin
+from glasslog.claims.verdict.objections import Level, Objection
+from glasslog.claims.verdict.release_status import release_status
 from glasslog_api.verify.files.comparison import Match
 from glasslog_api.verify.files.difference_causes import LINK_CODE
 from glasslog_api.verify.files.file_comparison import compare

@@ -8,18 +8,18 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NoReturn
 
-from glasslog.claims.file_listing import LocalFiles, find_binding
-from glasslog.claims.logged_pins import LoggedPin, list_observations
-from glasslog.claims.logged_releases import LoggedRelease, list_releases, list_version
-from glasslog.claims.typed_attestation import digest_of
+from glasslog.claims.index.file_listing import LocalFiles, find_binding
+from glasslog.claims.index.logged_pins import LoggedPin, list_observations
+from glasslog.claims.index.logged_releases import LoggedRelease, list_releases, list_version
+from glasslog.claims.index.typed_attestation import digest_of
+from glasslog.encoding.statement import ENVELOPE_TYPE
 from glasslog.errors import ProtocolError
 from glasslog.light.proof_files import verify_proof_file
-from glasslog.policy import select_validators
 from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
-from glasslog.statement import ENVELOPE_TYPE
+from glasslog.trust.policy import select_validators
 from glasslog_api.arguments import StrPath
 from glasslog_api.verify.files.model_files import ModelFiles
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, reject

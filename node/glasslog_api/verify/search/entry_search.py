@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from hashlib import sha256
 
-from glasslog.claims.logged_releases import LoggedRelease, list_releases
+from glasslog.claims.index.logged_releases import LoggedRelease, list_releases
 from glasslog.predicates.pin import Pin
 from glasslog_api.verify.result import reject
 from glasslog_api.verify.rules.publishers import is_by

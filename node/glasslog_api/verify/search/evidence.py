@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from typing import NamedTuple, TypeAlias
 
 from glasslog.bundle.model_proof import ModelProof
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.logged_pins import LoggedPin
-from glasslog.claims.logged_releases import LoggedRelease
-from glasslog.independence import Independence
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.logged_pins import LoggedPin
+from glasslog.claims.index.logged_releases import LoggedRelease
+from glasslog.ledger.independence import Independence
 from glasslog_reader._searching.log_entry import Entry
 
 Attested: TypeAlias = LoggedRelease | LoggedPin

@@ -7,7 +7,7 @@ import re
 from pathlib import Path
 
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import cannot_read
+from glasslog_host.files.file_io import cannot_read
 from glasslog_lab._file_roles import is_document
 from glasslog_lab._model_layout import is_metadata
 

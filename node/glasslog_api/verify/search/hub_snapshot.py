@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import NoReturn
 
-from glasslog.claims.objections import Code
+from glasslog.claims.verdict.objections import Code
 from glasslog.predicates.pin import Pin
 from glasslog_api.verify.request import Request
 from glasslog_api.verify.result import REFUSED, Reason, VerificationError, replace_reasons

@@ -8,9 +8,9 @@ from copy import copy
 from typing import Self
 
 from glasslog.bundle.model_proof import ModelProof
-from glasslog.claims.file_listing import NO_DOWNLOAD, LocalFiles
-from glasslog.claims.logged_pins import LoggedPin
-from glasslog.claims.logged_releases import LoggedRelease, list_releases
+from glasslog.claims.index.file_listing import NO_DOWNLOAD, LocalFiles
+from glasslog.claims.index.logged_pins import LoggedPin
+from glasslog.claims.index.logged_releases import LoggedRelease, list_releases
 from glasslog.predicates.pin import Pin
 from glasslog.reconfiguration.epoch_history import epoch_at
 from glasslog_api.verify.rules.publishers import list_authors

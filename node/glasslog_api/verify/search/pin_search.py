@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from glob import escape
 from typing import NoReturn
 
-from glasslog.claims.logged_pins import LoggedPin
-from glasslog.claims.typed_attestation import digest_of
+from glasslog.claims.index.logged_pins import LoggedPin
+from glasslog.claims.index.typed_attestation import digest_of
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source, name_pin
 from glasslog_api.verify.files.model_files import ModelFiles, SearchKeys

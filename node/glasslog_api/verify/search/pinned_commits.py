@@ -12,9 +12,9 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
-from glasslog.claims.logged_pins import LoggedPin
-from glasslog.claims.objections import Code
-from glasslog.claims.typed_attestation import digest_of
+from glasslog.claims.index.logged_pins import LoggedPin
+from glasslog.claims.index.typed_attestation import digest_of
+from glasslog.claims.verdict.objections import Code
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source
 from glasslog_api.verify.allowlist_file import drop_model_options

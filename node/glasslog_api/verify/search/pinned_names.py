@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from typing import NamedTuple, Protocol, TypeAlias
 
-from glasslog.claims.pinned_sources import digest_names
+from glasslog.claims.lineage.pinned_sources import digest_names
 from glasslog.predicates._source_names import FORMER_NAMES_MAX, list_former_sources
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source, is_on_hub
 from glasslog_host.errors import OperatingError

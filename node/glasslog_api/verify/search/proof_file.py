@@ -9,11 +9,11 @@ from glob import glob
 from pathlib import Path
 
 from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEAD, PROOF_NAME, ModelProof
-from glasslog.checkpoint import Checkpoint
-from glasslog.claims.logged_releases import list_releases
+from glasslog.claims.index.logged_releases import list_releases
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import Note
 from glasslog.errors import DecodeError, MissingError, ProtocolError, UndecidedError
 from glasslog.light.proof_files import verify_proof_file
-from glasslog.signed_note import Note
 from glasslog_api.arguments import StrPath
 from glasslog_api.verify.files.difference_causes import DOWNLOAD_AGAIN
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, reject
@@ -21,7 +21,7 @@ from glasslog_api.verify.rules.publishers import credit_entries, explain_rejecti
 from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_api.verify.search.evidence import Evidence, Wanted
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_lab._locations import Location
 from glasslog_lab._placeholder_files import recognise, recognise_pointer
 from glasslog_reader._entry_claims import make_claims

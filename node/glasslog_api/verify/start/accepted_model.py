@@ -8,11 +8,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from glasslog.claims.logged_pins import LoggedPin
-from glasslog.claims.objections import Code, Level
+from glasslog.claims.index.logged_pins import LoggedPin
+from glasslog.claims.verdict.objections import Code, Level
+from glasslog.encoding.statement import to_json
+from glasslog.ledger.timestamps import format_timestamp
 from glasslog.publishers.statements import ADMISSION_TYPE, KEY_SET_TYPE
-from glasslog.statement import to_json
-from glasslog.timestamps import format_timestamp
 from glasslog_api.verify.result import Reason, VerifiedModel
 from glasslog_api.verify.rules.selection import Accepted, Candidate
 from glasslog_api.verify.search.evidence import Evidence

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.logged_pins import LoggedPin, list_pins_of_commit
-from glasslog.claims.logged_releases import LoggedRelease
-from glasslog.claims.release_status import is_standing, list_confirming
-from glasslog.claims.run_segments import find_coverage
-from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.weights_attribution import find_cited, list_claimants, list_conflicts, resolve
-from glasslog.claims.withdrawals import stands
-from glasslog.independence import UNDECLARED
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.logged_pins import LoggedPin, list_pins_of_commit
+from glasslog.claims.index.logged_releases import LoggedRelease
+from glasslog.claims.index.run_segments import find_coverage
+from glasslog.claims.index.typed_attestation import Claim, digest_of
+from glasslog.claims.index.weights_attribution import find_cited, list_claimants, list_conflicts, resolve
+from glasslog.claims.index.withdrawals import stands
+from glasslog.claims.verdict.release_status import is_standing, list_confirming
+from glasslog.ledger.independence import UNDECLARED
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
@@ -18,8 +18,8 @@ from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
 from glasslog.predicates.model import Model, read_card, read_pin
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.training import TrainingRun
-from glasslog.quoting import quote_name
 from glasslog.reconfiguration.epoch_history import epoch_at
+from glasslog.text.quoting import quote_name
 from glasslog_api.verify.result import LoggedBase, Observation, PinFacts, PinnedBaseFacts, ReleaseFacts, WeightsClaim
 from glasslog_api.verify.search.evidence import Evidence
 

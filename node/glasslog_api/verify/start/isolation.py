@@ -14,8 +14,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple, TypeAlias
 
-from glasslog.claims.logged_pins import LoggedPin
-from glasslog.claims.objections import Code
+from glasslog.claims.index.logged_pins import LoggedPin
+from glasslog.claims.verdict.objections import Code
 from glasslog_api.verify.request import ISOLATED_ENDPOINT, Request
 from glasslog_api.verify.result import REFUSED, VerificationError
 from glasslog_api.verify.rules.log_verdict import open_log
@@ -24,7 +24,7 @@ from glasslog_api.verify.search.pinned_commits import PinnedCommits
 from glasslog_api.verify.search.pinned_names import list_repositories
 from glasslog_api.verify.start.accepted_model import VerifiedFiles
 from glasslog_host.command_folder import make_command_folder
-from glasslog_host.file_io import cannot_write
+from glasslog_host.files.file_io import cannot_write
 from glasslog_lab._file_names import escapes_folder
 from glasslog_lab._hub_addresses import DEFAULT_BRANCH, HubPin, find_hub_repository, parse_hub_url
 from glasslog_lab._hub_cache import find_hub_home, name_folder

@@ -10,10 +10,10 @@ from typing import Annotated
 
 import typer
 
+from glasslog.encoding.statement import to_json
 from glasslog.errors import ProtocolError
 from glasslog.report import ReportDocument, ReportInputs, make_statement
-from glasslog.sentences import say
-from glasslog.statement import to_json
+from glasslog.text.sentences import say
 from glasslog_api.audit_report import (
     OriginalReport,
     choose_copy,
@@ -28,8 +28,8 @@ from glasslog_cli.verify.any_proof import print_outcome, verify_report
 from glasslog_cli.verify.audit import describe_answers
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.files.output_files import write_output
 from glasslog_host.install_command_hints import advise_extra
-from glasslog_host.output_files import write_output
 from glasslog_reader._reporting.shared_wording import name_verdict
 from glasslog_reader._reporting.signature import ExaminerKeys, open_examiner_keys
 

@@ -15,8 +15,8 @@ from glasslog.audit import Comparison, Relation
 from glasslog.audit.author_forks import AUTHOR_FORK
 from glasslog.audit.fork_proof import TWO_ROOTS, Culprit
 from glasslog.audit.log_fork_detection import collect_culprits
-from glasslog.independence import name_jurisdiction
-from glasslog.plurals import count_of
+from glasslog.ledger.independence import name_jurisdiction
+from glasslog.text.plurals import count_of
 from glasslog_api.fork_detection import EVIDENCE_LIMIT, run_comparison, write_evidence
 from glasslog_cli.options import EvidenceOut, JsonFlag
 from glasslog_cli.output import print_json

@@ -16,16 +16,16 @@ from typing import Annotated
 
 import typer
 
-from glasslog.claims.digest_search import SEALED_ENTRY, SIGNED_STATEMENT
+from glasslog.claims.index.digest_search import SEALED_ENTRY, SIGNED_STATEMENT
 from glasslog.detection.grading import grade_logged
-from glasslog.policy import Evaluation
+from glasslog.ledger.timestamps import BY_OPERATOR, day_of
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import GIT_COMMIT, RECORDS, SOURCE, TENSORS
 from glasslog.predicates.pin import DESCRIPTION_CHARACTERS_MAX, Pin
 from glasslog.predicates.registry import BY_TYPE
-from glasslog.quoting import quote_text
-from glasslog.timestamps import BY_OPERATOR, day_of
+from glasslog.text.quoting import quote_text
+from glasslog.trust.policy import Evaluation
 from glasslog_cli.csv_output import Row, write_csv
 from glasslog_cli.options import LOG_HELP, JsonFlag, PolicyOption
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_document, print_error, print_json, print_line

@@ -7,8 +7,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import cast
 
-from glasslog.quoting import quote_text
-from glasslog.timestamps import day_of, format_timestamp
+from glasslog.ledger.timestamps import day_of, format_timestamp
+from glasslog.text.quoting import quote_text
 from glasslog_api.verify.inventory import ASSUMPTION, InventoryRow, Verdict, list_inventory
 from glasslog_api.verify.request import Request
 from glasslog_api.verify.rules.log_verdict import open_log

@@ -10,18 +10,18 @@ from typing import Annotated
 import typer
 
 from glasslog.codes import find_next_step
-from glasslog.plurals import count_of
 from glasslog.search_index.attested_index_lists import IndexAttestation
 from glasslog.search_index.shards import SMALL
+from glasslog.text.plurals import count_of
 from glasslog_cli.options import JsonFlag, PolicyOption
 from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, EXIT_UNCONFIRMED, print_error, print_json, print_lines
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_cli.verify.audit import show_progress
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import ForkedError, refuse
+from glasslog_host.files.output_files import find_private_key
 from glasslog_host.install_command_hints import read_version
 from glasslog_host.on_demand_node import find_on_demand_node, with_fresh_checkpoint
-from glasslog_host.output_files import find_private_key
 from glasslog_host.shell_commands import format_command, format_serve_command
 from glasslog_reader._log_view import LogView
 from glasslog_reader._mirror.explorer_site import (

@@ -13,12 +13,12 @@ import typer
 
 from glasslog.audit import Report, Verdict
 from glasslog.claims import Hit, Search, standing_sentence, trace
-from glasslog.claims.digest_search import ENVELOPE_HITS_MAX, make_hit
+from glasslog.claims.index.digest_search import ENVELOPE_HITS_MAX, make_hit
+from glasslog.ledger.timestamps import format_timestamp
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.publishers.statements import OUTER_TYPES
-from glasslog.timestamps import format_timestamp
 from glasslog_api.model_argument_resolution import Digests, resolve_digests
 from glasslog_api.proof_bundles import Proof, describe_proofs, require_policy, write_proofs
 from glasslog_cli.investigate.log.list_entries import name_type

@@ -7,7 +7,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from glasslog.audit import Report, Verdict
-from glasslog.claims.name_search import NAME_HITS_MAX, NameSearch
+from glasslog.claims.index.name_search import NAME_HITS_MAX, NameSearch
 from glasslog.search_index.name_matching import Grade, parse_query
 from glasslog_api.proof_bundles import describe_proofs, write_proofs
 from glasslog_cli.output import print_json, print_lines

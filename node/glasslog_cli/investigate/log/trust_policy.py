@@ -13,13 +13,13 @@ from typing import Annotated, cast
 import typer
 
 from glasslog.light.epoch_transitions import advance_policy, warn_of_retired_keys
-from glasslog.plurals import count_of
-from glasslog.policy import BFT_GROUP, Policy, keep_log_line, select_validators, write_addresses
+from glasslog.text.plurals import count_of
+from glasslog.trust.policy import BFT_GROUP, Policy, keep_log_line, select_validators, write_addresses
 from glasslog_api.policy_update import compare_epochs, follow_epochs, review_earlier_epochs
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_document, print_json, print_line
 from glasslog_host.errors import refuse
-from glasslog_host.output_files import write_output
+from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_reader._trust_files import read_policy_file
 

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from glasslog.checkpoint import Checkpoint
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import Note
 from glasslog.errors import UnconfirmedError
-from glasslog.policy import Evaluation, Policy, select_validators
-from glasslog.signed_note import Note
-from glasslog.witness_protocol import demand_witnesses
+from glasslog.trust.policy import Evaluation, Policy, select_validators
+from glasslog.trust.witness_protocol import demand_witnesses
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_document, print_json, print_line
 from glasslog_cli.stop_signals import cancel_when_stopped
@@ -52,8 +52,8 @@ def feed(
     """
     import trio
 
-    from glasslog_host.genesis_file import load_genesis
-    from glasslog_host.static_log_files import LogFolder
+    from glasslog_host.files.genesis_file import load_genesis
+    from glasslog_host.files.static_log_files import LogFolder
     from glasslog_node.config import load_config, load_witnessing
     from glasslog_node.operations.telemetry import configure_logging
     from glasslog_reader._witnessing.feeder import Feeder

@@ -8,11 +8,11 @@ from typing import Annotated
 
 import typer
 
-from glasslog.plurals import count_of
+from glasslog.text.plurals import count_of
 from glasslog_cli.options import ApiTokenFile, JsonFlag, location_argument, location_option
 from glasslog_cli.output import print_error, print_result
 from glasslog_host.errors import refuse
-from glasslog_host.output_files import write_output
+from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._datasets.options import ReaderNotes
 from glasslog_lab._detection.watermark.key_file import ServingKey

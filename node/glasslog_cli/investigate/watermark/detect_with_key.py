@@ -18,7 +18,7 @@ from glasslog.audit import Verdict
 from glasslog.bundle.disclosure import fits, open_bundle
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
 from glasslog.claims import Claims
-from glasslog.claims.watermark_test_inputs import count_attempts, find_case, prove_entry
+from glasslog.claims.disputes.watermark_test_inputs import count_attempts, find_case, prove_entry
 from glasslog.detection.grading import EVIDENCE_BOUND, LEAD_BOUND, count_tries, format_count, format_odds
 from glasslog.detection.p_value_bound import format_required_z_score, log10_p_bound, required_z_score
 from glasslog.detection.watermark.finding import make_finding
@@ -35,14 +35,14 @@ from glasslog.detection.watermark.key_commitment_proof import open_case as read_
 from glasslog.detection.watermark.multiple_testing import KEYS, SUSPECTS, LogCounts
 from glasslog.detection.watermark.token_pair_score_table import TABLE_BYTES_MAX, Table
 from glasslog.detection.watermark.weight_testing import WeightInputs, evaluate_weights, make_weight_finding
-from glasslog.policy import select_validators
+from glasslog.encoding.statement import Statement
+from glasslog.ledger.timestamps import format_timestamp
 from glasslog.predicates.examiner_results import GradedFinding, TestedRule
 from glasslog.predicates.field_types import TENSORS, Organisation, is_date
 from glasslog.sealing.commitments import Opening
 from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, select_opening
-from glasslog.sentences import say
-from glasslog.statement import Statement
-from glasslog.timestamps import format_timestamp
+from glasslog.text.sentences import say
+from glasslog.trust.policy import select_validators
 from glasslog_api.model_argument_resolution import Digests
 from glasslog_cli.investigate.trusted_publishers import TrustedIds, read_trusted
 from glasslog_cli.investigate.watermark import trace_weights
@@ -52,7 +52,7 @@ from glasslog_cli.publish.destination import Destination, check_destination, emi
 from glasslog_cli.verify.audit import show_audit_progress
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.file_io import read_small, write_private
+from glasslog_host.files.file_io import read_small, write_private
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.watermark.key_file import ServingKey

@@ -15,16 +15,16 @@ from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.publish.destination import Destination, check_destination, emit_test_result, with_destination
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.file_io import read_small
-from glasslog_host.output_files import write_output
+from glasslog_host.files.file_io import read_small
+from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 
 if TYPE_CHECKING:
     from glasslog.detection.watermark.keyless_detection import GroupMeasurement, KeylessResult
+    from glasslog.encoding.statement import Statement
     from glasslog.predicates.base import Subject
     from glasslog.predicates.examiner_results import TestedRule
-    from glasslog.statement import Statement
     from glasslog_lab._detection.watermark.keyless_measurement import ServedOutputs
 
 EXIT_UNTESTED, EXIT_LEAD, EXIT_NOTHING = 1, 3, 4

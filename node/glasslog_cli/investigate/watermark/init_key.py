@@ -14,18 +14,18 @@ import typer
 
 from glasslog.detection.watermark.key_commitment_proof import Announcement
 from glasslog.detection.watermark.multiple_testing import KEYS
-from glasslog.policy import Policy
+from glasslog.ledger.timestamps import format_timestamp
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.publishers.statements import sponsor_of
-from glasslog.sentences import say
-from glasslog.timestamps import format_timestamp
+from glasslog.text.sentences import say
+from glasslog.trust.policy import Policy
 from glasslog_cli.node.client import find_policy
 from glasslog_cli.options import POLICY_HELP, JsonFlag, Waivers, location_option
 from glasslog_cli.output import print_error, print_result
 from glasslog_cli.publish.beacon import TESTNET_LOCK, list_beacons, open_own_log
 from glasslog_cli.publish.destination import Destination, NodeAddress, TokenFile, check_destination
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import is_held
+from glasslog_host.files.file_io import is_held
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote

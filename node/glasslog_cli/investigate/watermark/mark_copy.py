@@ -14,17 +14,17 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from glasslog.bundle.disclosure import open_bundle
-from glasslog.claims.withdrawals import list_withdrawals
+from glasslog.claims.index.withdrawals import list_withdrawals
 from glasslog.detection.watermark.key_commitment_proof import Announcement
 from glasslog.detection.watermark.weight_testing import MeasuredMaster, commit_to
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import TENSORS, Commitment, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.watermark import NamedSuspects
 from glasslog.predicates.weight_watermark import WeightWatermarkPlan, WeightWatermarkReceipt
 from glasslog.sealing.field_commitments import WholeContent, seal_statement
-from glasslog.sentences import say
-from glasslog.statement import Statement
+from glasslog.text.sentences import say
 from glasslog_api.attest.publisher_references import name_author
 from glasslog_cli.investigate.watermark.init_key import (
     InstituteOption,
@@ -44,7 +44,7 @@ from glasslog_cli.options import JsonFlag, Waivers, location_argument
 from glasslog_cli.output import print_error, print_result
 from glasslog_cli.publish.destination import Destination, NodeAddress, TokenFile, check_destination
 from glasslog_host.errors import OperatingError, as_operating, refuse
-from glasslog_host.file_io import cannot_write, write_private
+from glasslog_host.files.file_io import cannot_write, write_private
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.watermark.key_setup import KeyPurpose, KeySetup, fetch_beacon_value, pack_sealed
 from glasslog_lab._detection.weight_watermark.copy_setup import CopySetup

@@ -16,15 +16,15 @@ from glasslog_cli.options import ApiTokenFile, location_argument, location_optio
 from glasslog_cli.output import print_error, print_json, print_line, print_result
 from glasslog_cli.publish.destination import Destination, check_destination, check_items, emit, with_destination
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.file_io import read_small
-from glasslog_host.output_files import write_output
+from glasslog_host.files.file_io import read_small
+from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._locations import is_url, mask_credentials
 from glasslog_lab._progress import show_steps
 
 if TYPE_CHECKING:
     from glasslog.detection.watermark.token_pair_score_table import Table
-    from glasslog.statement import Statement
+    from glasslog.encoding.statement import Statement
 
 _ID = re.compile("[0-9a-f]{64}")
 
@@ -282,7 +282,7 @@ def _attest(statement: Statement, table: Path, to: Destination, shown: dict[str,
 
 def _seal(statement: Statement, table: Path, vault: Path, to: Destination, shown: dict[str, Any]) -> None:
     """Hide the measurement's attestation behind a commitment, so that nobody learns the suspect before the test."""
-    from glasslog.statement import encode_statement
+    from glasslog.encoding.statement import encode_statement
     from glasslog_cli.publish.vault import seal_into
     from glasslog_lab._sealing.vault import Vault
 

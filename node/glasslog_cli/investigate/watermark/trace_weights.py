@@ -16,15 +16,15 @@ from glasslog_cli.options import location_option
 from glasslog_cli.output import print_error
 from glasslog_cli.publish.destination import Destination, check_items
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 
 if TYPE_CHECKING:
     from glasslog.detection.watermark.key_commitment_proof import VerifiedCase
     from glasslog.detection.watermark.weight_testing import MeasuredMaster, WeightInputs, WeightResult
+    from glasslog.encoding.statement import Statement
     from glasslog.predicates.watermark import NamedSuspects
-    from glasslog.statement import Statement
     from glasslog_lab._detection.weight_watermark.copy_setup import CopySetup
     from glasslog_lab._detection.weight_watermark.master import Master
     from glasslog_lab._detection.weight_watermark.residual_file import Residuals
@@ -85,7 +85,7 @@ def measure_weights(
     Whatever could make the finding useless is checked first, because a measurement can take hours.
     """
     from glasslog.detection.watermark.weight_testing import WeightInputs
-    from glasslog.statement import encode_statement
+    from glasslog.encoding.statement import encode_statement
     from glasslog_lab._detection.weight_watermark.master import open_master, open_model
     from glasslog_lab._detection.weight_watermark.measurement import measure_suspect
     from glasslog_lab._locations import resolve
@@ -185,7 +185,7 @@ def screen_copies(path: Path, vault: Path) -> tuple[dict[str, Any], list[str]]:
     from glasslog.detection.grading import EVIDENCE_BOUND, LEAD_BOUND
     from glasslog.detection.p_value_bound import required_z_score
     from glasslog.detection.watermark.multiple_testing import KEYS, SUSPECTS
-    from glasslog.sentences import say
+    from glasslog.text.sentences import say
     from glasslog_lab._detection.weight_watermark.copy_setup import CopySetup
     from glasslog_lab._detection.weight_watermark.residual_file import read_residuals
     from glasslog_lab._sealing.vault import Vault
@@ -256,7 +256,7 @@ def open_records(
 
 def describe_delivery(result: WeightResult) -> tuple[dict[str, Any], Collection[str]]:
     """Return the JSON fields and the lines about the tested copy and, if it may be named, its recipient (WW11)."""
-    from glasslog.sentences import say
+    from glasslog.text.sentences import say
 
     copy, delivery = result.copy, result.delivery
     value: dict[str, Any] = {"number": copy.number, "announced": copy.announced, "delivered": copy.delivered}

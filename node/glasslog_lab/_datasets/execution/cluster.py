@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, NamedTuple, NoReturn, TypeVar, TypeVarTuple
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import cannot_read, open_plain
+from glasslog_host.files.file_io import cannot_read, open_plain
 from glasslog_host.task_executors import Executor, Task, open_cluster
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.chunks import Chunk, Job, RecordDigests, join_digests

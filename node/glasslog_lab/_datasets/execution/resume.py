@@ -22,8 +22,8 @@ from pathlib import Path
 from typing import Any, BinaryIO, Protocol, TypeAlias
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import HAS_MODES, NOFOLLOW, PLAIN, cannot_write, hold_lock, replace_file
-from glasslog_host.output_files import check_output
+from glasslog_host.files.file_io import HAS_MODES, NOFOLLOW, PLAIN, cannot_write, hold_lock, replace_file
+from glasslog_host.files.output_files import check_output
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.chunks import Job, digest_job
 from glasslog_lab._datasets.execution.scheduler import FilePosition, TaskResult, digest_file

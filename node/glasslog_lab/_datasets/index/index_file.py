@@ -24,13 +24,13 @@ from itertools import pairwise
 from pathlib import Path
 from typing import BinaryIO, NamedTuple, Self
 
-from glasslog import codec
-from glasslog.codec import ArrayReader
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader
 from glasslog.errors import DecodeError
 from glasslog.records import Blinding
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import cannot_read
-from glasslog_host.output_files import write_output
+from glasslog_host.files.file_io import cannot_read
+from glasslog_host.files.output_files import write_output
 from glasslog_lab._datasets.index import record_key_storage
 from glasslog_lab._datasets.index.record_key_storage import IndexSection, KeysReader, KeysWriter, RecordRoots
 from glasslog_lab._datasets.record_schema import RecordShape, RecordShapes

@@ -21,10 +21,10 @@ from pathlib import Path
 from struct import iter_unpack, pack
 from typing import BinaryIO, NamedTuple, overload
 
-from glasslog import codec, merkle
-from glasslog.codec import ArrayReader
+from glasslog.crypto import merkle
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader
 from glasslog.errors import DecodeError, ProtocolError
-from glasslog.plurals import count_of
 from glasslog.records import (
     BUCKETS,
     Blinding,
@@ -42,6 +42,7 @@ from glasslog.records import (
     walk,
 )
 from glasslog.records.proof import KEY_BITS, KEY_BYTES
+from glasslog.text.plurals import count_of
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.task_executors import Executor, InlineExecutor, Task, in_order
 from glasslog_lab._datasets.index import sorting

@@ -21,7 +21,7 @@ from struct import iter_unpack
 from typing import BinaryIO, NamedTuple
 
 from glasslog.records.proof import KEY_BYTES
-from glasslog_host.file_io import cannot_read, cannot_write
+from glasslog_host.files.file_io import cannot_read, cannot_write
 from glasslog_host.task_executors import Executor, in_order
 from glasslog_lab._datasets.readers.source_files import MAKE_ROOM
 from glasslog_lab._datasets.software_versions import has_native_extension

@@ -23,7 +23,7 @@ from tempfile import TemporaryFile
 from typing import TYPE_CHECKING, Any, BinaryIO, NamedTuple, NoReturn, Protocol, TypeAlias, cast
 
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import cannot_read, cannot_write
+from glasslog_host.files.file_io import cannot_read, cannot_write
 from glasslog_host.install_command_hints import lacks_package
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.readers.file_roles import is_leftover

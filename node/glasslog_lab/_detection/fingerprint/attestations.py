@@ -9,13 +9,13 @@ from dataclasses import dataclass, replace
 import numpy as np
 
 from glasslog.claims import Claims
-from glasslog.claims.typed_attestation import Claim, digest_of
+from glasslog.claims.index.typed_attestation import Claim, digest_of
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Predicate, Subject, list_subjects
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.fingerprint import MatricesLeftOut, MatrixSize, WeightFingerprint
 from glasslog.predicates.pin import Pin, digest_source
 from glasslog.publishers.statements import sponsor_of
-from glasslog.statement import Statement
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.fingerprint.extraction import MATRICES_MAX, MatrixSigns, ModelFingerprint

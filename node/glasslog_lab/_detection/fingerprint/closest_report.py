@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from glasslog.sentences import say
+from glasslog.text.sentences import say
 from glasslog_lab._detection.fingerprint.attestations import LoggedFingerprint
 from glasslog_lab._detection.fingerprint.closest import Family, Relative
 from glasslog_lab._detection.fingerprint.extraction import LEFT_MIN

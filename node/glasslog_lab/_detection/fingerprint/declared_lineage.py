@@ -6,15 +6,15 @@ from collections.abc import Sequence
 from functools import cached_property
 
 from glasslog.claims import Claims
-from glasslog.claims.declared_bases import (
+from glasslog.claims.index.typed_attestation import Claim, digest_of
+from glasslog.claims.index.withdrawals import stands
+from glasslog.claims.lineage.declared_bases import (
     LoggedWork,
     are_related,
     is_declared_relation,
     list_attesting,
     list_common_bases,
 )
-from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.withdrawals import stands
 from glasslog.predicates.examiner_results import FINGERPRINT_TEST, Finding, GradedFinding
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model

@@ -8,7 +8,7 @@ from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from glasslog.plurals import count_of
+from glasslog.text.plurals import count_of
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.fingerprint.matrix_sampling import (

@@ -7,11 +7,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from glasslog.detection.grading import grade
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import FINGERPRINT_TEST, GradedFinding, Method, NullCalibration, TestedRule
 from glasslog.predicates.field_types import TENSORS, Organisation, Resource
-from glasslog.sentences import say
-from glasslog.statement import Statement
+from glasslog.text.sentences import say
 from glasslog_host.install_command_hints import NAME, read_version
 from glasslog_lab._detection.fingerprint.attestations import METHOD, LoggedFingerprint
 from glasslog_lab._detection.fingerprint.declared_lineage import DeclaredLineage

@@ -13,7 +13,7 @@ from typing import Literal, TypeAlias
 import numpy as np
 
 from glasslog.claims import Claims
-from glasslog.claims.declared_bases import LoggedWork
+from glasslog.claims.lineage.declared_bases import LoggedWork
 from glasslog.custody import RunStart
 from glasslog.predicates.field_types import HEAD
 from glasslog.predicates.training import TrainingRun

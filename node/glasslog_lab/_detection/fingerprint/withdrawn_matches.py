@@ -6,16 +6,16 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TypeAlias, cast
 
 from glasslog.claims import Claims
-from glasslog.claims.typed_attestation import Claim
-from glasslog.claims.weights_identity import Weights
-from glasslog.claims.withdrawals import Contents, identify_weights, is_for_cause, list_causes, list_withdrawals
+from glasslog.claims.index.typed_attestation import Claim
+from glasslog.claims.index.weights_identity import Weights
+from glasslog.claims.index.withdrawals import Contents, identify_weights, is_for_cause, list_causes, list_withdrawals
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.sentences import say
+from glasslog.text.sentences import say
 from glasslog_lab._detection.fingerprint.attestations import LoggedFingerprint
 from glasslog_lab._detection.fingerprint.closest import Family
 from glasslog_lab._detection.fingerprint.closest_report import name_model

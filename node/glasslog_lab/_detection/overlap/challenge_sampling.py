@@ -18,7 +18,7 @@ from glasslog.detection.overlap.challenge_file_formats import (
 from glasslog.detection.overlap.overlap_inputs import AttestedIndex, OverlapCase, Side
 from glasslog.records import Blinding, encode_proof
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.temporary_files import temporary_folder
+from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_lab._datasets.dataset_digests import ExecutionOptions, measure_dataset
 from glasslog_lab._datasets.execution.scheduler import OnRecords
 from glasslog_lab._datasets.index.index_file import RecordsIndex

@@ -15,14 +15,14 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO, Self
 
-from glasslog import codec
 from glasslog.detection.overlap.ngrams import ENOUGH
+from glasslog.encoding import codec
 from glasslog.errors import DecodeError
 from glasslog.predicates.field_types import RECORDS
 from glasslog.records import Blinding, Exclusion, Inclusion
 from glasslog.records.unicode import PINNED_READING
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import cannot_read, cannot_write
+from glasslog_host.files.file_io import cannot_read, cannot_write
 from glasslog_lab._datasets.facts import Facts
 from glasslog_lab._datasets.index.record_key_storage import IndexSection, KeysReader, KeysWriter, hash_bucket_keys
 

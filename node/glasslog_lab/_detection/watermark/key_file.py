@@ -9,7 +9,7 @@ from typing import Any, Literal, Self, TypeAlias, get_args
 
 from glasslog.detection.watermark.g_value_scoring import LAYERS_MAX
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import write_private
+from glasslog_host.files.file_io import write_private
 from glasslog_lab._sealing.vault import read_private
 
 Use: TypeAlias = Literal["text", "labels", "dataset"]

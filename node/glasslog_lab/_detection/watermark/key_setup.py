@@ -20,16 +20,16 @@ from glasslog.bundle.disclosure import check_openings
 from glasslog.bundle.encoding import entry_bundle
 from glasslog.detection.watermark.g_value_scoring import derive_key
 from glasslog.detection.watermark.key_commitment_proof import Announcement, read_announcement, read_beacon_value
+from glasslog.encoding.statement import Statement, from_json, to_json
 from glasslog.errors import ProtocolError
-from glasslog.policy import Policy
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import SEALED, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.watermark import WatermarkCommitment, WatermarkPlan, WatermarkSecret
 from glasslog.predicates.weight_watermark import WeightWatermarkPlan
 from glasslog.sealing.publisher_commitments import read_sealed_leaf
-from glasslog.statement import Statement, from_json, to_json
+from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.file_io import make_private_folder, write_private
+from glasslog_host.files.file_io import make_private_folder, write_private
 from glasslog_lab._detection.watermark.key_file import ServingKey, Use
 from glasslog_lab._detection.watermark.measurement_plan import Plan, attest_plan, list_differences
 from glasslog_lab._detection.watermark.randomness_beacon_publisher import BeaconSearch

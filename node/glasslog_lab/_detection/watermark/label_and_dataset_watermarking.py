@@ -8,10 +8,10 @@ from itertools import zip_longest
 from pathlib import Path
 from typing import NamedTuple
 
-from glasslog.plurals import count_of
+from glasslog.text.plurals import count_of
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import write_atomically
-from glasslog_host.output_files import write_output
+from glasslog_host.files.file_io import write_atomically
+from glasslog_host.files.output_files import write_output
 from glasslog_lab._datasets.canonical_json import Json, write
 from glasslog_lab._datasets.options import ReaderNotes
 from glasslog_lab._detection.watermark.input_files import read_values

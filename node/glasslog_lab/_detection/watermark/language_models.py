@@ -17,9 +17,9 @@ from weakref import WeakSet
 import numpy as np
 
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import write_atomically
+from glasslog_host.files.file_io import write_atomically
+from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_host.install_command_hints import advise_packages, lacks_package
-from glasslog_host.temporary_files import temporary_folder
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.watermark.pair_scores import Passage, RankedScores, Scores, Tokens
 from glasslog_lab._detection.watermark.plan_settings import Settings

@@ -15,13 +15,13 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any, NamedTuple, NoReturn, TypeVar, cast
 
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import TENSORS, Commitment, Resource
 from glasslog.predicates.schema import dump_record
 from glasslog.predicates.watermark import NamedSuspects, WatermarkPlan
-from glasslog.statement import Statement
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import cannot_read, read_small
+from glasslog_host.files.file_io import cannot_read, read_small
 from glasslog_host.install_command_hints import NAME, read_version
 from glasslog_host.text_files import TextError, decode_text, quote
 from glasslog_lab._detection.watermark.key_file import Use

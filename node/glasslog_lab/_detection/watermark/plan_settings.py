@@ -10,12 +10,12 @@ from difflib import get_close_matches
 from pathlib import Path
 from typing import Any, NamedTuple, NoReturn, cast
 
+from glasslog.encoding.statement import JSON_BYTES_MAX, from_json
 from glasslog.errors import ProtocolError
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
-from glasslog.statement import JSON_BYTES_MAX, from_json
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import TextError, in_utf8, parse_table, quote
 from glasslog_lab._locations import is_url, resolve
 

@@ -14,7 +14,7 @@ from unicodedata import normalize
 
 from glasslog.detection.watermark.g_value_scoring import correlate
 from glasslog.detection.watermark.token_pair_score_table import make_table
-from glasslog.plurals import count_of
+from glasslog.text.plurals import count_of
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.options import ReaderNotes

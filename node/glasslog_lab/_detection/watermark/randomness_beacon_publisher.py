@@ -15,12 +15,12 @@ from hashlib import sha256
 from typing import NamedTuple, Self
 
 from glasslog.bundle.encoding import Bundle
-from glasslog.entry import HeightEnd, StatementEntry, decode_leaf
+from glasslog.encoding.statement import Statement, decode_statement, encode_statement
 from glasslog.errors import ProtocolError
+from glasslog.ledger.entry import HeightEnd, StatementEntry, decode_leaf
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, Commitment
 from glasslog.predicates.watermark import Beacon
-from glasslog.statement import Statement, decode_statement, encode_statement
 from glasslog_host.errors import OperatingError
 from glasslog_lab.client import Client, ClientError, Receipt
 from glasslog_lab.spool import MEDIA_TYPES, Waiting

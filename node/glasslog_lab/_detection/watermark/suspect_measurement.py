@@ -18,7 +18,7 @@ from glasslog.detection.watermark.token_pair_score_table import Table
 from glasslog.predicates.field_types import TENSORS, Commitment
 from glasslog.predicates.watermark import WatermarkPlan
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import write_atomically
+from glasslog_host.files.file_io import write_atomically
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.watermark.api_client import SAMPLES_MAX, ApiEndpoint, collect_outputs
 from glasslog_lab._detection.watermark.label_preference_scores import measure_labels, measure_versions

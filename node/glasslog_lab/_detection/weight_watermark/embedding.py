@@ -15,10 +15,10 @@ from typing import NamedTuple, cast
 import numpy as np
 from blake3 import blake3
 
-from glasslog.tensor_proofs import encode_list
-from glasslog.tensors import Tensor, content_root
+from glasslog.weights.tensor_proofs import encode_list
+from glasslog.weights.tensors import Tensor, content_root
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import cannot_write, sync_folder, write_atomically
+from glasslog_host.files.file_io import cannot_write, sync_folder, write_atomically
 from glasslog_host.text_files import quote
 from glasslog_lab._derivation.rounding_bounds import read_bits, to_bits, to_floats
 from glasslog_lab._detection.fingerprint.matrix_sampling import flatten

@@ -13,8 +13,8 @@ from functools import cached_property, partial
 
 import numpy as np
 
-from glasslog.tensor_proofs import LIST_BYTES_MAX, decode_list
-from glasslog.tensors import Tensor, content_root
+from glasslog.weights.tensor_proofs import LIST_BYTES_MAX, decode_list
+from glasslog.weights.tensors import Tensor, content_root
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.fingerprint.matrix_sampling import flatten

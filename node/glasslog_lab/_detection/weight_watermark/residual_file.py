@@ -15,10 +15,10 @@ from typing import NamedTuple, NoReturn
 
 import numpy as np
 
-from glasslog import codec
+from glasslog.encoding import codec
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import cannot_read, open_plain, write_atomically
+from glasslog_host.files.file_io import cannot_read, open_plain, write_atomically
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.fingerprint.simhash import SIDE_MAX
 from glasslog_lab._detection.weight_watermark.noise import METHOD, draw_noise

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any, cast
 
 from glasslog.predicates.model import DEFAULT_READING
-from glasslog.tensors import Tensor
+from glasslog.weights.tensors import Tensor
 from glasslog_lab._digest_cache import Cache, flush_writes, is_reusable
 from glasslog_lab._file_listing import SMALL_BYTES, FileKey, Place, PlainKey, list_trusted_devices, lstat_all
 from glasslog_lab._weights.model_files import HashedFile, HashedTensor

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, TypeAlias
 
 from blake3 import blake3
 
-from glasslog.tensors import Tensor
+from glasslog.weights.tensors import Tensor
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._file_listing import SMALL_BYTES, FileKey, Place, find_size

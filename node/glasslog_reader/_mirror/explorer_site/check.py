@@ -9,18 +9,18 @@ from hashlib import sha256
 from itertools import pairwise
 from typing import Literal, NamedTuple
 
-from glasslog.date_list import DATE_LIST_BYTES_MAX, DATES, DateList, note_path
-from glasslog.entry import Genesis, StatementEntry, decode_leaf
+from glasslog.crypto.signed_note import NOTE_BYTES_MAX
+from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.errors import ProtocolError
+from glasslog.ledger.date_list import DATE_LIST_BYTES_MAX, DATES, DateList, note_path
+from glasslog.ledger.entry import Genesis, StatementEntry, decode_leaf
+from glasslog.ledger.timestamps import read_clock_declaration
 from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX, change_path, hand_over_path
 from glasslog.limits import MESSAGE_BYTES_MAX
-from glasslog.policy import POLICY_BYTES_MAX, Policy, make_policy, select_validators
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
 from glasslog.search_index.attested_index_lists import HEAD_BYTES_MAX, HEAD_PATH, IndexAttestation, IndexHead
 from glasslog.search_index.shards import SMALL
-from glasslog.signed_note import NOTE_BYTES_MAX
-from glasslog.tiles import TILE_WIDTH
-from glasslog.timestamps import read_clock_declaration
+from glasslog.trust.policy import POLICY_BYTES_MAX, Policy, make_policy, select_validators
 from glasslog_explorer.mirror_site_builder import (
     PAGE,
     POLICY,

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from hashlib import sha256
 from pathlib import Path
 
-from glasslog.policy import POLICY_BYTES_MAX, Policy
 from glasslog.search_index.attested_index_lists import HEAD_PATH, IndexAttestation, list_path
 from glasslog.search_index.shards import SMALL
+from glasslog.trust.policy import POLICY_BYTES_MAX, Policy
 from glasslog_explorer.mirror_site_builder import (
     PAGE,
     POLICY,
@@ -20,7 +20,7 @@ from glasslog_explorer.mirror_site_builder import (
 from glasslog_explorer.page import PAGE_BYTES_MAX, Copy, find_network
 from glasslog_explorer.search_index import Progress, update_index
 from glasslog_host.errors import StoreError
-from glasslog_host.static_log_files import LogFolder
+from glasslog_host.files.static_log_files import LogFolder
 from glasslog_reader._mirror.verified_copy import VerifiedCopy
 from glasslog_reader._sources.static_tiles import TilesFolder
 from glasslog_reader._trust_files import read_policy_file

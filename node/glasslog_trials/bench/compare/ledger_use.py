@@ -12,10 +12,10 @@ from typing import TypeVar
 
 import trio
 
+from glasslog.encoding.statement import decode_statement
 from glasslog.predicates.base import read_subjects
 from glasslog.predicates.field_types import TENSORS
 from glasslog.search_index.shards import LARGE
-from glasslog.statement import decode_statement
 from glasslog_store.store import Store
 from glasslog_trials.bench.attestation_mix import TRAINING_ATTESTATIONS, AttestationMix
 from glasslog_trials.bench.compare.network import ENTRY_BYTES, START_SECONDS, connected, create_network

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import trio
 
-from glasslog.statement import STATEMENT_TYPE
+from glasslog.encoding.statement import STATEMENT_TYPE
 from glasslog_host.errors import OperatingError
 from glasslog_trials.bench.compare.network import ENTRY_BYTES, START_SECONDS, connected, create_network
 from glasslog_trials.bench.compare.process_cost import run

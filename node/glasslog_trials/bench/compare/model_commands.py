@@ -16,10 +16,10 @@ from blake3 import blake3
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
+from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.fingerprint import MatrixSize, WeightFingerprint
-from glasslog.statement import Statement
 from glasslog_host.on_demand_node import using_node
 from glasslog_lab._detection.fingerprint.attestations import METHOD
 from glasslog_lab._detection.fingerprint.extraction import MATRICES_MAX, PUBLIC

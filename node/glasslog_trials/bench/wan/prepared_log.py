@@ -17,12 +17,12 @@ from itertools import chain
 from pathlib import Path
 
 from glasslog.consensus.effects import HeldBlock
-from glasslog.identity import Ed25519Key
-from glasslog.tiles import split_entries
+from glasslog.crypto.identity import Ed25519Key
+from glasslog.crypto.tiles import split_entries
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import write_private
-from glasslog_host.genesis_file import load_genesis
-from glasslog_host.key_files import Purpose, read_key
+from glasslog_host.files.file_io import write_private
+from glasslog_host.files.genesis_file import load_genesis
+from glasslog_host.keys.key_files import Purpose, read_key
 from glasslog_node.config import load_config
 from glasslog_node.startup import validator_keys
 from glasslog_store import Store, create_guard, default_guard_path

@@ -13,7 +13,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from glasslog.detection.watermark.g_value_scoring import TEXT_LAYERS, derive_key
-from glasslog_host.file_io import write_atomically
+from glasslog_host.files.file_io import write_atomically
 from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_lab._detection.watermark.logits_update import Watermarker
 from glasslog_lab._detection.watermark.token_eligibility import SequenceState, Vocabulary

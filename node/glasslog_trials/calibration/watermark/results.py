@@ -13,7 +13,7 @@ from typing import Any, Literal, NamedTuple, Self, TypeAlias
 from glasslog.detection.grading import EVIDENCE_BOUND
 from glasslog.detection.p_value_bound import log10_p_bound
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import read_small, write_atomically
+from glasslog_host.files.file_io import read_small, write_atomically
 
 Part: TypeAlias = Literal["power", "null", "evasions"]
 """The experiment's parts: detection power, the null distribution under wrong keys, and evasion attacks."""

@@ -16,7 +16,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from glasslog_host.errors import refuse
-from glasslog_host.file_io import read_small
+from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import in_utf8
 
 tokenizers: Any = import_module("tokenizers")  # optional: only calibration needs it

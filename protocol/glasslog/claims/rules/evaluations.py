@@ -7,10 +7,12 @@ from decimal import Decimal
 from functools import partial
 from typing import Any
 
-from glasslog.claims.attestation_index import Claims, cached
-from glasslog.claims.lineage import follow_all
-from glasslog.claims.lineage_parts import PartKind
-from glasslog.claims.rule_engine import (
+from glasslog.claims.index.attestation_index import Claims, cached
+from glasslog.claims.index.typed_attestation import Claim, digest_of
+from glasslog.claims.index.weights_attribution import Candidate, find_cited, resolve
+from glasslog.claims.lineage.lineage import follow_all
+from glasslog.claims.lineage.lineage_parts import PartKind
+from glasslog.claims.rules.rule_engine import (
     COMPARE,
     Case,
     RuleInstance,
@@ -23,8 +25,7 @@ from glasslog.claims.rule_engine import (
     rule,
     undetermined,
 )
-from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.weights_attribution import Candidate, find_cited, resolve
+from glasslog.ledger.timestamps import day_of
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
 from glasslog.predicates.field_types import RECORDS, SEALED, STATEMENT, TENSORS
@@ -36,7 +37,6 @@ from glasslog.sealing.sealed_evaluation_thresholds import (
     ThresholdState,
     list_thresholds,
 )
-from glasslog.timestamps import day_of
 
 
 def _bar_of(claims: Claims, evaluation: Claim[Evaluation]) -> Claim[EvaluationBar] | None:

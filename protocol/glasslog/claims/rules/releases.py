@@ -5,11 +5,15 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterable, Iterator
 from functools import partial
 
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.lineage import Lineage, follow
-from glasslog.claims.lineage_parts import PartKind
-from glasslog.claims.repeated_attestations import check_each, select_matching
-from glasslog.claims.rule_engine import (
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.run_segments import is_closed, lacks_segments, list_outputs, list_segments
+from glasslog.claims.index.typed_attestation import Claim
+from glasslog.claims.index.weight_derivations import derives
+from glasslog.claims.index.weights_attribution import Candidate, resolve
+from glasslog.claims.lineage.lineage import Lineage, follow
+from glasslog.claims.lineage.lineage_parts import PartKind
+from glasslog.claims.rules.repeated_attestations import check_each, select_matching
+from glasslog.claims.rules.rule_engine import (
     Case,
     Outcome,
     RuleInstance,
@@ -22,10 +26,6 @@ from glasslog.claims.rule_engine import (
     rule,
     undetermined,
 )
-from glasslog.claims.run_segments import is_closed, lacks_segments, list_outputs, list_segments
-from glasslog.claims.typed_attestation import Claim
-from glasslog.claims.weight_derivations import derives
-from glasslog.claims.weights_attribution import Candidate, resolve
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS
 from glasslog.predicates.release import ContentSummary, Release, Source

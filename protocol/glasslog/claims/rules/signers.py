@@ -11,9 +11,10 @@ from hashlib import sha256
 
 from glasslog.audit.author_forks import AUTHOR_FORK
 from glasslog.audit.log_fork_detection import collect_culprits
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.compromised_keys import find_signing_key, select_believed
-from glasslog.claims.rule_engine import (
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.compromised_keys import find_signing_key, select_believed
+from glasslog.claims.index.typed_attestation import Claim, digest_of
+from glasslog.claims.rules.rule_engine import (
     KEPT_MAX,
     Case,
     Outcome,
@@ -25,10 +26,9 @@ from glasslog.claims.rule_engine import (
     rule,
     undetermined,
 )
-from glasslog.claims.typed_attestation import Claim, digest_of
+from glasslog.ledger.timestamps import format_timestamp
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.reconfiguration.epoch_history import EpochHistory
-from glasslog.timestamps import format_timestamp
 
 RELAY_REJECTED = "relay-rejected"
 

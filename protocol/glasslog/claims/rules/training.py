@@ -7,11 +7,16 @@ from dataclasses import replace
 from functools import partial
 from itertools import takewhile
 
-from glasslog.claims.attestation_index import Claims
-from glasslog.claims.attestation_reader import ORDER_KEY
-from glasslog.claims.examiner_checks import list_replays
-from glasslog.claims.repeated_attestations import has_key
-from glasslog.claims.rule_engine import (
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.attestation_reader import ORDER_KEY
+from glasslog.claims.index.examiner_checks import list_replays
+from glasslog.claims.index.run_segments import is_closed, list_segments
+from glasslog.claims.index.typed_attestation import Claim, digest_of
+from glasslog.claims.index.weight_derivations import derive_start
+from glasslog.claims.index.weights_attribution import Basis, Candidate, resolve
+from glasslog.claims.index.withdrawals import list_withdrawals, stands
+from glasslog.claims.rules.repeated_attestations import has_key
+from glasslog.claims.rules.rule_engine import (
     Case,
     RuleInstance,
     Severity,
@@ -22,12 +27,6 @@ from glasslog.claims.rule_engine import (
     rule,
     undetermined,
 )
-from glasslog.claims.run_segments import is_closed, list_segments
-from glasslog.claims.typed_attestation import Claim, digest_of
-from glasslog.claims.weight_derivations import derive_start
-from glasslog.claims.weights_attribution import Basis, Candidate, resolve
-from glasslog.claims.withdrawals import list_withdrawals, stands
-from glasslog.plurals import count_of
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examiner_results import Replay
@@ -35,6 +34,7 @@ from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, TENSORS, Resou
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import Seam, TrainingRun, TrainingSegment
+from glasslog.text.plurals import count_of
 
 
 @rule(

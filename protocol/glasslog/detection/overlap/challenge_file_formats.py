@@ -13,8 +13,6 @@ from hashlib import sha256
 from itertools import pairwise
 from typing import NamedTuple
 
-from glasslog import codec
-from glasslog.codec import ArrayReader, Value
 from glasslog.detection.overlap.ngrams import (
     WORDS,
     decode_texts,
@@ -24,6 +22,8 @@ from glasslog.detection.overlap.ngrams import (
     mix,
     split_words,
 )
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader, Value
 from glasslog.errors import DecodeError, ProofError, ProtocolError
 from glasslog.records import (
     KINDS,

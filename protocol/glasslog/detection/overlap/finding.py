@@ -33,7 +33,7 @@ from glasslog.predicates.examiner_results import GradedFinding, Method, Share, T
 from glasslog.predicates.field_types import RECORDS, Commitment, Organisation, Resource
 from glasslog.predicates.publishers import is_publisher_name
 from glasslog.records.unicode import PINNED_READING
-from glasslog.sentences import say
+from glasslog.text.sentences import say
 
 METHOD = "word sequences v{} (specs/protocol/overlap.md)"
 

@@ -14,15 +14,15 @@ from hashlib import sha256
 from glasslog.bundle.verifier import verify_bundle
 from glasslog.detection.log_order import LoggedInput
 from glasslog.detection.publisher_checks import list_sponsors
+from glasslog.encoding.statement import Statement
 from glasslog.errors import MissingError, ProofError
-from glasslog.plurals import count_of
-from glasslog.policy import Policy
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import RECORDS, STATEMENT, Commitment
 from glasslog.predicates.watermark import Beacon
-from glasslog.sentences import say
-from glasslog.statement import Statement
+from glasslog.text.plurals import count_of
+from glasslog.text.sentences import say
+from glasslog.trust.policy import Policy
 
 _EPOCH = b"glasslog/overlap-epoch/v1\0"
 _DRAW = b"glasslog/overlap-draw/v1\0"

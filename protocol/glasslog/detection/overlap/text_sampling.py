@@ -18,7 +18,7 @@ from glasslog.detection.overlap.ngrams import (
     largest_kept,
     split_words,
 )
-from glasslog.percent_encoding import unquote_bytes
+from glasslog.text.percent_encoding import unquote_bytes
 
 ANSWERABLE_ONE_IN = 2  # the default sampling rate of an answerable index
 ANSWERABLE_ONE_IN_MAX = 64

@@ -11,12 +11,12 @@ from glasslog.detection.p_value_bound import log10_p_bound, required_z_score
 from glasslog.detection.watermark.hypothesis_testing import WatermarkInputs, WatermarkResult, read_digests
 from glasslog.detection.watermark.key_commitment_proof import VerifiedCase
 from glasslog.detection.watermark.token_pair_score_table import Table
+from glasslog.encoding.statement import Statement
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import WATERMARK_TEST, GradedFinding, Method
 from glasslog.predicates.field_types import STATEMENT, Commitment, Organisation, Resource
-from glasslog.sentences import say
-from glasslog.statement import Statement
+from glasslog.text.sentences import say
 
 Access: TypeAlias = Literal["weights", "logits", "text"]
 

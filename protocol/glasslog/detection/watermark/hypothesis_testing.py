@@ -11,7 +11,6 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Literal, NamedTuple, Protocol, cast
 
-from glasslog.codec import Value
 from glasslog.detection.grading import LEAD_BOUND, Grade, count_tries, format_count, format_odds, grade
 from glasslog.detection.log_order import check_order
 from glasslog.detection.p_value_bound import format_required_z_score, log10_p_bound, required_z_score
@@ -20,13 +19,14 @@ from glasslog.detection.watermark.g_value_scoring import correlate, max_z_score
 from glasslog.detection.watermark.key_commitment_proof import CaseEntry, VerifiedCase
 from glasslog.detection.watermark.multiple_testing import LogCounts, is_for_case, list_tries
 from glasslog.detection.watermark.token_pair_score_table import Table
+from glasslog.encoding.codec import Value
 from glasslog.errors import DecodeError
+from glasslog.ledger.timestamps import format_timestamp
 from glasslog.predicates.examiner_results import GradedFinding, TestedRule, Tries, WeightWatermarkFinding
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.schema import dump_record
 from glasslog.predicates.weight_watermark import WeightWatermarkReceipt
-from glasslog.sentences import say
-from glasslog.timestamps import format_timestamp
+from glasslog.text.sentences import say
 
 KEYED_TEXTS = 4.0  # z-score above which the test texts count as watermarked themselves
 _BLOCKING_RULES = frozenset({"COINS-01", "COINS-02", "COINS-03", "COINS-04", "COINS-06", "COINS-07", "COINS-32"})

@@ -10,17 +10,17 @@ import base64
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from glasslog import codec
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, PlacedLeaf
 from glasslog.bundle.verifier import Verified, verify_bundle
-from glasslog.codec import ArrayReader
+from glasslog.crypto.merkle import hash_leaf, root_up_to, split_path
 from glasslog.detection.log_order import LoggedInput
 from glasslog.detection.publisher_checks import is_members_word, list_sponsors
 from glasslog.detection.watermark.g_value_scoring import derive_key
-from glasslog.entry import LeafKind
+from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader
+from glasslog.encoding.statement import Statement
 from glasslog.errors import DecodeError, ProofError
-from glasslog.merkle import hash_leaf, root_up_to, split_path
-from glasslog.policy import Policy
+from glasslog.ledger.entry import LeafKind
 from glasslog.predicates.base import Predicate, Subject, list_subjects, statement_id
 from glasslog.predicates.examiner_results import TestedRule
 from glasslog.predicates.field_types import SEALED, STATEMENT, TENSORS
@@ -28,8 +28,8 @@ from glasslog.predicates.registry import read_statement
 from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkPlan, WatermarkSecret
 from glasslog.predicates.weight_watermark import WeightWatermarkCommitment, WeightWatermarkPlan
 from glasslog.sealing.publisher_commitments import read_sealed_leaf
-from glasslog.sentences import say
-from glasslog.statement import Statement
+from glasslog.text.sentences import say
+from glasslog.trust.policy import Policy
 
 CASE_DOMAIN = "glasslog/case/v1"
 CASE_BYTES_MAX = 64 << 20

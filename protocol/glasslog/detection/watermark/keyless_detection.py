@@ -13,15 +13,15 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import Any, Literal, NamedTuple, TypeAlias
 
+from glasslog.crypto.merkle import hash_leaf, root
 from glasslog.detection.grading import LEAD_BOUND, Grade, grade
-from glasslog.merkle import hash_leaf, root
+from glasslog.encoding.statement import Statement
+from glasslog.ledger.timestamps import format_timestamp
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import KEYLESS_TEST, GradedFinding, Method, TestedRule, Tries
 from glasslog.predicates.field_types import Commitment, Organisation, Resource
 from glasslog.predicates.usage_terms_and_reports import ApiUsage
-from glasslog.sentences import say
-from glasslog.statement import Statement
-from glasslog.timestamps import format_timestamp
+from glasslog.text.sentences import say
 
 Outcome: TypeAlias = Literal["linked", "not-linked", "inconclusive", "unable"]
 

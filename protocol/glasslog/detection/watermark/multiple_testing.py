@@ -13,7 +13,7 @@ from glasslog.detection.watermark.key_commitment_proof import CaseEntry, Verifie
 from glasslog.predicates.examiner_results import WATERMARK_TEST, WEIGHT_WATERMARK_TEST, GradedFinding, Tries
 from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.watermark import WatermarkPlan
-from glasslog.sentences import say
+from glasslog.text.sentences import say
 
 SUSPECTS = 1 << 21  # a generous count of all public models, which an owner can test privately
 KEYS = 1 << 40  # allowance for keys that an owner and a block proposer could grind

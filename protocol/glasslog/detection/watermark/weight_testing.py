@@ -25,6 +25,8 @@ from glasslog.detection.watermark.hypothesis_testing import (
 )
 from glasslog.detection.watermark.key_commitment_proof import CaseEntry, VerifiedCase
 from glasslog.detection.watermark.multiple_testing import LogCounts
+from glasslog.encoding.statement import Statement
+from glasslog.ledger.timestamps import format_timestamp
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import (
     WEIGHT_WATERMARK_TEST,
@@ -41,10 +43,8 @@ from glasslog.predicates.weight_watermark import (
     WeightWatermarkPlan,
     WeightWatermarkReceipt,
 )
-from glasslog.quoting import truncate
-from glasslog.sentences import say
-from glasslog.statement import Statement
-from glasslog.timestamps import format_timestamp
+from glasslog.text.quoting import truncate
+from glasslog.text.sentences import say
 
 
 @dataclass(frozen=True, slots=True)

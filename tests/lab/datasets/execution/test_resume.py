@@ -14,7 +14,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from glasslog_host.file_io import hold_lock
+from glasslog_host.files.file_io import hold_lock
 from glasslog_lab._datasets.dataset_digests import ExecutionOptions, measure_dataset
 from glasslog_lab._datasets.execution import resume
 from glasslog_lab._datasets.execution.scheduler import TaskResult
@@ -193,7 +193,9 @@ def test_second_command_does_not_touch_the_work_of_the_first(runs: Runs) -> None
 
 def test_file_system_without_locks_does(runs: Runs, monkeypatch: pytest.MonkeyPatch) -> None:
     expected = runs.finish()
-    monkeypatch.setattr("glasslog_host.file_io._flock", Mock(side_effect=OSError(errno.ENOSYS, "not implemented")))
+    monkeypatch.setattr(
+        "glasslog_host.files.file_io._flock", Mock(side_effect=OSError(errno.ENOSYS, "not implemented"))
+    )
     assert runs.finish() == expected
 
 

@@ -12,7 +12,7 @@ from random import Random
 
 import pytest
 
-from glasslog import merkle
+from glasslog.crypto import merkle
 from glasslog.records import Inclusion, fold, hash_entry
 from glasslog_host.task_executors import InlineExecutor
 from glasslog_lab._datasets.index import record_key_storage as tree_hashing

@@ -18,16 +18,16 @@ from typing import Any
 import httpx
 import pytest
 
-from glasslog import merkle
-from glasslog.entry import HeightEnd, SealedEntry, StatementEntry, decode_leaf
+from glasslog.crypto import merkle
+from glasslog.encoding.statement import decode_statement
+from glasslog.ledger.entry import HeightEnd, SealedEntry, StatementEntry, decode_leaf
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkPlan, WatermarkSecret
-from glasslog.statement import decode_statement
 from glasslog_cli.publish.beacon import list_beacons, open_own_log
 from glasslog_host.errors import OperatingError
-from glasslog_host.file_io import write_private
+from glasslog_host.files.file_io import write_private
 from glasslog_lab._detection.watermark import key_setup
 from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_lab._detection.watermark.randomness_beacon_publisher import (

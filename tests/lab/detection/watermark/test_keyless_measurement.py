@@ -13,8 +13,8 @@ import pytest
 
 from glasslog.detection.watermark.g_value_scoring import apply_tournament, derive_g_values
 from glasslog.detection.watermark.keyless_detection import KeylessResult, digest_day, evaluate, skip_day_check, sum_fits
+from glasslog.encoding.statement import from_json
 from glasslog.predicates.usage_terms_and_reports import ApiUsage
-from glasslog.statement import from_json
 from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_lab._detection.watermark.keyless_measurement import (
     KeylessMeasurement,

@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
+from glasslog.encoding.statement import to_json
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import TENSORS, Commitment
 from glasslog.predicates.model import Model
 from glasslog.predicates.watermark import WatermarkPlan
-from glasslog.statement import to_json
 from glasslog_host.errors import OperatingError
 from glasslog_lab._detection.watermark.measurement_plan import Choice, attest_plan, list_differences, read_plan
 from glasslog_lab._detection.watermark.plan_settings import Settings, SuspectList

@@ -18,13 +18,13 @@ import tenacity
 
 from glasslog.detection.watermark.g_value_scoring import correlate, derive_g_value
 from glasslog.detection.watermark.token_pair_score_table import Table
+from glasslog.encoding.statement import from_json, to_json
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment
 from glasslog.predicates.model import Model
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.schema import dump_record
-from glasslog.statement import from_json, to_json
 from glasslog_host.errors import OperatingError
 from glasslog_lab._detection.watermark.api_client import ApiEndpoint, collect_outputs
 from glasslog_lab._detection.watermark.measurement_plan import attest_plan, read_plan

@@ -12,7 +12,7 @@ import numpy as np
 import pytest
 from blake3 import blake3
 
-from glasslog.tensors import Tensor, content_root
+from glasslog.weights.tensors import Tensor, content_root
 from glasslog_host.errors import OperatingError
 from glasslog_lab._weights.dequantize import read_numbers
 from glasslog_lab._weights.diff import compare_tensors

@@ -5,7 +5,6 @@ from __future__ import annotations
 from functools import cache, partial
 from random import Random
 
-from glasslog import codec
 from glasslog.consensus import messages as m
 from glasslog.consensus import wire
 from glasslog.consensus.config import ReplicaConfig
@@ -14,9 +13,10 @@ from glasslog.consensus.durable_state import DurableState
 from glasslog.consensus.effects import Broadcast, Effect, Now, PeerMessage, PeerUp, Send, Tick
 from glasslog.consensus.equivocation_evidence import decode_evidence, verify_evidence
 from glasslog.consensus.replica import Replica
+from glasslog.crypto.merkle import hash_leaf, root
+from glasslog.encoding import codec
 from glasslog.errors import DecodeError, ProtocolError
-from glasslog.membership import read_genesis
-from glasslog.merkle import hash_leaf, root
+from glasslog.ledger.membership import read_genesis
 from system.fuzz import specimens
 from system.fuzz.mutators import mutate_cbor
 from system.fuzz.target import Target, accepted, fields, texts

@@ -12,10 +12,10 @@ from random import Random
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.hashes import SHA256
 
+from glasslog.encoding.statement import encode_statement
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.import_record import ImportRecord
-from glasslog.statement import encode_statement
 from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.autodetect import ImportOptions, detect, import_data
 from glasslog_lab._formats.dsse import INTOTO_PAYLOAD, dump_json, make_envelope, pae

@@ -12,12 +12,12 @@ import structlog
 import structlog.testing
 import trio
 
-from glasslog import codec
-from glasslog.entry import decode_leaf
+from glasslog.crypto.merkle import hash_leaf, root
+from glasslog.crypto.tiles import TilePath, join_entries, parse_tile_path, tile_width
+from glasslog.encoding import codec
+from glasslog.encoding.statement import decode_statement, from_json
 from glasslog.errors import DecodeError, ProtocolError
-from glasslog.merkle import hash_leaf, root
-from glasslog.statement import decode_statement, from_json
-from glasslog.tiles import TilePath, join_entries, parse_tile_path, tile_width
+from glasslog.ledger.entry import decode_leaf
 from glasslog_host.errors import OperatingError, RequestError
 from glasslog_node.api.app import node_app
 from glasslog_node.api.private_routes import NodeServices

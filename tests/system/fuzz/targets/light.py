@@ -5,12 +5,12 @@ from __future__ import annotations
 from functools import cache, lru_cache
 from unittest import mock
 
-from glasslog import codec
-from glasslog import policy as policies
-from glasslog.checkpoint import check_line
+from glasslog.crypto.checkpoint import check_line
+from glasslog.crypto.signed_note import Note
+from glasslog.encoding import codec
 from glasslog.light.epoch_transitions import EpochTransitionProof
 from glasslog.light.trusted_state import TrustedLog, decode_trusted, encode_trusted
-from glasslog.signed_note import Note
+from glasslog.trust import policy as policies
 from support.audit_ledger import flip
 from support.light_logs import SecondEpoch, Served, serve
 from system.fuzz import specimens

@@ -7,15 +7,15 @@ import struct
 from pathlib import Path, PosixPath
 from typing import Any, cast
 
-from glasslog import codec
-from glasslog.block import Ref
 from glasslog.bundle.builder import export_tlog_proof
+from glasslog.crypto.tiles import Edge, join_entries, split_entries
+from glasslog.encoding import codec
 from glasslog.errors import DecodeError, ProtocolError
-from glasslog.ledger import Tip
-from glasslog.tiles import Edge, join_entries, split_entries
+from glasslog.ledger.block import Ref
+from glasslog.ledger.ledger import Tip
 from glasslog_host.errors import OperatingError
-from glasslog_host.genesis_file import NetworkGenesis, load_genesis, print_genesis
-from glasslog_host.key_files import Purpose, SecretKey, decode_key, decode_token, encode_key
+from glasslog_host.files.genesis_file import NetworkGenesis, load_genesis, print_genesis
+from glasslog_host.keys.key_files import Purpose, SecretKey, decode_key, decode_token, encode_key
 from glasslog_host.node_address import is_loopback
 from glasslog_host.text_files import plain_lines
 from glasslog_node.config import load_config

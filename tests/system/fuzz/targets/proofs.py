@@ -7,22 +7,23 @@ from hashlib import sha256
 from random import Random
 from unittest import mock
 
-from glasslog import codec, merkle, tiles
-from glasslog import policy as policies
 from glasslog.audit import audit, fork_proof
 from glasslog.bundle import verifier
 from glasslog.bundle.builder import export_tlog_proof
 from glasslog.bundle.encoding import Bundle
 from glasslog.bundle.verifier import Verified, read_policy, verify_bundle
-from glasslog.checkpoint import Checkpoint, check_line
+from glasslog.crypto import merkle, tiles
+from glasslog.crypto.checkpoint import Checkpoint, check_line
+from glasslog.crypto.identity import VerifierKey
+from glasslog.crypto.merkle import hash_children
+from glasslog.crypto.signed_note import Note, verify_note
+from glasslog.crypto.tiles import Edge, HashReader
+from glasslog.encoding import codec
 from glasslog.errors import DecodeError, ProtocolError
-from glasslog.identity import VerifierKey
-from glasslog.merkle import hash_children
-from glasslog.policy import Bft, Policy
 from glasslog.sealing.commitments import FieldOpening, open_field
-from glasslog.signed_note import Note, verify_note
-from glasslog.tiles import Edge, HashReader
-from glasslog.tlog_proof import TlogProof
+from glasslog.trust import policy as policies
+from glasslog.trust.policy import Bft, Policy
+from glasslog.trust.tlog_proof import TlogProof
 from support.audit_ledger import MemorySource
 from system.fuzz import specimens
 from system.fuzz.mutators import make_line_mutator, mutate_cbor

@@ -7,12 +7,13 @@ from io import BytesIO
 
 import cbor2
 
-from glasslog import codec
-from glasslog.checkpoint import Checkpoint
-from glasslog.cose import parse_signed_statement
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.cose import parse_signed_statement
+from glasslog.crypto.merkle import hash_leaf
+from glasslog.encoding import codec
+from glasslog.encoding.lenient_cbor import decode_wellformed
+from glasslog.encoding.statement import decode_statement, encode_statement
 from glasslog.errors import DecodeError
-from glasslog.lenient_cbor import decode_wellformed
-from glasslog.merkle import hash_leaf
 from glasslog.scitt.receipt import CONSISTENCY, CoseReceipt, sign_root, with_proof
 from glasslog.scitt.receipt_keys import (
     EdDsaSigner,
@@ -23,7 +24,6 @@ from glasslog.scitt.receipt_keys import (
     read_declaration,
 )
 from glasslog.scitt.transparent_statement import TransparentStatement
-from glasslog.statement import decode_statement, encode_statement
 from glasslog_host.errors import RequestError
 from glasslog_node.api.scitt_routes import locate_pending, read_entry_id
 from system.fuzz import specimens

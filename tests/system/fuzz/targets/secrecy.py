@@ -5,6 +5,7 @@ from __future__ import annotations
 from functools import lru_cache
 
 from glasslog.bundle.disclosure import Disclosure
+from glasslog.encoding.statement import decode_statement, encode_statement
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.evaluation import EvaluationBar, SealedBar
@@ -15,7 +16,6 @@ from glasslog.sealing.escrow import Share, commit_secret, digest_share
 from glasslog.sealing.field_commitments import FieldContent, seal_statement
 from glasslog.sealing.openings import decode_openings, encode_openings, read_openings
 from glasslog.sealing.sealed_evaluation_thresholds import LoggedAttestation, list_thresholds
-from glasslog.statement import decode_statement, encode_statement
 from system.fuzz.mutators import mutate_bytes, mutate_cbor
 from system.fuzz.target import Target, accepted
 

@@ -10,14 +10,17 @@ from typing import Any
 
 import cbor2
 
-from glasslog import codec, cose, merkle, tiles
-from glasslog import statement as statements
-from glasslog.block import (
+from glasslog.crypto import cose, merkle, tiles
+from glasslog.crypto.identity import verify_ed25519
+from glasslog.encoding import codec
+from glasslog.encoding import statement as statements
+from glasslog.errors import ProtocolError
+from glasslog.ledger.block import (
     decode_header_leaf,
     encode_header_leaf,
     ref_of,
 )
-from glasslog.entry import (
+from glasslog.ledger.entry import (
     LeafKind,
     SealedEntry,
     StatementEntry,
@@ -27,11 +30,9 @@ from glasslog.entry import (
     leaf_kind,
     read_prefix,
 )
-from glasslog.errors import ProtocolError
-from glasslog.identity import verify_ed25519
+from glasslog.ledger.validation_cache import ShapeCache
 from glasslog.predicates.misbehaviour import read_evidence
 from glasslog.rule_versions import FIRST, KNOWN, NEWEST, Rules
-from glasslog.validation_cache import ShapeCache
 from support.complete_blocks import verify_block
 from system.fuzz import specimens
 from system.fuzz.mutators import make_frame_mutator, mutate_bytes, mutate_cbor, mutate_json

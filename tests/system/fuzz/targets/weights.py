@@ -8,8 +8,8 @@ from functools import partial
 from random import Random
 
 from glasslog.errors import ProtocolError
-from glasslog.tensor_proofs import TensorProof, decode_list, encode_list, prove_tensor
-from glasslog.tensors import content_root
+from glasslog.weights.tensor_proofs import TensorProof, decode_list, encode_list, prove_tensor
+from glasslog.weights.tensors import content_root
 from glasslog_host.errors import OperatingError
 from glasslog_lab._weights.model_file_grouping import read_index
 from glasslog_lab._weights.readers.cursor import Cursor

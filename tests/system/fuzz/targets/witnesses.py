@@ -7,13 +7,13 @@ import zlib
 from functools import cache, lru_cache
 from unittest import mock
 
-from glasslog import policy as policies
-from glasslog.checkpoint import Checkpoint, check_line, cosignature_v1_message, subtree_v1_message
-from glasslog.identity import TYPE_COSIGNATURE_V1, TYPE_SUBTREE_V1, Ed25519Key, MlDsa44Key, VerifierKey
-from glasslog.policy import Policy, select_validators
-from glasslog.signed_note import Note, NoteLine
-from glasslog.witness_protocol import add_cosignatures, demand_witnesses, read_cosignatures, read_size
-from glasslog_host.http_connection import gunzip
+from glasslog.crypto.checkpoint import Checkpoint, check_line, cosignature_v1_message, subtree_v1_message
+from glasslog.crypto.identity import TYPE_COSIGNATURE_V1, TYPE_SUBTREE_V1, Ed25519Key, MlDsa44Key, VerifierKey
+from glasslog.crypto.signed_note import Note, NoteLine
+from glasslog.trust import policy as policies
+from glasslog.trust.policy import Policy, select_validators
+from glasslog.trust.witness_protocol import add_cosignatures, demand_witnesses, read_cosignatures, read_size
+from glasslog_host.http.http_connection import gunzip
 from support.independent_policy import judge
 from support.small_log import ORIGIN, TIME, make_checkpoint, make_policy, make_validators, seed
 from system.fuzz.mutators import make_line_mutator

@@ -130,7 +130,7 @@ MUTANTS = (
     Mutant(
         "appends entries whose numbers do not follow",
         "L6",
-        (Edit("ledger.py", "if block.first != next_entry:", "if False:"),),
+        (Edit("ledger/ledger.py", "if block.first != next_entry:", "if False:"),),
         ("L6 ", "A2 "),
         lying(liars.OffChain, forker="misnumbering"),
         needs="a leader that names it",
@@ -138,13 +138,17 @@ MUTANTS = (
     Mutant(
         "counts authors, not blocks, in the seal",
         "L7",
-        (Edit("ledger.py", "membership.membership_hash, len(blocks))", "membership.membership_hash, len(tips))"),),
+        (
+            Edit(
+                "ledger/ledger.py", "membership.membership_hash, len(blocks))", "membership.membership_hash, len(tips))"
+            ),
+        ),
         ("L7 ", "A2 "),
     ),
     Mutant(
         "lets an author exceed its quota",
         "L8",
-        (Edit("ledger.py", "if sum(block.count for block in chain) > author.quota_entries:", "if False:"),),
+        (Edit("ledger/ledger.py", "if sum(block.count for block in chain) > author.quota_entries:", "if False:"),),
         ("failed",),
         test="tests/protocol/test_ledger.py::test_author_may_fill_its_quota_and_not_one_entry_more",
         needs="authors of the simulation write far less than their quota",

@@ -236,7 +236,7 @@ MUTANTS = (
     Mutant(
         "takes a block of another epoch",
         "Y14",
-        (Edit("block.py", "if header.epoch not in (None, term.epoch):", "if False:"),),
+        (Edit("ledger/block.py", "if header.epoch not in (None, term.epoch):", "if False:"),),
         ("failed",),
         test=RULES + "block_counts_in_its_own_epoch_only",
         needs="an author that sends old blocks again after two changes",
@@ -287,7 +287,7 @@ MUTANTS = (
     Mutant(
         "lets a network shrink to one validator",
         "L17",
-        (Edit("independence.py", "if len(following.validators) == 1 < len(self.validators):", "if False:"),),
+        (Edit("ledger/independence.py", "if len(following.validators) == 1 < len(self.validators):", "if False:"),),
         ("L17 ",),
         GROWTH,
     ),

@@ -236,7 +236,7 @@ MUTANTS = (
         "A15",
         (
             Edit(
-                "membership.py",
+                "ledger/membership.py",
                 "return validators - faults_tolerated(validators)",
                 "return validators - faults_tolerated(validators) - 1",
             ),
@@ -248,7 +248,7 @@ MUTANTS = (
         "A15",
         (
             Edit(
-                "membership.py",
+                "ledger/membership.py",
                 "return validators - faults_tolerated(validators)",
                 "return validators - faults_tolerated(validators) + 1",
             ),
@@ -261,7 +261,7 @@ MUTANTS = (
         "A15",
         (
             Edit(
-                "membership.py",
+                "ledger/membership.py",
                 "return validators - faults_tolerated(validators)",
                 "return 2 * faults_tolerated(validators) + 1",
             ),

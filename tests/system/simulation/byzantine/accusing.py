@@ -10,9 +10,9 @@ from collections.abc import Iterator
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
-from glasslog import codec
 from glasslog.consensus.messages import Message, Vote, VoteKind, vote_bytes
 from glasslog.consensus.wire import encode_message
+from glasslog.encoding import codec
 from system.simulation.byzantine.behaviour import Byzantine
 from system.simulation.suite import make_statement_entry, public_key, sign
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from glasslog.block_body import Block
 from glasslog.consensus.effects import PeerMessage
 from glasslog.consensus.messages import BlockBody, Message, SignedProposal, Vote, VoteKind, vote_bytes
 from glasslog.consensus.wire import decode_message, encode_message
 from glasslog.errors import DecodeError
+from glasslog.ledger.block_body import Block
 from system.simulation.suite import seal_block
 
 if TYPE_CHECKING:

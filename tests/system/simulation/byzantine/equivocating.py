@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from glasslog.consensus.messages import Message, Proposal, SignedProposal, VoteKind
 from glasslog.errors import AdmissionError
-from glasslog.ledger import HeightPosition, LedgerState, extend
+from glasslog.ledger.ledger import HeightPosition, LedgerState, extend
 from system.simulation.byzantine.behaviour import Byzantine
 
 VARIANTS = 3

@@ -10,7 +10,6 @@ from collections import deque
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
-from glasslog.block import Ref
 from glasslog.consensus.messages import (
     BlockBody,
     BlockRequest,
@@ -22,6 +21,7 @@ from glasslog.consensus.messages import (
     Status,
     VoteKind,
 )
+from glasslog.ledger.block import Ref
 from system.simulation.byzantine.behaviour import Byzantine
 from system.simulation.suite import QUOTA_ENTRIES, make_entries, seal_block
 

@@ -22,8 +22,8 @@ from glasslog.consensus.messages import (
     VoteKind,
 )
 from glasslog.consensus.wire import encode_certificate
-from glasslog.ledger import HeightPosition, extend
-from glasslog.membership import Membership
+from glasslog.ledger.ledger import HeightPosition, extend
+from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.approvals import Decision, Finality
 from system.simulation.byzantine.behaviour import Byzantine
 from system.simulation.suite import sign

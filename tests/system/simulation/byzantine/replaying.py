@@ -10,8 +10,8 @@ from collections import deque
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
-from glasslog import codec
 from glasslog.consensus.messages import Certificate, Message, Vote, VoteKind, vote_bytes
+from glasslog.encoding import codec
 from system.simulation.byzantine.behaviour import Byzantine
 from system.simulation.suite import public_key, sign
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from glasslog.block import Ref
 from glasslog.consensus.messages import BlockBody, Message, SignedProposal
+from glasslog.ledger.block import Ref
 from system.simulation.byzantine.equivocating import Equivocating
 from system.simulation.suite import make_entries
 

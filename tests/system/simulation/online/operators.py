@@ -11,7 +11,7 @@ from glasslog.consensus.closing_statement import ClosingStatement, find_tip
 from glasslog.consensus.effects import ApplyChange, EpochBegun
 from glasslog.consensus.messages import ApprovedChange
 from glasslog.consensus.reconfiguration_file import AdoptedProposal, ChangeFile
-from glasslog.membership import Membership
+from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.approvals import Approval, ChangeTerms, Decision, Stopped, approval_bytes
 from system.simulation.changes import ROUND, Institutes, Motion, Round
 from system.simulation.cluster import WALL_AT_START

@@ -9,10 +9,10 @@ from collections.abc import Callable
 from dataclasses import replace
 from hashlib import sha256
 
-from glasslog import codec
 from glasslog.consensus.effects import EpochBegun, FinalHeight, HandoverNote, OwnClosing, OwnVote, Record
-from glasslog.entry import Role
-from glasslog.membership import Membership
+from glasslog.encoding import codec
+from glasslog.ledger.entry import Role
+from glasslog.ledger.membership import Membership
 from system.simulation.invariants import Oracle
 from system.simulation.oracles.heights import Start, Subtrees, Worked, append_leaf, root_of
 from system.simulation.oracles.violation import Violation

@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from hashlib import sha256
 from itertools import pairwise
 
-from glasslog import codec
-from glasslog.block_body import Block
 from glasslog.consensus.messages import Proposal
+from glasslog.encoding import codec
+from glasslog.ledger.block_body import Block
 from system.simulation.oracles.violation import Violation
 from system.simulation.suite import GENESIS_TIME, QUOTA_BYTES, QUOTA_ENTRIES
 

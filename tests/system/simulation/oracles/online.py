@@ -8,11 +8,11 @@ from dataclasses import astuple, replace
 from functools import cached_property, reduce
 from hashlib import sha256
 
-from glasslog import codec
 from glasslog.consensus.effects import EpochBegun
 from glasslog.consensus.messages import ApprovedChange, ChangeSupport, Proposal, SignedProposal, Vote, VoteKind
 from glasslog.consensus.wire import decode_certificate, decode_proposal
-from glasslog.membership import Membership, read_members
+from glasslog.encoding import codec
+from glasslog.ledger.membership import Membership, read_members
 from glasslog.reconfiguration.approvals import Approval, ChangeTerms, Decision, Finality
 from glasslog.reconfiguration.messages import Change
 from system.simulation.invariants import Oracle

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from glasslog import codec
 from glasslog.consensus.effects import CosignIntent, PublishedNote
+from glasslog.encoding import codec
 from system.simulation.oracles.violation import Violation
 from system.simulation.oracles.witness import Witness
 from system.simulation.suite import public_key, verify

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from hashlib import sha256
 
-from glasslog import codec
 from glasslog.consensus.messages import Certificate, Proposal, VoteKind
+from glasslog.encoding import codec
 from system.simulation.suite import public_key, verify
 
 Signed = tuple[int, VoteKind, bytes]

@@ -1,0 +1,1 @@
+"""Store keys in files or PKCS#11 tokens, and sign membership requests and approvals with them."""

@@ -1,0 +1,334 @@
+"""Create and use governance keys in a PKCS#11 token, which also records their approvals (Y7).
+
+This module needs the ``pkcs11`` extra, so it is imported only when a token URI is given.
+"""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Generator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass, field
+from functools import cached_property
+from itertools import count
+from pathlib import Path
+from typing import Any, NoReturn
+
+import pkcs11
+from pkcs11.constants import Attribute, MechanismFlag, ObjectClass, TokenFlag
+from pkcs11.exceptions import (
+    MechanismInvalid,
+    PinExpired,
+    PinIncorrect,
+    PinInvalid,
+    PinLenRange,
+    PinLocked,
+    PKCS11Error,
+)
+from pkcs11.mechanisms import KeyType, Mechanism
+from pkcs11.types import PROTECTED_AUTH, Object, Session, SignMixin
+from pkcs11.types import Token as Device
+
+from glasslog.crypto.identity import ED25519_KEY_BYTES, verify_ed25519
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.keys.key_files import create_keys_folder
+from glasslog_host.keys.passphrases import find_pin
+from glasslog_host.keys.pkcs11_uri import OF_TOKEN, TokenUri
+from glasslog_host.shell_commands import join_words
+
+_CURVE = b"\x13\x0cedwards25519"  # its name in DER, as PKCS#11 3.0 has it
+_OCTETS = b"\x04\x20"  # of a DER octet string with 32 bytes, which some tokens put around the point
+_TRIAL = "glasslog-trial"  # a test message to sign and store; no protocol message starts with it
+_UNLOCK = "have the token's security officer set a new PIN"
+
+
+@dataclass(frozen=True, slots=True)
+class TokenKey:
+    """An Ed25519 key that stays in its token."""
+
+    token: Token
+    owner: str
+    public: bytes
+    private: Object = field(repr=False)
+
+    def sign(self, message: bytes) -> bytes:
+        """Return the 64-byte signature. Raises as ``Token.sign``."""
+        return self.token.sign(self, message)
+
+
+class Token:
+    """The PKCS#11 token that a URI selects. It logs in on first use and logs out on ``close``."""
+
+    def __init__(self, uri: TokenUri) -> None:
+        self.uri = uri
+        self.has_made_key = False
+        self._opened = ExitStack()
+
+    def __str__(self) -> str:
+        return f"the token {self._device.label}"
+
+    def close(self) -> None:
+        """Log out, ignoring errors from a token that was unplugged."""
+        with suppress(PKCS11Error):
+            self._opened.close()
+
+    @property
+    def approvals(self) -> Path | None:
+        """The folder for approval records, needed if the token cannot store data objects."""
+        return self.uri.path("x-approvals")
+
+    # --- keys ---------------------------------------------------------------------------------------
+
+    def take_key(self, owner: str, *, unlike: bytes | None = None) -> TokenKey:
+        """Return the key that the URI selects, creating it if necessary, and test now that it can sign.
+
+        Raises:
+            OperatingError: PKCS11-nn; PKCS11-10 if the URI selects ``unlike``, the old key that is being replaced.
+        """
+        if not self._selector:
+            step = f"give it a label: {self.uri.option({'object': 'governance'})}"
+            refuse("PKCS11-01", "the URI has no key label or id", step)
+        with self._token_errors():
+            self._try_record()
+            if not self._list(ObjectClass.PRIVATE_KEY, self._selector):
+                self._generate()
+            named = self._list(ObjectClass.PRIVATE_KEY, self._selector)
+            if len(named) > 1:
+                self._refuse_several(named, f"{len(named)} keys in {self} match the URI")
+            publics = self._read_public(named[0])
+            if len(publics) != 1:
+                fact = f"the key in {self} is not an Ed25519 key with exactly one public key of the same id"
+                refuse("PKCS11-07", fact, self._new_label())
+            if publics[0] == unlike:
+                refuse(
+                    "PKCS11-10",
+                    f"the URI selects the current governance key of {owner}, not a new key",
+                    self._new_label(),
+                )
+            key = TokenKey(self, owner, publics[0], named[0])
+        key.sign(_TRIAL.encode())
+        return key
+
+    def find_key(self, owners: Mapping[bytes | None, str]) -> TokenKey | None:
+        """Return the key that the URI selects and whose public half is in ``owners``; None if there is none.
+
+        Raises:
+            OperatingError: PKCS11-nn.
+        """
+        with self._token_errors():
+            named = self._list(ObjectClass.PRIVATE_KEY, self._selector)
+            if not named and not self._list(ObjectClass.PRIVATE_KEY, {}):
+                refuse(
+                    "PKCS11-05", f"{self} holds no key", "connect the token that has your key, and select it in the URI"
+                )
+            if not named:
+                refuse("PKCS11-05", f"no key in {self} matches the URI", self.suggest_all_keys())
+            pairs = [(public, private) for private in named for public in self._read_public(private)]
+            if not pairs:
+                fact = f"the URI selects no Ed25519 key with a public key of the same id in {self}"
+                refuse("PKCS11-07", fact, self.suggest_all_keys())
+            found = [TokenKey(self, owners[public], public, private) for public, private in pairs if public in owners]
+            if len(found) > 1:
+                whose = ", ".join(sorted({key.owner for key in found}))
+                fact = f"{len(found)} keys in {self} match the URI and may be the governance key of {whose}"
+                self._refuse_several([key.private for key in found], fact)
+        return next(iter(found), None)
+
+    def sign(self, key: TokenKey, message: bytes) -> bytes:
+        """Sign a message and verify the result, because tokens implement different variants of Ed25519.
+
+        Raises:
+            OperatingError: PKCS11-07 the key may not sign, or its signature is invalid; PKCS11-09.
+        """
+        with self._token_errors():
+            again = False
+            with suppress(PKCS11Error):  # not all tokens know this attribute
+                again = key.private[Attribute.ALWAYS_AUTHENTICATE]
+            if not isinstance(key.private, SignMixin):
+                refuse("PKCS11-07", f"{self} does not let this key sign", self._new_label())
+            signature = key.private.sign(message, mechanism=Mechanism.EDDSA, pin=self._pin if again else None)
+            if not verify_ed25519(key.public, message, signature):
+                fact = f"the signature from {self} does not verify under the key's public key"
+                refuse("PKCS11-07", fact, self._new_label())
+        return signature
+
+    @property
+    def _selector(self) -> dict[Attribute, Any]:
+        named = {Attribute.LABEL: self.uri.text("object"), Attribute.ID: self.uri.attributes.get("id")}
+        return {attribute: value for attribute, value in named.items() if value is not None}
+
+    def _list(self, kind: ObjectClass, selector: Mapping[Attribute, Any]) -> list[Object]:
+        return list(self._session.get_objects({Attribute.CLASS: kind, **selector}))
+
+    def _read_public(self, private: Object) -> list[bytes]:
+        """Return the Ed25519 public keys with a private key's id, narrowed by label if that is ambiguous."""
+        same = {Attribute.KEY_TYPE: KeyType.EC_EDWARDS, Attribute.ID: private[Attribute.ID]}
+        if private not in self._list(ObjectClass.PRIVATE_KEY, same):
+            return []
+        found = self._list(ObjectClass.PUBLIC_KEY, same)
+        if len(found) > 1 or not same[Attribute.ID]:
+            found = [key for key in found if key[Attribute.LABEL] == private[Attribute.LABEL]]
+        points: list[bytes] = [key[Attribute.EC_POINT] for key in found]
+        bare = [point if len(point) == ED25519_KEY_BYTES else point.removeprefix(_OCTETS) for point in points]
+        return sorted({point for point in bare if len(point) == ED25519_KEY_BYTES})
+
+    def _generate(self) -> None:
+        """Generate a non-extractable key that can only sign."""
+        random_ids = (secrets.token_bytes(2) for _ in count())  # some tokens take no longer id
+        free = (key_id for key_id in random_ids if not self._list(ObjectClass.PRIVATE_KEY, {Attribute.ID: key_id}))
+        try:
+            self._session.generate_keypair(
+                KeyType.EC_EDWARDS,
+                id=self.uri.attributes.get("id") or next(free),
+                label=self.uri.text("object"),
+                store=True,
+                capabilities=MechanismFlag.SIGN | MechanismFlag.VERIFY,
+                mechanism=Mechanism.EC_EDWARDS_KEY_PAIR_GEN,
+                public_template={Attribute.EC_PARAMS: _CURVE},
+                private_template={Attribute.SENSITIVE: True, Attribute.EXTRACTABLE: False},
+            )
+        except PKCS11Error as error:
+            step = "create an Ed25519 key with the token's own tool and select it, or use a token that supports Ed25519"
+            why = (
+                "the mechanism is not supported"
+                if isinstance(error, MechanismInvalid)
+                else f"it reports {_format_error(error)}"
+            )
+            raise OperatingError("PKCS11-09", f"{self} cannot create an Ed25519 key: {why}", step) from error
+        self.has_made_key = True
+
+    def _refuse_several(self, keys: Sequence[Object], fact: str) -> NoReturn:
+        names = [(key[Attribute.LABEL], key[Attribute.ID]) for key in keys]
+        options = [self.uri.option({"object": label, "id": id_}) for label, id_ in sorted(names) if id_]
+        if len(set(options)) < len(keys):
+            refuse("PKCS11-06", fact, "give each key its own id with the token's tool, and add id= to the URI")
+        refuse("PKCS11-06", fact, f"name one: {' or '.join(options)}")
+
+    def _new_label(self) -> str:
+        labels = (f"governance-{number}" for number in count(2))
+        free = next(label for label in labels if not self._list(ObjectClass.PRIVATE_KEY, {Attribute.LABEL: label}))
+        return f"for a new key, use a free label: {self.uri.option({'object': free, 'id': None})}"
+
+    def suggest_all_keys(self) -> str | None:
+        """Suggest a URI that selects all keys of the token; return None if it already does."""
+        option = self.uri.option({"object": None, "id": None})
+        return f"search all keys in the token: {option}" if self._selector else None
+
+    # --- approval records ---------------------------------------------------------------------------
+
+    def read_records(self, label: str) -> list[bytes]:
+        """Return the values of the data objects with this label. Raises as ``find_key``."""
+        with self._token_errors():
+            return [record[Attribute.VALUE] for record in self._list(ObjectClass.DATA, {Attribute.LABEL: label})]
+
+    def add_record(self, label: str, value: bytes) -> None:
+        """Store a data object and read it back. A token that cannot do so needs the ``approvals`` folder.
+
+        Raises:
+            OperatingError: PKCS11-08, or as ``find_key``.
+        """
+        why = "the record was missing when read back"
+        try:
+            self._store(label, value)
+        except PKCS11Error as error:
+            why = f"it reports {_format_error(error)}"
+        if self.approvals is None and value not in self.read_records(label):
+            option = self.uri.option({"x-approvals": str(Path("approvals").absolute())})
+            step = f"if it cannot store data, add a folder for the records, now and in every later command: {option}"
+            refuse("PKCS11-08", f"{self} cannot store the record of its key's approvals: {why}", step)
+
+    def _store(self, label: str, value: bytes) -> None:
+        kept = {Attribute.CLASS: ObjectClass.DATA, Attribute.TOKEN: True, Attribute.PRIVATE: True}
+        self._session.create_object({**kept, Attribute.LABEL: label, Attribute.VALUE: value})
+
+    def _try_record(self) -> None:
+        self._session  # noqa: B018 - logs in: before a folder is made
+        if self.approvals is not None:
+            create_keys_folder(self.approvals)
+            return
+        self.add_record(_TRIAL, _TRIAL.encode())
+        with suppress(PKCS11Error):  # if deleting is forbidden, the leftover is harmless
+            for record in self._list(ObjectClass.DATA, {Attribute.LABEL: _TRIAL}):
+                record.destroy()
+
+    # --- connecting to the token --------------------------------------------------------------------
+
+    @cached_property
+    def _device(self) -> Device:
+        module = str(self.uri.path("module-path"))
+        try:
+            library = pkcs11.lib(module)
+        except PKCS11Error as error:
+            if type(error) is PKCS11Error:  # a loader error; errors from the module itself have subclasses
+                why = _format_error(error).rpartition(f"{module}: ")[2]
+                raise OperatingError("PKCS11-02", f"{module} does not load as a PKCS#11 module: {why}") from error
+            step = "check that this user can read the module's configuration; see the vendor's manual"
+            raise OperatingError("PKCS11-02", f"{module} failed to initialise: {_format_error(error)}", step) from error
+        self._opened.callback(library.finalize)
+        with self._token_errors():
+            present = [device for device in library.get_tokens() if device.flags & TokenFlag.TOKEN_INITIALIZED]
+        selector = {name: text for name in OF_TOKEN if (text := self.uri.text(name)) is not None}
+        named = [device for device in present if selector.items() <= _describe(device).items()]
+        if len(named) == 1:
+            return named[0]
+        if not present:
+            look = join_words(["pkcs11-tool", "--module", module, "--list-slots"])
+            refuse("PKCS11-03", f"{module} finds no initialised token", f"connect the token, and look for it: {look}")
+        blank = dict.fromkeys(OF_TOKEN)
+        names = sorted((device.label, _describe(device)["serial"]) for device in named or present)
+        options = " or ".join(self.uri.option({**blank, "token": label, "serial": serial}) for label, serial in names)
+        if named:
+            refuse("PKCS11-03", f"{len(named)} tokens match the URI", f"name one: {options}")
+        raise OperatingError(
+            "PKCS11-03", "no token matches the URI", f"connect it, or select one that is present: {options}"
+        )
+
+    @cached_property
+    def _pin(self) -> str | None:
+        """The PIN, or None if it is entered on the token's own keypad."""
+        source = self.uri.path("pin-source")
+        if source is None and self._device.flags & TokenFlag.PROTECTED_AUTHENTICATION_PATH:
+            return None
+        pin = find_pin(source, f"{self}{self._warn()}")
+        if pin is None:
+            step = f"run this in a terminal, or put the PIN into a file: {self.uri.option({'pin-source': 'FILE'})}"
+            refuse("PKCS11-04", f"no PIN is available for {self}", step)
+        return pin
+
+    @cached_property
+    def _session(self) -> Session:
+        device = self._device
+        if device.flags & TokenFlag.USER_PIN_LOCKED:
+            refuse("PKCS11-04", f"the PIN of {self} is locked", _UNLOCK)
+        is_writable = not device.flags & TokenFlag.WRITE_PROTECTED
+        with self._token_errors():
+            return self._opened.enter_context(device.open(rw=is_writable, user_pin=self._pin or PROTECTED_AUTH))
+
+    def _warn(self) -> str:
+        is_last = self._device.slot.get_token().flags & TokenFlag.USER_PIN_FINAL_TRY
+        return " (one more wrong PIN locks it)" if is_last else ""
+
+    @contextmanager
+    def _token_errors(self) -> Generator[None]:
+        """Convert PKCS#11 errors to ``OperatingError``."""
+        try:
+            yield
+        except (PinIncorrect, PinInvalid, PinLenRange) as error:
+            raise OperatingError("PKCS11-04", f"wrong PIN for {self}{self._warn()}") from error
+        except PinLocked as error:
+            raise OperatingError("PKCS11-04", f"the PIN of {self} is locked", _UNLOCK) from error
+        except PinExpired as error:
+            raise OperatingError(
+                "PKCS11-04", f"the PIN of {self} has expired", "change the PIN with the token's tool"
+            ) from error
+        except PKCS11Error as error:
+            raise OperatingError("PKCS11-09", f"the token reports {_format_error(error)}") from error
+
+
+def _describe(device: Device) -> dict[str, str]:
+    values = device.label, device.manufacturer_id, device.model, device.serial.decode(errors="replace")
+    return dict(zip(OF_TOKEN, values, strict=True))
+
+
+def _format_error(error: PKCS11Error) -> str:
+    return str(error) or type(error).__name__

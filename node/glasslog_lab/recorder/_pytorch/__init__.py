@@ -1,0 +1,1 @@
+"""Observe a PyTorch training run: its models, optimizers, batches, devices and ranks."""

@@ -1,0 +1,250 @@
+"""Assess one model: trace its lineage, run the custody rules on it, and list missing information (Q5, Q10)."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, replace
+
+from glasslog.audit.report import Report, Verdict
+from glasslog.claims.assessment.compliance_profiles import Coverage, Requirement, RequirementResult, Requirements
+from glasslog.claims.assessment.lineage_pins import PinOfPart, list_lineage_pins
+from glasslog.claims.assessment.model_cards import Card, Notice, list_cards, list_notices
+from glasslog.claims.assessment.model_summary import Answer, answer_about
+from glasslog.claims.disputes.finding_descriptions import Examination, list_examinations
+from glasslog.claims.disputes.headline import Headline, decide_headline
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.run_segments import list_outputs, list_segments
+from glasslog.claims.index.typed_attestation import Claim, list_mentions
+from glasslog.claims.index.weight_derivations import derive_start, derives
+from glasslog.claims.index.weights_attribution import find_cited
+from glasslog.claims.lineage.lineage import Lineage, Node, follow, trace
+from glasslog.claims.lineage.lineage_parts import PartKind
+from glasslog.claims.lineage.usage_terms import Terms, list_terms
+from glasslog.claims.rules.rule_engine import Case
+from glasslog.claims.rules.verdicts import ClaimsResult, Judgement, check_cases
+from glasslog.claims.verdict.release_status import ReleaseStatus, list_statuses
+from glasslog.ledger.timestamps import Date, day_of
+from glasslog.predicates.base import Predicate
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.evaluation import Evaluation
+from glasslog.predicates.examiner_results import Replay
+from glasslog.predicates.field_types import HEAD, STATEMENT
+from glasslog.predicates.model import Model
+from glasslog.predicates.release import Release
+from glasslog.predicates.training import TrainingRun
+from glasslog.predicates.usage_terms_and_reports import Rights
+
+_REPEATED = ("publisher", "claims", "contested", "publishers", "unweighed")  # fields of the lineage, also at the top
+
+
+@dataclass(frozen=True, slots=True)
+class Assessment:
+    """The assessment of one author's claim on a model, at log size ``size`` and block time ``now`` (ms)."""
+
+    root: bytes
+    size: int
+    now: int
+    lineage: Lineage
+    terms: Mapping[bytes, Terms]
+    judgement: Judgement
+    answers: tuple[Answer, ...]
+    documented: tuple[tuple[Requirement, RequirementResult], ...]
+    concerned: frozenset[int]
+    examinations: tuple[Examination, ...] = ()
+    cards: tuple[Card, ...] = ()
+    notices: tuple[Notice, ...] = ()
+    statuses: tuple[ReleaseStatus, ...] = ()
+    pins: tuple[PinOfPart, ...] = ()
+    headline: Headline | None = None
+
+    @property
+    def indices(self) -> tuple[int, ...]:
+        """The sorted log indices of all attestations that were checked or are named in a rule violation."""
+        failures = {
+            index for result in self.judgement.results for instance in result.kept for index in instance.indices
+        }
+        statuses = [*self.statuses, *(each.status for each in self.pins)]
+        causes = {index for status in statuses for objection in status.objections for index in objection.indices}
+        causes |= {each.pin.index for each in self.pins}
+        causes |= {index for point in (self.headline.points if self.headline else ()) for index in point.indices}
+        return tuple(sorted(self.concerned | failures | causes | {test.index for test in self.examinations}))
+
+    @property
+    def date(self) -> Date:
+        """The date of the last consensus height that the assessment covers."""
+        return self.judgement.report.date(self.size - 1, self.now)
+
+    @property
+    def cautions(self) -> list[str]:
+        """The cautions about the epochs of the attestations that were used, and of the assessment's last height."""
+        return self.judgement.report.labels.cautions([*self.indices, self.size - 1])
+
+    @property
+    def known(self) -> bool:
+        """Whether the log has a claim on these weights. A pin is none."""
+        return bool(self.lineage.indices)
+
+    @property
+    def result(self) -> ClaimsResult:
+        """Whether the claim is consistent, contradictory, incomplete or contested."""
+        return self.judgement.result
+
+    @property
+    def status(self) -> int:
+        """The exit status: 1 for a contradiction, 2 for a partial log, 3 if incomplete, contested or unconfirmed."""
+        judgement = self.judgement
+        if judgement.report.is_partial:
+            return judgement.report.status
+        if judgement.ledger is Verdict.BROKEN or self.result is ClaimsResult.CONTRADICTORY:
+            return 1
+        return 0 if judgement.ledger is Verdict.INTACT and self.result is ClaimsResult.CONSISTENT else 3
+
+    def to_value(self) -> dict[str, object]:
+        """Return the assessment as a JSON object for reports."""
+        lineage = self.lineage.to_value(self.judgement.report.date)
+        return {
+            "content_root": self.root.hex(),
+            "size": self.size,
+            "as_of": day_of(self.now),
+            **self.date.to_value(),
+            **self.judgement.report.labels.to_value([*self.indices, self.size - 1]),
+            "known": self.known,
+            "status": self.status,
+            "headline": None if self.headline is None else self.headline.to_value(),
+            "release_status": [status.to_value() for status in self.statuses],
+            "pins": [each.to_value(self.judgement.report.date) for each in self.pins],
+            "answers": [answer.to_value() for answer in self.answers],
+            "lineage": lineage,
+            "examinations": [test.to_value() for test in self.examinations],
+            "terms": {digest.hex(): terms.to_value() for digest, terms in self.terms.items()},
+            "requirements": [
+                {
+                    "requirement": requirement.name,
+                    "asks": requirement.asks,
+                    "cites": requirement.cites,
+                    "answer": answer.coverage.value,
+                    "indices": list(answer.indices),
+                    "note": answer.note or None,
+                }
+                for requirement, answer in self.documented
+            ],
+            **self.judgement.to_value(),
+            **{name: lineage[name] for name in _REPEATED if name in lineage},
+            "contested_weights": [self.root.hex()] if self.lineage.conflicts else [],
+            "dates": self.judgement.list_dates(self.indices),
+        }
+
+
+def assess(
+    claims: Claims,
+    report: Report,
+    root: bytes,
+    profile: Requirements = (),
+    *,
+    publisher: str | None = None,
+    files: Collection[bytes] = (),
+) -> Assessment:
+    """Trace one author's claim on a model, run all custody rules on it, and check a compliance profile.
+
+    Without ``publisher`` the earliest claim is used, and contested weights make the result *contested*. Other
+    publishers than the assessed and the cited ones count only if the view ``claims`` is ``trusting`` them (PB11).
+    ``files`` are the SHA-256 digests of the weights files, which find the pins of repositories with several models.
+
+    Raises:
+        ProtocolError: as ``trace``.
+    """
+    claims = claims.effective()
+    lineage = trace(claims, root, publisher=publisher)
+    claims = claims.trusting([lineage.publisher or ""])
+    own = claims.by(lineage.publisher or "")
+    cases = _list_cases(own, report, lineage)
+    documented = tuple((requirement, requirement.check(own, lineage)) for requirement in profile)
+    judgement = replace(
+        check_cases(claims, report, cases),
+        contested=(root,) if publisher is None and lineage.conflicts else (),
+        has_gaps=bool(lineage.missing) or any(answer.coverage is Coverage.MISSING for _, answer in documented),
+    )
+    examinations, terms = tuple(list_examinations(claims, lineage)), list_terms(claims, lineage)
+    pins = tuple(list_lineage_pins(claims, lineage, files, publisher))
+    answers = answer_about(claims, report, lineage, examinations, pins)
+    concerned = _list_concerned(claims, lineage, cases)
+    assessment = Assessment(
+        root,
+        claims.size,
+        claims.now,
+        lineage,
+        terms,
+        judgement,
+        answers,
+        documented,
+        concerned,
+        examinations,
+        pins=pins,
+    )
+    if len(answers) == 1:  # the weights are unknown or only pinned, or the log is broken or partial
+        return assessment
+    statuses = list_statuses(claims, lineage.publisher or "", root)
+    headline = None if lineage.publisher is None else decide_headline(claims, lineage.publisher, root, report.date)
+    discounted = frozenset(headline.discounted if headline else ())
+    return replace(
+        assessment,
+        headline=headline,
+        cards=list_cards(claims, lineage, terms, examinations, discounted),
+        notices=list_notices(claims, lineage, examinations, statuses, discounted),
+        statuses=tuple(statuses),
+    )
+
+
+def _list_cases(own: Claims, report: Report, lineage: Lineage) -> list[Case]:
+    """Return the sets of attestations to check: the publisher's in the lineage, and each cited author's (Q6)."""
+    scopes: dict[tuple[str | None, int | None], tuple[dict[int, Claim[Predicate]], ...]] = {}
+    logged = follow(own.logged, lineage.root) if own.has_errors else None
+    for traced in filter(None, (lineage, logged)):
+        for node, view in traced.cited:
+            scope, history = scopes.setdefault((view.author, view.before), ({}, {}))
+            found = {claim.index: claim for claim in _list_about(view, node, traced)}
+            history |= found
+            scope |= found if traced is lineage else {}
+    return [
+        Case(own.everyone.by(*key), report, *([found[index] for index in sorted(found)] for found in groups))
+        for key, groups in scopes.items()
+        if groups[1]
+    ]
+
+
+def _list_about(view: Claims, node: Node, lineage: Lineage) -> Iterator[Claim[Predicate]]:
+    """Yield one author's attestations about a lineage node, and those linked to them by id.
+
+    Attestations of the node's other uses are omitted.
+    """
+    algorithm = node.kind.algorithm
+    for claim in (*view.about(algorithm, node.digest), *view.mentioning(Rights, algorithm, node.digest)):
+        named = (
+            view.by_id(mention.digest) for mention in list_mentions(claim.predicate) if mention.algorithm == STATEMENT
+        )
+        yield claim
+        for other in (*view.naming(STATEMENT, claim.id), *named):
+            if other is not None and not isinstance(other.predicate, Model | Dataset | TrainingRun | Release):
+                yield other
+        for reference in claim.predicate.evaluations if isinstance(claim.predicate, Release) else ():
+            yield from filter(None, [find_cited(view, claim, Evaluation, reference)])
+    for run in view.of(TrainingRun, HEAD, node.digest) if node.kind is PartKind.RUN else ():
+        yield from list_segments(view, run)
+        output = derives(view, list_outputs(view, run), lineage.root, authors={run.author})
+        for path in filter(None, (derive_start(view, run), output)):
+            yield from filter(None, map(view.at, path.indices))
+
+
+def _list_concerned(claims: Claims, lineage: Lineage, cases: list[Case]) -> frozenset[int]:
+    """Return the log indices of all attestations that were checked or are displayed, by any author."""
+    found = {*lineage.indices, *(claim.index for case in cases for claim in case.scope or ())}
+    for digest, node in lineage.nodes.items():
+        algorithm = node.kind.algorithm
+        found.update(claim.index for claim in claims.about(algorithm, digest))
+        found.update(claim.index for kind in (Rights, Replay) for claim in claims.mentioning(kind, algorithm, digest))
+    found.update(withdrawal.index for node, _ in lineage.cited for withdrawal in node.withdrawals)
+    found.update(withdrawal.index for claimant in lineage.claimants for withdrawal in claimant.withdrawals)
+    found.update(attested.withdrawal.index for attested in lineage.withdrawn if attested.withdrawal is not None)
+    found.update(filter(None, (attested.claim.disowned_at for attested in lineage.withdrawn)))
+    found.update(filter(None, (node.disowned_at for node in lineage.nodes.values())))
+    return frozenset(found)

@@ -1,0 +1,165 @@
+"""Find the breaks in a model's training runs, and decide whether a replay accounts for its weights (DS5, DS6).
+
+The explorer's ``claims/replay-coverage.ts`` decides the same.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Literal, TypeAlias, cast
+
+from glasslog.claims.disputes.result_weighing import WeighedFinding, Weight
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.run_segments import is_closed, list_segments
+from glasslog.claims.index.typed_attestation import Claim, digest_of
+from glasslog.claims.lineage.declared_bases import LoggedWork, are_related, list_weight_links
+from glasslog.predicates.examiner_results import Replay, ReplayedSegment
+from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
+from glasslog.predicates.model import Model
+from glasslog.predicates.training import Seam, TrainingRun, TrainingSegment
+
+Shortfall: TypeAlias = Literal["partial", "inexact", "gap", "start", "end", "data", "base"]
+
+
+@dataclass(frozen=True, slots=True)
+class RecordedRun:
+    """A run that led to the model, with its segments by number and the base that it declares.
+
+    ``logged`` also has the segments that were withdrawn as errors, because a withdrawal must not hide a gap.
+    """
+
+    claim: Claim[TrainingRun]
+    segments: Sequence[Claim[TrainingSegment]]
+    logged: Sequence[Claim[TrainingSegment]]
+    base: LoggedWork | None
+
+    @property
+    def gaps(self) -> list[tuple[Claim[TrainingSegment], Seam]]:
+        """The gaps that the recorder declared."""
+        return [(segment, seam) for segment in self.logged for seam in segment.predicate.seams if seam.kind == "gap"]
+
+    @property
+    def unlinked(self) -> Claim[TrainingSegment] | None:
+        """The first segment that does not continue the one before it in the log."""
+        head = self.claim.digest(HEAD)
+        for number, segment in enumerate(self.segments, 1):
+            if segment.predicate.number != number or digest_of(segment.predicate.previous_head, HEAD) != head:
+                return segment
+            head = digest_of(segment.predicate.head, HEAD)
+        return None
+
+    @property
+    def outputs(self) -> set[bytes | None]:
+        """The content roots at the ends of the segments, which a replay reproduces."""
+        return {digest_of(segment.predicate.params_root, TENSORS) for segment in self.segments} - {None}
+
+
+def list_recorded_runs(own: Claims, root: bytes) -> list[RecordedRun]:
+    """Return the runs that an author names for a model and for its own earlier models in the lineage, nearest first."""
+    links, runs = list_weight_links(own, root), dict[bytes, RecordedRun]()
+    links += list_weight_links(own.logged, root) if own.has_errors else []
+    parents = {link.by.index: link for link in reversed(links) if link.source.kind is Model}
+    for link in links:
+        if link.source.kind is TrainingRun and link.by.author == own.author and link.source.digest not in runs:
+            run = cast("Claim[TrainingRun]", link.source.attestations[0])
+            base = LoggedWork.of_base(parents[run.index]) if run.index in parents else None
+            segments = list_segments(own.everyone, run)
+            logged = list_segments(own.everyone.logged, run) if own.has_errors else segments
+            runs[link.source.digest] = RecordedRun(run, segments, logged, base)
+    return list(runs.values())
+
+
+def count_reproduced(run: RecordedRun, replay: Replay) -> int:
+    """Return the number of distinct segments that a replay ran to their end."""
+    return len(_list_heads(run, [each for each in replay.sampled if each.outcome != "unable"]))
+
+
+def _list_heads(run: RecordedRun, sampled: Sequence[ReplayedSegment]) -> set[bytes | None]:
+    """Return the heads of replayed segments. A publisher's segments are cited by their envelopes instead (PB10)."""
+    heads = {segment.envelope: digest_of(segment.predicate.head, HEAD) for segment in run.segments if segment.envelope}
+    cited = [digest_of(each.segment, HEAD) or digest_of(each.segment, STATEMENT) or b"" for each in sampled]
+    return {heads.get(digest, digest) for digest in cited}
+
+
+def find_shortfall(
+    own: Claims, root: bytes, run: RecordedRun, claim: Claim[Replay], accusations: Sequence[WeighedFinding]
+) -> Shortfall | None:
+    """Return the first reason why a successful replay does not account for the weights; None if it does."""
+    replay = claim.predicate
+    # The examiner compared the journal with the log as it was then, and not with a later correction.
+    was_logged = all(entry.index < claim.index for entry in (run.claim, *run.segments))
+    used = {digest_of(each, RECORDS) for each in replay.data_roots}
+    declared = {digest_of(each, RECORDS) for each in run.claim.predicate.datasets} - {None}
+    conditions: dict[Shortfall, bool] = {
+        "gap": is_closed(run.segments) and not run.gaps and run.unlinked is None,
+        "partial": was_logged and _is_complete(run, replay),
+        "inexact": replay.worst_outcome == "exact",
+        "start": _starts_at_base(own, run),
+        "end": root in run.outputs or _is_converted_output(own, root, run),
+        "data": bool(replay.batches) and bool(used) and used <= declared,
+        "base": _has_outside_base(own, run, accusations),
+    }
+    return next((shortfall for shortfall, is_met in conditions.items() if not is_met), None)
+
+
+def relies_on_conversion(root: bytes, run: RecordedRun) -> bool:
+    """Return whether the run's first or last state is tied to a model only by the author's own attestation."""
+    initial = digest_of(run.claim.predicate.initial_weights, TENSORS)
+    return root not in run.outputs or run.base is None or initial != run.base.digest
+
+
+def _is_complete(run: RecordedRun, replay: Replay) -> bool:
+    logged = {digest_of(segment.predicate.head, HEAD) for segment in run.segments}
+    sampled = _list_heads(run, replay.sampled)
+    is_same_run = replay.segments == len(run.segments) and sampled <= logged
+    return is_same_run and len(sampled) >= (replay.eligible or replay.segments)
+
+
+def _starts_at_base(own: Claims, run: RecordedRun) -> bool:
+    initial = digest_of(run.claim.predicate.initial_weights, TENSORS)
+    if run.base is None or initial is None:
+        return False
+    # A run may add an adapter or a head, but most of its initial weights must come from the base (Q15).
+    return initial == run.base.digest or any(
+        _list_checked_sources(state) == {run.base.digest} and 2 * _count_new(state) <= (state.parameters or 0)
+        for state in (claim.predicate for claim in own.by(run.claim.author).of(Model, TENSORS, initial))
+    )
+
+
+def _is_converted_output(own: Claims, root: bytes, run: RecordedRun) -> bool:
+    outputs = run.outputs
+    allowed = outputs | ({run.base.digest} if run.base else set[bytes]())  # an adapter is merged into its base
+    for model in own.of(Model, TENSORS, root):
+        sources = _list_checked_sources(model.predicate)
+        if sources & outputs and sources <= allowed and not _count_new(model.predicate):
+            return True
+    return False
+
+
+def _list_checked_sources(model: Model) -> set[bytes | None]:
+    derivation = model.derivation
+    if derivation is None or derivation.checked == "no":
+        return set()
+    return {digest_of(source, TENSORS) for source in derivation.sources}
+
+
+def _count_new(model: Model) -> int:
+    return 0 if model.derivation is None else model.derivation.new_parameters
+
+
+def _has_outside_base(own: Claims, run: RecordedRun, accusations: Sequence[WeighedFinding]) -> bool:
+    """Return whether the base rests on more than the author's word. One step from copied weights replays exactly."""
+    base = run.base
+    if base is None:
+        return False
+    if common := {each.digest for finding in accusations for each in finding.common_bases}:
+        return base.digest in common
+    # Anybody can upload a copy to the Hub. So once an examiner has seen a resemblance, it must have measured the base.
+    compared = [each.claim.predicate for each in accusations if each.is_fingerprint and each.weight is not Weight.PARTY]
+    if compared and base.digest not in {digest_of(model, TENSORS) for each in compared for model in each.evidence}:
+        return False
+    if base.hub is not None:
+        return True
+    entry = base.entry
+    return entry is not None and entry.credit is None and not are_related(own, entry.author, own.author or "")

@@ -1,0 +1,69 @@
+"""Cache the results that take many attestations to compute, so that a flood of them is not read again for each one."""
+
+from __future__ import annotations
+
+from collections import Counter, OrderedDict
+from collections.abc import Callable, Hashable
+from typing import NamedTuple, TypeVar, cast
+
+from glasslog.claims.index.claim_store import WHOLE_LOG, StoreQuery
+
+_T = TypeVar("_T")
+COSTLY_READS = 16  # a cheaper result is computed again
+_RECENT_MAX = 64
+_REPEATS_MAX = 4  # then a result is kept for good, because interleaved floods would defeat a cache of any fixed size
+_COUNTED_MAX = 1 << 18
+_QUERIES_MAX = 256  # of one result; every check that uses the result would have to save them all
+
+
+class _Cached(NamedTuple):
+    value: object
+    reads: int
+    queries: set[StoreQuery]
+
+
+class ResultCache:
+    """The cache that all views of a log's attestations share.
+
+    ``reads`` counts the attestations read, and ``queries`` are those that a ``RecordingStore`` has answered. A cached
+    result adds to both what its computation added, so a caller can tell what its own result depends on.
+    """
+
+    def __init__(self) -> None:
+        self.reads = 0
+        self.queries = set[StoreQuery]()
+        self._recent = OrderedDict[Hashable, _Cached]()
+        self._lasting = dict[Hashable, _Cached]()
+        self._computed = Counter[int]()
+
+    def clear(self) -> None:
+        """Forget all results."""
+        for table in (self._recent, self._lasting, self._computed):
+            table.clear()
+
+    def get(self, key: Hashable, compute: Callable[..., _T], *arguments: object) -> _T:
+        """Return the result with this key, computing it if necessary."""
+        if key in self._recent:
+            self._recent.move_to_end(key)
+        if (cached := self._recent.get(key) or self._lasting.get(key)) is not None:
+            self.reads += cached.reads
+            self.queries |= cached.queries
+            return cast("_T", cached.value)
+        earlier_reads, outer = self.reads, self.queries
+        self.queries = queries = set[StoreQuery]()
+        try:
+            value = compute(*arguments)
+        finally:
+            outer |= queries
+            self.queries = outer
+        if (reads := self.reads - earlier_reads) >= COSTLY_READS:
+            self._keep(key, _Cached(value, reads, queries if len(queries) <= _QUERIES_MAX else {WHOLE_LOG}))
+        return value
+
+    def _keep(self, key: Hashable, cached: _Cached) -> None:
+        if len(self._computed) >= _COUNTED_MAX:
+            self._computed.clear()
+        self._computed[hash(key)] += 1
+        (self._lasting if self._computed[hash(key)] > _REPEATS_MAX else self._recent)[key] = cached
+        if len(self._recent) > _RECENT_MAX:
+            self._recent.popitem(last=False)

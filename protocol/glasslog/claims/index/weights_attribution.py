@@ -1,0 +1,316 @@
+"""Attribute weights to the authors that claim them, and resolve references between attestations (Q5, Q6).
+
+Weights and datasets have no owner in the log. Each author's attestations of a digest are that author's claim, and a
+reference is resolved from the citing author's side.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from enum import Enum
+from typing import Any, Generic, TypeVar, cast
+
+from glasslog.claims.index.attestation_index import Claims, cached, extend_view
+from glasslog.claims.index.run_segments import find_runs, is_first_state, list_outputs
+from glasslog.claims.index.typed_attestation import Claim, P, P_co, digest_of
+from glasslog.claims.index.withdrawals import list_all_withdrawals
+from glasslog.predicates.base import Predicate
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Resource
+from glasslog.predicates.model import Model, PinnedBase, read_pin
+from glasslog.predicates.release import Release
+from glasslog.predicates.training import TrainingRun, TrainingSegment
+from glasslog.predicates.withdrawal import Withdrawal
+
+Work = TypeVar("Work", bound=Model | Dataset | TrainingRun)
+ALGORITHMS: dict[type[Predicate], str] = {Model: TENSORS, Dataset: RECORDS, TrainingRun: HEAD}
+
+
+class Basis(Enum):
+    """How a reference was matched to an attestation, such as by id or by digest, in order of precedence."""
+
+    ID = "id"  # it carries the attestation's id
+    OWN = "own"  # the citing author attests the digest itself
+    PIN = "pin"  # the citing author has a Hub reference to the digest (Q13)
+    DIGEST = "digest"  # exactly one other author had attested the digest: matched, not cited
+    AMBIGUOUS = "ambiguous"  # several other authors had attested the digest
+    NONE = "none"
+
+
+@dataclass(frozen=True, slots=True)
+class Candidate(Generic[P_co]):
+    """One author's attestations that a reference may point to. ``view`` is the log as it counts for the citer."""
+
+    view: Claims
+    digest: bytes
+    attestations: tuple[Claim[P_co], ...]
+
+    @property
+    def author(self) -> str:
+        """The author of the attestations."""
+        return self.attestations[0].author
+
+
+@dataclass(frozen=True, slots=True)
+class Resolution(Generic[P_co]):
+    """The target of a reference. ``candidates`` has one entry for each possible author, in log order.
+
+    ``binds`` is true if the author is unambiguous. Only then do that author's attestations count against the citing
+    author.
+    """
+
+    digest: bytes | None
+    basis: Basis
+    candidates: tuple[Candidate[P_co], ...] = ()
+    binds: bool = False
+    pin: PinnedBase | None = None
+
+    @property
+    def attestation(self) -> Claim[P_co] | None:
+        """The cited or matched attestation; None if there is none, or if the reference is ambiguous."""
+        return self.candidates[0].attestations[0] if self.candidates and self.basis is not Basis.AMBIGUOUS else None
+
+
+def resolve(claims: Claims, by: Claim[Predicate], kind: type[Work], reference: object) -> Resolution[Work]:
+    """Resolve a reference from the attestation ``by`` to a model, dataset or run (Q6).
+
+    Other authors' attestations count only if logged before ``by``, so that nothing they log later changes the result.
+    """
+    algorithm, own, earlier = ALGORITHMS[kind], claims.by(by.author), claims.by(None, by.index)
+    digest, identifier = digest_of(reference, algorithm), digest_of(reference, STATEMENT)
+    pin = read_pin(reference) if kind is Model and isinstance(reference, Resource) else None
+    for view in (own, earlier) if identifier is not None else ():
+        entries = [entry for entry in view.logged.entries_of(identifier) if isinstance(entry.predicate, kind)]
+        roots = entries[0].identities(algorithm) if entries else []
+        if roots and digest in (None, *roots):
+            digest = digest or roots[0]
+            counted = {entry.index for entry in entries if view.counts(entry)}
+            authors = {entry.author for entry in entries} - {
+                entry.author for entry in entries if entry.index in counted
+            }
+            works = cast("list[Claim[Work]]", entries)
+            if authors:
+                works = view.trusting(entry.author for entry in entries).of(kind, algorithm, digest)
+            found = [  # the correction of an attestation that was withdrawn as an error takes its place
+                work for work in works if work.index in counted or work.author in authors
+            ]
+            candidates = _group(view, digest, found)
+            if candidates:
+                return Resolution(digest, Basis.ID, candidates, len(candidates) == 1, pin)
+            break
+    if digest is None:
+        return Resolution(None, Basis.NONE)
+    if candidates := _find_candidates(own, kind, digest, by):
+        return Resolution(digest, Basis.OWN, candidates, binds=True, pin=pin)
+    if kind is Model and (pin is not None or own.find_pin(by.author, digest) is not None):
+        return Resolution(digest, Basis.PIN, pin=pin)
+    candidates = tuple(each for each in _find_candidates(earlier, kind, digest, by) if each.author != by.author)
+    basis = Basis.NONE if not candidates else Basis.DIGEST if len(candidates) == 1 else Basis.AMBIGUOUS
+    return Resolution(digest, basis, candidates)
+
+
+def _find_candidates(view: Claims, kind: type[Work], digest: bytes, by: Claim[Predicate]) -> tuple[Candidate[Any], ...]:
+    """Return each author's attestations of a digest, except ``by``."""
+    found: list[Candidate[Any]] = []
+    for each in _group_works(extend_view(view, kind, ALGORITHMS[kind], digest), kind, digest):
+        works = each.attestations
+        if view.before is not None:
+            works = works[: bisect_left(works, view.before, key=lambda work: work.index)]
+        if isinstance(by.predicate, kind) and digest in by.identities(ALGORITHMS[kind]):
+            works = tuple(work for work in works if work.index != by.index)
+        if works:
+            found.append(Candidate(view.by(each.author), digest, works))
+    if kind is TrainingRun and not found:  # a run can also be named by the head of one of its segments
+        heads = dict.fromkeys((run.author, run.digest(HEAD)) for run in find_runs(view, digest))
+        copies = (view.by(author).of(kind, HEAD, head) for author, head in heads)
+        return _group(view, digest, (run for runs in copies for run in runs if run.index != by.index))
+    return tuple(found)
+
+
+@cached
+def _group_works(view: Claims, kind: type[Predicate], digest: bytes) -> Sequence[Candidate[Predicate]]:
+    works = view.of(kind, ALGORITHMS[kind], digest)
+    return _group(view, digest, (work for work in works if is_searchable(digest, work)))
+
+
+def is_searchable(digest: bytes, work: Claim[Predicate]) -> bool:
+    """Return False for the files digest of several files. No search finds that, so it must resolve nowhere (VD1)."""
+    return not isinstance(work.predicate, Model | Release) or digest in (
+        *work.digests(TENSORS),
+        *work.digests("sha256"),
+    )
+
+
+def _group(view: Claims, digest: bytes, works: Iterable[Claim[P]]) -> tuple[Candidate[P], ...]:
+    by_author: dict[str, list[Claim[P]]] = {}
+    for work in works:
+        by_author.setdefault(work.author, []).append(work)
+    return tuple(Candidate(view.by(author), digest, tuple(found)) for author, found in by_author.items())
+
+
+def find_cited(claims: Claims, by: Claim[Predicate], kind: type[P], reference: object) -> Claim[P] | None:
+    """Return the attestation that ``by`` cites by id: its own author's copy if there is one, else the earliest.
+
+    Another author's withdrawal counts only if it was logged before the citation.
+    """
+    identifier, own = digest_of(reference, STATEMENT), claims.by(by.author)
+    if own.logged.by_id(identifier) is not None:
+        return own.stated(kind, identifier)
+    for entry in claims.by(None).logged.entries_of(identifier):
+        found = claims.by(entry.author, max(by.index, entry.index + 1)).stated(kind, identifier)
+        if found is not None:
+            return found
+    return None
+
+
+def list_run_references(
+    own: Claims, root: bytes, releases: Iterable[Claim[Release]] | None = None
+) -> list[tuple[object, Claim[Predicate]]]:
+    """Return one author's references to runs that produced the weights, each with the attestation that makes it.
+
+    That attestation is a segment, a release, or a model whose recorded state the run reached.
+    """
+    named: list[tuple[object, Claim[Predicate]]] = [
+        (seg.predicate.run, seg) for seg in own.of(TrainingSegment, TENSORS, root)
+    ]
+    releases = own.of(Release, TENSORS, root) if releases is None else releases
+    named += [(run, release) for release in releases for run in release.predicate.runs]
+    for model in own.of(Model, TENSORS, root):
+        for state in model.predicate.recorded:
+            runs = own.of(TrainingRun, HEAD, digest_of(state.run, HEAD)) if state.step else []
+            if any(digest_of(state.params_root, TENSORS) in list_outputs(own, run) for run in runs):
+                named.append((state.run, model))
+    return named
+
+
+@cached
+def list_producing_runs(own: Claims, root: bytes) -> Sequence[tuple[Resolution[TrainingRun], Claim[Predicate]]]:
+    """Return the runs that, according to one author, produced the weights, each with the attestation that says so.
+
+    Only a release can name another author's run.
+    """
+    found: dict[bytes | None, tuple[Resolution[TrainingRun], Claim[Predicate]]] = {}
+    releases = list[Claim[Release]]()
+    for alike in _group_by_runs(own.everyone.by(own.author).logged, root):  # cached for views of any length
+        for release in filter(own.counts, alike):
+            releases.append(release)
+            if all(resolve(own, release, TrainingRun, run).binds for run in release.predicate.runs):
+                break  # the later ones add no run
+    for reference, by in list_run_references(own, root, sorted(releases, key=lambda release: release.index)):
+        run = resolve(own, by, TrainingRun, reference)
+        if run.candidates and (isinstance(by.predicate, Release) or run.candidates[0].author == by.author):
+            found.setdefault(run.candidates[0].attestations[0].digest(HEAD), (run, by))
+    return list(found.values())
+
+
+@cached
+def _group_by_runs(own: Claims, root: bytes) -> Sequence[Sequence[Claim[Release]]]:
+    groups: dict[object, list[Claim[Release]]] = {}
+    for release in own.of(Release, TENSORS, root):
+        runs = tuple((digest_of(run, HEAD), digest_of(run, STATEMENT)) for run in release.predicate.runs)
+        groups.setdefault((release.author, runs), []).append(release)
+    return list(groups.values())
+
+
+# --- competing claims on the same weights ---
+
+
+@dataclass(frozen=True, slots=True)
+class Claimant:
+    """One author's claim on a set of weights: its valid model and release attestations, in log order.
+
+    ``runs`` are the author's own runs that produced the weights. ``first`` is its earliest attestation, even if
+    withdrawn as an error, so that a correction does not lose priority.
+    """
+
+    author: str
+    models: tuple[Claim[Model], ...]
+    releases: tuple[Claim[Release], ...]
+    runs: tuple[Claim[TrainingRun], ...]
+    withdrawals: tuple[Claim[Withdrawal], ...]
+    first: Claim[Model] | Claim[Release]
+
+    @property
+    def name(self) -> str:
+        """The author's name for the weights."""
+        return self.models[0].predicate.name if self.models else self.releases[0].subjects[0].called
+
+    @property
+    def licences(self) -> tuple[str, ...]:
+        """The distinct licences that the author declares."""
+        return tuple(dict.fromkeys(claim.predicate.license for claim in self._attestations if claim.predicate.license))
+
+    @property
+    def bases(self) -> list[tuple[str, Resource]]:
+        """The declared base models, as pairs of relation (such as ``finetune``) and reference."""
+        return [
+            (m.predicate.base_model_relation or "base", base) for m in self.models for base in m.predicate.base_model
+        ]
+
+    @property
+    def _attestations(self) -> list[Claim[Model] | Claim[Release]]:
+        found: list[Claim[Model] | Claim[Release]] = [*self.models, *self.releases]
+        return sorted(found, key=lambda claim: claim.index)
+
+
+def list_claimants(claims: Claims, root: bytes) -> list[Claimant]:
+    """Return each author's claim on a content root, in order of first attestation."""
+    return list(_list_with_withdrawals(claims.effective().everyone, root))
+
+
+@cached
+def _list_with_withdrawals(claims: Claims, root: bytes) -> Sequence[Claimant]:
+    return [
+        replace(each, withdrawals=tuple(list_all_withdrawals(claims, [*each.models, *each.releases])))
+        for each in group_claims(claims, root)
+    ]
+
+
+def group_claims(claims: Claims, root: bytes) -> list[Claimant]:
+    """Return the claimants without their withdrawals, on which no conflict depends."""
+    models = [model for model in claims.of(Model, TENSORS, root) if not is_first_state(claims, model)]
+    releases = claims.of(Release, TENSORS, root)
+    entered: list[Claim[Predicate]] = sorted([*models, *releases], key=lambda claim: claim.index)
+    found: list[Claimant] = []
+    authors = {claim.author for claim in entered}
+    for author, first in find_first_entries(claims, root).items():
+        if author not in authors:
+            continue
+        own = claims.by(author)
+        runs = [
+            run
+            for resolved, _ in list_producing_runs(own, root)
+            if (run := resolved.attestation) and run.author == author
+        ]
+        found.append(
+            Claimant(
+                author,
+                tuple(model for model in models if model.author == author),
+                tuple(release for release in releases if release.author == author),
+                tuple(runs),
+                (),
+                first,
+            )
+        )
+    return found
+
+
+def find_first_entries(claims: Claims, root: bytes) -> dict[str, Claim[Model] | Claim[Release]]:
+    """Return each author's first model or release attestation of a content root in log order, withdrawn or not."""
+    logged = claims.everyone.logged
+    entered: list[Claim[Model] | Claim[Release]] = [*logged.of(Release, TENSORS, root)]
+    entered += [model for model in logged.of(Model, TENSORS, root) if not is_first_state(claims, model)]
+    first: dict[str, Claim[Model] | Claim[Release]] = {}
+    for claim in sorted(entered, key=lambda claim: claim.index):
+        if claim.disowned_at is None:
+            first.setdefault(claim.author, claim)
+    return first
+
+
+def list_conflicts(claimants: Sequence[Claimant]) -> tuple[str, ...]:
+    """Return why weights are contested: ``licences`` if they differ, ``runs`` if several authors claim training."""
+    licences = {frozenset(claimant.licences) for claimant in claimants if claimant.licences}
+    counts = {"licences": len(licences), "runs": sum(bool(claimant.runs) for claimant in claimants)}
+    return tuple(reason for reason, count in counts.items() if count > 1)

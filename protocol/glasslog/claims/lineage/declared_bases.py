@@ -1,0 +1,109 @@
+"""Find who first logged a model or dataset, and which base models two authors both declare (disputes.md, DS1)."""
+
+from __future__ import annotations
+
+from collections.abc import Container
+from dataclasses import dataclass
+
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.typed_attestation import Claim
+from glasslog.claims.lineage.lineage_parts import Link, Part, list_links
+from glasslog.predicates.base import Predicate
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.field_types import RECORDS, TENSORS, Resource
+from glasslog.predicates.fingerprint import WeightFingerprint
+from glasslog.predicates.model import Model, PinnedBase, read_pin
+from glasslog.text.quoting import truncate
+
+
+@dataclass(frozen=True, slots=True)
+class LoggedWork:
+    """A model or dataset with its display name. ``entry`` is the attestation that names it, if there is one."""
+
+    digest: bytes
+    name: str
+    entry: Claim[Predicate] | None = None
+    hub: PinnedBase | None = None
+
+    @property
+    def author(self) -> str | None:
+        """The author of ``entry``."""
+        return None if self.entry is None else self.entry.author
+
+    @classmethod
+    def of(cls, digest: bytes, entry: Claim[Predicate] | None, called: str | None = None) -> LoggedWork:
+        """Return a work under its logged name. ``called`` is somebody else's name, for a work that is not logged."""
+        if entry is not None:
+            called = getattr(entry.predicate, "name", None) or entry.subjects[0].name
+        return cls(digest, truncate(called or "") or f"{digest.hex()[:16]}…", entry)
+
+    @classmethod
+    def of_base(cls, link: Link) -> LoggedWork:
+        """Return the base model that a reference in a lineage names."""
+        reference = link.reference if isinstance(link.reference, Resource) else Resource()
+        if (hub := read_pin(reference)) is not None:
+            return cls(link.source.digest, truncate(hub.repository), hub=hub)
+        return cls.of(link.source.digest, next(iter(link.source.attestations), None), reference.name)
+
+
+def list_attesting(claims: Claims, digest: bytes, before: int | None = None) -> list[Claim[Predicate]]:
+    """Return every author's model, fingerprint and dataset attestations of a root, in log order.
+
+    Retracted ones are included, so that a correction does not cost an author its priority.
+    """
+    logged = claims.everyone.with_publishers.logged.by(None, before)
+    found: list[Claim[Predicate]] = [
+        *(model for model in logged.of(Model, TENSORS, digest) if digest in model.digests(TENSORS)),
+        *logged.of(WeightFingerprint, TENSORS, digest),
+        *logged.of(Dataset, RECORDS, digest),
+    ]
+    return sorted(found, key=lambda claim: claim.index)
+
+
+def are_related(claims: Claims, one: str, other: str) -> bool:
+    """Return whether two authors are the same, or one has ever sponsored the other (PB11)."""
+    return one == other or one in claims.sponsors(other) or other in claims.sponsors(one)
+
+
+def list_weight_links(own: Claims, root: bytes, stop_at: Container[bytes] = ()) -> list[Link]:
+    """Return the references to the runs and base models from which one author says that its weights descend.
+
+    A model that only generated training data is not among them, because it passes on no weights.
+    """
+
+    def follows(part: Part) -> bool:
+        return part.kind is not Dataset and part.digest not in stop_at
+
+    return [link for link in list_links(own, Model, root, follows) if link.source.digest not in (b"", root)]
+
+
+def list_bases(
+    claims: Claims, work: LoggedWork, before: int | None = None, stop_at: Container[bytes] = ()
+) -> dict[bytes, LoggedWork]:
+    """Return the base models that a work's author had declared before a log index, nearest first, by content root."""
+    if work.entry is None:
+        return {}
+    own = claims.effective().everyone.by(work.entry.author, before)
+    bases = dict[bytes, LoggedWork]()
+    for link in list_weight_links(own, work.digest, stop_at):
+        if link.source.kind is Model:
+            bases.setdefault(link.source.digest, LoggedWork.of_base(link))
+    return bases
+
+
+def list_common_bases(claims: Claims, suspect: LoggedWork, reference: LoggedWork) -> list[LoggedWork]:
+    """Return the nearest bases that both lineages name, as the reference's author cites them.
+
+    A reference that is older than the suspect must have declared them before the suspect was logged.
+    """
+    if suspect.entry is None or reference.entry is None or suspect.digest == reference.digest:
+        return []
+    of_suspect = list_bases(claims, suspect)
+    deadline = suspect.entry.index if reference.entry.index < suspect.entry.index else None
+    of_reference = list_bases(claims, reference, deadline, stop_at=of_suspect)
+    return [base for root, base in of_reference.items() if root in of_suspect]
+
+
+def is_declared_relation(claims: Claims, suspect: LoggedWork, reference: LoggedWork, before: int | None = None) -> bool:
+    """Return whether either model has the other among its bases, the suspect as declared before a log index."""
+    return reference.digest in list_bases(claims, suspect, before) or suspect.digest in list_bases(claims, reference)

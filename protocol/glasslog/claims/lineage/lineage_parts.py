@@ -1,0 +1,199 @@
+"""Find the parts of a lineage that the verdict on a release checks (verdict.md, VD5).
+
+``lineage.follow`` draws a graph for people, and so shows each author's digest once. A verdict must not depend on which
+of several references came first, so this module follows every one of them.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from enum import Enum
+from typing import TypeAlias
+
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.typed_attestation import Claim
+from glasslog.claims.index.weights_attribution import (
+    ALGORITHMS,
+    Basis,
+    Resolution,
+    list_run_references,
+    resolve,
+)
+from glasslog.predicates.base import Predicate
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
+from glasslog.predicates.model import Model
+from glasslog.predicates.release import Release
+from glasslog.predicates.training import TrainingRun
+
+_Work: TypeAlias = Model | Dataset | TrainingRun
+
+
+@dataclass(frozen=True, slots=True)
+class Part:
+    """A model, dataset or run that a reference leads to.
+
+    Attributes:
+        kind: The type of its attestations.
+        digest: Its content root or files digest, its records root, or its head.
+        attestations: One author's attestations that the reference resolves to; none if it does not resolve.
+        is_cited: Whether binding references (Q6) lead here all the way from the start.
+    """
+
+    kind: type[_Work]
+    digest: bytes
+    attestations: tuple[Claim[_Work], ...]
+    is_cited: bool
+
+    @property
+    def algorithm(self) -> str:
+        """The name of the digest's algorithm."""
+        return ALGORITHMS[self.kind]
+
+
+@dataclass(frozen=True, slots=True)
+class Link:
+    """One reference in a lineage.
+
+    Attributes:
+        by: The attestation that makes it.
+        reference: The resource or commitment, as attested.
+        source: What it leads to. Its digest is empty if the reference names nothing that can be part of the lineage.
+        binds: Whether the reference is binding (Q6).
+        is_cited: Whether binding references lead to ``by`` all the way from the start.
+    """
+
+    by: Claim[Predicate]
+    reference: object
+    source: Part
+    binds: bool
+    is_cited: bool
+
+
+def list_parts(own: Claims, kind: type[_Work], digest: bytes) -> list[Part]:
+    """Return what one author's claim on a model or dataset leads to, nearest first, without that claim itself."""
+    return select_parts(list_links(own, kind, digest))
+
+
+def select_parts(links: Iterable[Link]) -> list[Part]:
+    """Return the distinct parts that these references lead to."""
+    parts: dict[tuple[bytes, tuple[int, ...], bool], Part] = {}
+    for source in (link.source for link in links if link.source.digest):
+        indices = tuple(attestation.index for attestation in source.attestations)
+        parts.setdefault((source.digest, indices, source.is_cited), source)
+    return list(parts.values())
+
+
+def list_links(
+    own: Claims, kind: type[_Work], digest: bytes, follows: Callable[[Part], bool] = lambda _: True
+) -> list[Link]:
+    """Return the references in the lineage of one author's claim, nearest first, except those back to that claim.
+
+    ``follows`` selects the parts whose own references are included.
+    """
+    start = Part(kind, digest, (), is_cited=True)
+    links: list[Link] = []
+    waiting, followed = deque([(start, own)]), set[tuple[object, ...]]()
+    while waiting:
+        target, view = waiting.popleft()
+        visit = (target.kind, target.digest, target.is_cited, view.author, view.before)
+        if visit in followed:
+            continue
+        followed.add(visit)
+        for link, source_view in _list_inputs(target, view, is_start=target is start):
+            source = link.source
+            author = source.attestations[0].author if source.attestations else None
+            if (source.digest, author) != (digest, own.author):
+                links.append(link)
+            if source_view is not None and follows(source):
+                # A citation fixes what counts of another author. The author's own attestations count whenever logged.
+                waiting.append((source, own if own.counts(source.attestations[0]) else source_view))
+    return links
+
+
+def group_cited(parts: Iterable[Part]) -> dict[tuple[bytes, str], list[Claim[_Work]]]:
+    """Return the cited sources by digest and author, each with its attestations in log order."""
+    sources: dict[tuple[bytes, str], dict[int, Claim[_Work]]] = {}
+    for part in parts:
+        for attestation in part.attestations if part.is_cited else ():
+            sources.setdefault((part.digest, attestation.author), {})[attestation.index] = attestation
+    return {source: [by_index[index] for index in sorted(by_index)] for source, by_index in sources.items()}
+
+
+def _list_inputs(target: Part, view: Claims, *, is_start: bool) -> Iterator[tuple[Link, Claims | None]]:
+    """Yield a part's direct inputs, each with the view through which the lineage continues, if it does."""
+    for by, kind, reference in _list_references(target, view, is_start=is_start):
+        resolved = resolve(view, by, kind, reference)
+        if _is_allowed(target, by, kind, resolved):
+            is_resolved = resolved.attestation is not None
+            link = Link(by, reference, _make_part(target, kind, resolved), resolved.binds, target.is_cited)
+            yield link, resolved.candidates[0].view if is_resolved else None
+        else:
+            yield Link(by, reference, Part(kind, b"", (), is_cited=False), binds=False, is_cited=target.is_cited), None
+
+        # Retracting a source does not hide its withdrawal, and neither does a third party's attestation of its digest.
+        if not resolved.binds and view.has_errors:
+            retracted = resolve(view.logged, by, kind, reference)
+            if retracted.binds and _is_allowed(target, by, kind, retracted):
+                yield Link(by, reference, _make_part(target, kind, retracted), retracted.binds, target.is_cited), None
+
+
+def _list_references(
+    target: Part, view: Claims, *, is_start: bool
+) -> Iterator[tuple[Claim[Predicate], type[_Work], object]]:
+    """Yield the references that one author makes from a part, each with the attestation that makes it (Q5)."""
+    works = view.of(target.kind, target.algorithm, target.digest)
+    for work in works:
+        models: tuple[Resource | None, ...]
+        datasets: tuple[Resource, ...]
+        match predicate := work.predicate:
+            case Model():
+                models, datasets = predicate.base_model, ()
+            case TrainingRun():
+                models, datasets = (predicate.parent,), predicate.datasets
+            case Dataset():
+                models, datasets = predicate.generated_by, predicate.derived_from
+        yield from ((work, Model, model) for model in models if model is not None)
+        yield from ((work, Dataset, dataset) for dataset in datasets)
+    if target.kind is Model:
+        yield from ((by, TrainingRun, run) for run, by in list_run_references(view, target.digest))
+        if is_start and not works:  # the author releases another author's model
+            releases = view.of(Release, TENSORS, target.digest)
+            yield from ((release, Model, release.predicate.model) for release in releases)
+
+
+def _is_allowed(target: Part, by: Claim[Predicate], kind: type[_Work], resolved: Resolution[_Work]) -> bool:
+    """Return whether a reference names something that its attestation can make a part of the lineage."""
+    if kind is TrainingRun:  # only a release can name another author's run
+        run = resolved.attestation
+        return run is not None and (isinstance(by.predicate, Release) or run.author == by.author)
+    if isinstance(by.predicate, Release):
+        return resolved.basis is Basis.ID and resolved.digest == target.digest
+    return resolved.digest is not None
+
+
+def _make_part(target: Part, kind: type[_Work], resolved: Resolution[_Work]) -> Part:
+    attestations = () if resolved.attestation is None else resolved.candidates[0].attestations
+    # A run can also be named by the head of one of its segments.
+    digest = attestations[0].digest(HEAD) if attestations and kind is TrainingRun else resolved.digest
+    return Part(kind, digest or b"", attestations, target.is_cited and resolved.binds)
+
+
+class PartKind(Enum):
+    """The kind of a lineage node. The values appear in JSON; ``label`` is for people."""
+
+    MODEL = "model"
+    RUN = "training run"
+    DATASET = "data set"
+
+    @property
+    def label(self) -> str:
+        """The kind's name for people."""
+        return "dataset" if self is PartKind.DATASET else self.value
+
+    @property
+    def algorithm(self) -> str:
+        """The digest algorithm that identifies nodes of this kind."""
+        return {PartKind.MODEL: TENSORS, PartKind.RUN: HEAD, PartKind.DATASET: RECORDS}[self]

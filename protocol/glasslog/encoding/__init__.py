@@ -1,0 +1,1 @@
+"""Encode and decode CBOR values and in-toto statements."""

@@ -1,0 +1,1 @@
+"""Format, quote and clean up text that people read or paste."""

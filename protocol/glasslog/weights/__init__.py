@@ -1,0 +1,1 @@
+"""The Merkle root of a model's tensors, and proofs about single tensors."""
