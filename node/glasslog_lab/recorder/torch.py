@@ -521,7 +521,7 @@ def attach(
 
 
 def gather_roots(root: bytes) -> list[bytes]:
-    """Exchange this rank's 32-byte ``root`` and return all roots by rank, for ``glasslog.custody.merge_ranks``."""
+    """Exchange this rank's 32-byte ``root`` and return all roots in rank order. Every rank must call it."""
     distributed: Any = import_module("torch.distributed")
 
     roots = [b""] * distributed.get_world_size()
