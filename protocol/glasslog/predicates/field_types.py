@@ -27,11 +27,11 @@ def is_date(text: str) -> bool:
     return 1 <= month <= 12 and 1 <= day <= days[month - 1]
 
 
-def check_licence(expression: str) -> str | None:
+def check_licence(text: str) -> str | None:
     """Check a licence before submission. The lists of licences are imported here, because readers do not need them."""
     from glasslog.predicates import licences
 
-    return licences.check_licence(expression)
+    return licences.check_licence(text)
 
 
 Text: TypeAlias = Annotated[str, TextKind()]
