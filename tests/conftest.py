@@ -10,6 +10,9 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from uuid import uuid4
 
+import support.required_packages  # noqa: F401  it explains a missing package before the imports below fail
+
+# isort: split
 import pytest
 from hypothesis import settings
 from hypothesis.internal.conjecture import providers
@@ -40,11 +43,13 @@ for variable in ("CONTEXT", "NODE", "LOG", "POLICY", "TOKEN_FILE", "SPOOL", "ALL
 os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
 pytest_plugins = [
+    "support.required_packages",
     "support.printed_advice",
     "support.shared_network",
     "support.tiers",
     "support.changed_tests",
     "support.scheduling",
+    "support.forked_processes",
 ]
 
 PORTS_PER_WORKER = 4_000
@@ -65,6 +70,7 @@ def pytest_configure() -> None:
         start = int(worker.removeprefix("gw")) * PORTS_PER_WORKER % len(free_ports.PORTS)
         free_ports.PORTS = free_ports.PORTS[start : start + PORTS_PER_WORKER]
         os.environ["TEST_WORKER_PORTS"] = f"{free_ports.PORTS.start} {free_ports.PORTS.stop}"
+    if str(WORKER_SITE) not in os.environ.get("PYTHONPATH", ""):  # a worker inherits it
         os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, [str(WORKER_SITE), os.environ.get("PYTHONPATH")]))
 
 

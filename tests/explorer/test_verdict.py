@@ -25,7 +25,7 @@ from verdict.record import Finding, Model
 
 FIRST = int(os.environ.get("GLASSLOG_VERDICT_FIRST", "0"))
 SEEDS = range(FIRST, FIRST + int(os.environ.get("GLASSLOG_VERDICT_LOGS", "30")))
-# `deploy/run test` runs the sample. Each group must reach every objection, so other seeds are not divided.
+# The unit tests include the sample. Each group must reach every objection, so other seeds are not divided.
 IS_DEFAULT = not {"GLASSLOG_VERDICT_FIRST", "GLASSLOG_VERDICT_LOGS"} & os.environ.keys()
 GROUPS = {"sample": SEEDS[:8], "rest": SEEDS[8:]} if IS_DEFAULT else {"sample": SEEDS}
 LEVELS = {**dict.fromkeys(REFUSALS, "refusal"), **dict.fromkeys(WARNINGS, "warning"), **dict.fromkeys(NOTES, "note")}

@@ -48,7 +48,7 @@ def test_every_landing_test_file_and_journey_is_selected_by_an_area():
     selectable = list_selectable_tests()
     files = [path.relative_to(ROOT).as_posix() for path in TESTS.rglob("test_*.py")]
     wanted = [*(file for file in files if not TIERS.is_slow_file(file)), *TIERS.list_journeys()]
-    for entry in TIERS.landing:
+    for entry in (*TIERS.landing, *TIERS.list_main()):
         wanted += [file for file in files if is_named(file, [entry])] or [entry]
     missing = sorted(test for test in wanted if not is_named(test, selectable))
     assert missing == [], "add these to the tests of an area in tests/areas.toml"

@@ -30,6 +30,7 @@ LISTS = (
     "requirements-build",
     "requirements",
     "requirements-libp2p",
+    "requirements-pytest",
     "requirements-test",
     "requirements-check",
     "requirements-docs",
@@ -59,7 +60,15 @@ def test_every_declared_requirement_is_locked_to_a_version_it_allows() -> None:
     extras, groups = project["project"]["optional-dependencies"], project["dependency-groups"]
     included = extras.keys() - {"all", "s3"}
     runtime = [*project["project"]["dependencies"], *(line for extra in included for line in extras[extra])]
-    roots = (groups["build"], runtime, groups["libp2p"], [*groups["test"], "s3fs"], groups["check"], groups["docs"])
+    roots = (
+        groups["build"],
+        runtime,
+        groups["libp2p"],
+        groups["pytest"],
+        [*groups["test"], "s3fs"],
+        groups["check"],
+        groups["docs"],
+    )
     declared = dict(zip(LISTS, roots, strict=True))
     for name, lines in declared.items():
         pins = read_lock(LISTS[0]) | read_lock(name)  # a package that the build needs too is locked only there

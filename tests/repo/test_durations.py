@@ -43,7 +43,9 @@ def test_longest_files_and_groups_start_first(tmp_path):
     for name in "abcdef":
         group = "pytestmark = pytest.mark.xdist_group('shared')" if name in "cd" else ""
         (tmp_path / f"tests/test_{name}.py").write_text(f"import pytest\n{group}\ndef test_it(): pass\n")
-    (tmp_path / "tests/tiers.toml").write_text("frameworks = []\nextended = []\nlanding = []\njourneys = {}\n")
+    (tmp_path / "tests/tiers.toml").write_text(
+        "frameworks = []\nextended = []\nlanding = []\njourneys = {}\nmain.all = ['tests']\n"
+    )
     (tmp_path / "pytest.ini").write_text("[pytest]\nmarkers = xdist_group\n")
     path = os.pathsep.join([str(TESTS), str(ROOT / "deploy")])
     environment = os.environ | {"PYTHONPATH": path, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}

@@ -17,20 +17,25 @@ frameworks = []
 extended = ["tests/slow"]
 landing = ["tests/slow/test_named.py::test_case[1]"]
 
+[main]
+"A main promise" = ["tests/test_unit.py::test_main", "tests/slow/test_listed.py"]
+
 [journeys]
 "A capability" = ["tests/test_a_processes.py::test_journey"]
 "A promise" = ["tests/promised"]
 """
 EXAMPLE_FILES = {
-    "test_unit.py": "def test_quick(): pass\n@pytest.mark.extended\ndef test_marked(): pass",
+    "test_unit.py": "def test_main(): pass\ndef test_quick(): pass\n@pytest.mark.extended\ndef test_marked(): pass",
     "test_a_processes.py": "def test_journey(): pass\ndef test_journey_again(): pass",
     "slow/test_named.py": "@pytest.mark.parametrize('n', [1, 10])\ndef test_case(n): pass",
+    "slow/test_listed.py": "def test_listed_and_slow(): pass",
     "slow/test_other.py": "def test_other(): pass",
     "promised/test_kept.py": "def test_few_seeds(): pass\n@pytest.mark.extended\ndef test_many_seeds(): pass",
     "slower/test_beside.py": "def test_beside(): pass",
 }
+MAIN = {"test_main", "test_listed_and_slow"}
 JOURNEYS = {"test_journey", "test_many_seeds"}
-LANDING = {"test_quick", "test_case[1]", "test_beside", "test_few_seeds", *JOURNEYS}
+LANDING = {"test_quick", "test_case[1]", "test_beside", "test_few_seeds", *MAIN, *JOURNEYS}
 EXTENDED = {"test_marked", "test_journey_again", "test_case[10]", "test_other"}
 
 
@@ -50,13 +55,14 @@ def run_example(folder, options, changed=None, ci=""):
 @pytest.mark.parametrize(
     ("options", "expected"),
     [
-        ("", LANDING - JOURNEYS),
+        ("", MAIN),
         ("--journeys", JOURNEYS),
         ("--landing --ignore tests/slower", LANDING - {"test_beside"}),
         ("--extended", EXTENDED),
         ("--all", LANDING | EXTENDED),
-        ("tests/test_unit.py", {"test_quick", "test_marked"}),
-        ("--landing tests/test_unit.py", {"test_quick"}),
+        ("tests/test_unit.py", {"test_main", "test_quick", "test_marked"}),
+        ("--landing tests/test_unit.py", {"test_main", "test_quick"}),
+        ("--units", LANDING - MAIN - JOURNEYS),
     ],
 )
 def test_each_test_runs_in_one_tier(tmp_path, options, expected):
@@ -68,7 +74,8 @@ def test_each_test_runs_in_one_tier(tmp_path, options, expected):
     ("changed", "complaint"),
     [
         ({"test_a_processes.py": "def test_renamed(): pass"}, "test_journey, but there is no such test"),
-        ({"test_unit.py": "@pytest.mark.soak\ndef test_long(): pass"}, "test_long is in no tier"),
+        ({"test_soak.py": "@pytest.mark.soak\ndef test_long(): pass"}, "test_long is in no tier"),
+        ({"test_unit.py": "def test_renamed(): pass"}, "test_main, but there is no such test"),
     ],
 )
 def test_a_test_cannot_leave_its_tier_unnoticed(tmp_path, changed, complaint):
@@ -86,9 +93,17 @@ def test_a_skipped_journey_fails_only_in_ci(tmp_path, source):
     assert "CI must not skip it" in in_ci.stdout
 
 
+def test_main_tests_import_no_others_and_say_how_to_run_them(tmp_path):
+    done = run_example(tmp_path, "", {"slower/conftest.py": "import absent", "test_new.py": "import absent"})
+    assert done.returncode == pytest.ExitCode.OK, done.stdout
+    assert "deploy/run test --landing" in done.stdout
+
+
 def test_table_names_only_paths_that_exist():
     tiers = Tiers.read(ROOT)
-    paths = [entry.partition("::")[0] for entry in (*tiers.frameworks, *tiers.extended, *tiers.list_landing())]
+    paths = [
+        entry.partition("::")[0] for entry in (*tiers.frameworks, *tiers.extended, *tiers.forked, *tiers.list_landing())
+    ]
     assert [path for path in paths if not (ROOT / path).exists()] == []
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import tomllib
 from collections.abc import Generator, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
@@ -14,14 +14,21 @@ TABLE = "tests/tiers.toml"
 PROCESS_FILES = "_processes.py"
 FRAMEWORK_TESTS = "tests/frameworks"
 EXTENDED_MARKERS = ("extended", "processes")
-# Every test is in one of three groups, and a tier is some of them. "main" is the landing tier without its journeys.
+# Every test is in one of four groups, and a tier is some of them. "main" is the list that the README's command runs.
 GROUPS = {
     "main": ["main"],
+    "units": ["units"],
     "journeys": ["journeys"],
-    "landing": ["main", "journeys"],
+    "landing": ["main", "units", "journeys"],
     "extended": ["extended"],
-    "all": ["main", "journeys", "extended"],
+    "all": ["main", "units", "journeys", "extended"],
 }
+OTHER_TESTS = """
+These are the tests of the main promises. To run the others (specs/project/contributing.md):
+  deploy/run test --changed   the tests for the files that you changed
+  deploy/run test --landing   the whole landing tier, without the tests that need PyTorch
+  .ci/run                     all that must pass before a change lands; --full adds the extended tier
+"""
 
 
 @dataclass(frozen=True)
@@ -32,16 +39,21 @@ class Tiers:
     extended: list[str]
     landing: list[str]
     journeys: dict[str, list[str]]
+    main: dict[str, list[str]] = field(default_factory=dict)
+    forked: list[str] = field(default_factory=list)
 
     @classmethod
     def read(cls, root: Path) -> Tiers:
         return cls(**tomllib.loads((root / TABLE).read_text()))
 
+    def list_main(self) -> list[str]:
+        return [entry for entries in self.main.values() for entry in entries]
+
     def list_journeys(self) -> list[str]:
         return [entry for entries in self.journeys.values() for entry in entries]
 
     def list_landing(self) -> list[str]:
-        return [*self.landing, *self.list_journeys()]
+        return [*self.list_main(), *self.landing, *self.list_journeys()]
 
     def is_slow_file(self, file: str) -> bool:
         """Return whether a file's tests are in the extended tier unless the table names them."""
@@ -50,7 +62,8 @@ class Tiers:
     def may_have_tests(self, file: str, tier: str) -> bool:
         """Return False if the table alone shows that a file has no test in the tier, which is a key of ``GROUPS``."""
         may_have = {
-            "main": not self.is_slow_file(file) or is_named(file, list_files(self.landing)),
+            "main": is_named(file, list_files(self.list_main())),
+            "units": not self.is_slow_file(file) or is_named(file, list_files(self.landing)),
             "journeys": is_named(file, list_files(self.list_journeys())),
             "extended": not is_named(file, self.list_landing()),
         }
@@ -61,9 +74,11 @@ class Tiers:
         return self.is_slow_file(file) or any(map(item.get_closest_marker, EXTENDED_MARKERS))
 
     def find_group(self, item: pytest.Item) -> str:
-        """Return a test's group. A journey may name a file or folder whose quick tests stay in the main group."""
-        if not self.is_slow(item) or is_named(item.nodeid, self.landing):
+        """Return a test's group. A journey may name a file or folder whose quick tests remain unit tests."""
+        if is_named(item.nodeid, self.list_main()):
             return "main"
+        if not self.is_slow(item) or is_named(item.nodeid, self.landing):
+            return "units"
         return "journeys" if is_named(item.nodeid, self.list_journeys()) else "extended"
 
 
@@ -87,13 +102,15 @@ def is_framework_run() -> bool:
 
 def name_stages(tier: str) -> list[str]:
     """Return the names under which ``tests/durations.json`` has the times of a tier in this environment."""
-    command = "frameworks" if is_framework_run() else "test"
-    return [command if group == "main" else f"{command}--{group}" for group in GROUPS[tier]]
+    if is_framework_run():  # one stage runs its whole landing tier
+        return sorted({"frameworks--extended" if group == "extended" else "frameworks" for group in GROUPS[tier]})
+    return ["test" if group == "main" else f"test--{group}" for group in GROUPS[tier]]
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     for tier, text in {
-        "landing": f"run the whole landing tier ({TABLE}); by default its journeys are left out",
+        "landing": f"run the whole landing tier ({TABLE}); by default, only the main tests run",
+        "units": "run the landing tier without the main tests and the journeys",
         "journeys": "run only the journeys of the landing tier",
         "extended": "run only the extended tier",
         "all": "run both tiers; this is the default if paths are given",
@@ -110,6 +127,12 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """Within the landing tier, do not import the files that have no test to run."""
+    if config.option.tier == "main" and collection_path.is_dir():
+        # A folder's conftest.py may import a package that the main tests do not need, such as a browser's driver.
+        folder = collection_path.relative_to(config.rootpath).as_posix()
+        paths = list_files(config.stash[TIERS].list_main())
+        has_main_tests = is_named(folder, paths) or any(is_named(path, [folder]) for path in paths)
+        return None if has_main_tests else True
     if "extended" in GROUPS[config.option.tier] or not collection_path.match("test_*.py"):
         return None
     file = collection_path.relative_to(config.rootpath).as_posix()
@@ -161,7 +184,7 @@ def check_soak_cases(items: list[pytest.Item]) -> None:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     report = yield
-    if item.stash[GROUP] == "journeys":
+    if item.stash[GROUP] in ("main", "journeys"):
         forbid_skip(report)
     return report
 
@@ -171,15 +194,21 @@ def pytest_make_collect_report(
     collector: pytest.Collector,
 ) -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
     report = yield
-    journey_files = list_files(collector.config.stash[TIERS].list_journeys())
+    tiers = collector.config.stash[TIERS]
+    required_files = list_files([*tiers.list_main(), *tiers.list_journeys()])
     # The main environment has to skip the framework tests. Their conftest.py forbids skips in their own environment.
-    if collector.nodeid in journey_files and not is_named(collector.nodeid, [FRAMEWORK_TESTS]):
+    if collector.nodeid in required_files and not is_named(collector.nodeid, [FRAMEWORK_TESTS]):
         forbid_skip(report)
     return report
 
 
 def forbid_skip(report: pytest.TestReport | pytest.CollectReport) -> None:
-    """In CI, fail a journey that is skipped, because nothing else would show that its capability works."""
+    """In CI, fail a skipped main test or journey, because nothing else would show that its promise is kept."""
     if report.skipped and os.environ.get("CI"):
         report.outcome = "failed"
-        report.longrepr = f"this is a journey of {TABLE}, so CI must not skip it: {report.longrepr}"
+        report.longrepr = f"this is a main test or a journey of {TABLE}, so CI must not skip it: {report.longrepr}"
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
+    if config.option.tier == "main":
+        terminalreporter.line(OTHER_TESTS)

@@ -1,6 +1,7 @@
-"""Keep every process that a test starts to the ports of its pytest worker. conftest.py puts this file on PYTHONPATH.
+"""Prepare every Python process that a test starts. conftest.py puts this file on PYTHONPATH.
 
-`glasslog init`, `testnet` and `demo` choose ports that look free, and another worker may have just chosen the same.
+The process keeps to the ports of its pytest worker: `glasslog init`, `testnet` and `demo` choose ports that look free,
+and another worker may have just chosen the same. If the test uses the fork server, that runs the process's command.
 Nothing of glasslog is imported here, because some tests check what a command imports.
 """
 
@@ -29,3 +30,8 @@ class PortRestriction:
 
 
 sys.meta_path.insert(0, PortRestriction())
+
+if "TEST_FORK_SERVER" in os.environ:
+    from fork_client import run_in_fork
+
+    run_in_fork()
