@@ -19,6 +19,8 @@ from hashlib import sha256
 from pathlib import Path
 from zipfile import ZipFile
 
+from tar_archives import extract_archive
+
 ROOT = Path(__file__).resolve().parents[1]
 # As deploy/run installs them: two are published as source, pure Python both.
 _HEAD = """# glasslog with {extras}, for Linux, Python 3.11 to 3.14.
@@ -40,7 +42,7 @@ def main(folder: Path, *, with_kernel: bool = True) -> None:
     """Write a release into a folder; the program ends with git's or the builder's own words where one cannot."""
     with tempfile.TemporaryDirectory() as scratch:
         with tarfile.open(fileobj=io.BytesIO(_ask_git("archive", "HEAD"))) as archive:
-            archive.extractall(scratch, filter="data")
+            extract_archive(archive, Path(scratch))
         time = int(_ask_git("log", "-1", "--format=%ct"))
         wheel = build_wheel(Path(scratch), folder, time)
         locks = write_list(wheel, Path(scratch) / "deploy"), write_node_list(wheel, Path(scratch) / "deploy")

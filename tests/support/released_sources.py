@@ -5,6 +5,7 @@ import subprocess
 import tarfile
 
 import pytest
+from tar_archives import extract_archive
 
 from support.paths import ROOT
 
@@ -17,5 +18,5 @@ def unpack_sources(release, folder):
     if archive.returncode:
         pytest.skip(f"this checkout lacks the commit {release}")
     with tarfile.open(fileobj=io.BytesIO(archive.stdout)) as files:
-        files.extractall(folder, filter="data")
+        extract_archive(files, folder)
     return folder

@@ -1,6 +1,6 @@
 """Prints what users can build on, of the code that ``PYTHONPATH`` names. Done once for each release:
 
-    PYTHONPATH=RELEASE/protocol:RELEASE/node:tests python -m surface COMMIT > tests/surface/COMMIT.json
+    PYTHONPATH=RELEASE/protocol:RELEASE/node:tests:deploy python -m surface COMMIT > tests/surface/COMMIT.json
 
 with RELEASE a checkout of the released commit, whose stored data is made first (``tests/vectors/released/make.py``).
 The script follows the layout of the latest release, so an earlier release needs the script as it was at that time.

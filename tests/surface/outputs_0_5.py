@@ -7,6 +7,8 @@ import tarfile
 from pathlib import Path
 from typing import Any
 
+from tar_archives import extract_archive
+
 from surface.outputs import split_lines
 from surface.outputs_0_4 import ALLOWLIST, ANY_AGE, MIRROR, OPERATOR, POLICY, describe_verdict, run_as_operator
 from surface.stored import FOLDER
@@ -48,7 +50,7 @@ VERDICTS = f"""
 def unpack_team(release: str, folder: Path) -> Path:
     """Unpack what ``vectors/released/make_0_5.py`` stored, and return the team's working folder."""
     with tarfile.open(FOLDER / release / "team.tar.xz") as archive:
-        archive.extractall(folder, filter="tar")
+        extract_archive(archive, folder)
     return folder / ADDED_IN_0_5
 
 

@@ -13,6 +13,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from tar_archives import extract_archive
+
 from glasslog_trials.testnet import Testnet, load_testnet
 from support.paths import TESTS
 from support.ports import free_ports
@@ -35,7 +37,7 @@ FILES_WITH_PORTS = ("network/*/config.toml", f"{ADDED_IN_0_4}/log/config.toml", 
 def unpack_stored(release: str, folder: Path) -> dict[str, Any]:
     """Unpack what the release's commands wrote; return what is to be found in it (``vectors/released/make.py``)."""
     with tarfile.open(FOLDER / release / "stored.tar.xz") as archive:
-        archive.extractall(folder, filter="tar")  # keeps the modes of folders: keys are private
+        extract_archive(archive, folder)
     replace_root(folder, STORED_ROOT, str(folder))
     expected: dict[str, Any] = json.loads((FOLDER / release / "expected.json").read_text())
     return expected
@@ -44,7 +46,7 @@ def unpack_stored(release: str, folder: Path) -> dict[str, Any]:
 def unpack_single_operator(release: str, folder: Path) -> Path:
     """Unpack what ``vectors/released/make_0_4.py`` stored, and return the operator's working folder."""
     with tarfile.open(FOLDER / release / "single_operator.tar.xz") as archive:
-        archive.extractall(folder, filter="tar")
+        extract_archive(archive, folder)
     replace_root(folder, STORED_ROOT, str(folder))
     _move_ports(folder)
     return folder / ADDED_IN_0_4

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
+from tar_archives import extract_archive
 
 from glasslog_explorer.page import RELEASED_PAGES
 from support.command_line import run_cli
@@ -31,7 +32,7 @@ ALTERATIONS: dict[str, Callable[[bytes], bytes]] = {
 def release(request: pytest.FixtureRequest, tmp_path: Path) -> str:
     """Unpack the site that a release exported (``vectors/released/make_site.py``) into ``tmp_path``."""
     with tarfile.open(FOLDER / request.param / "site.tar.xz") as archive:
-        archive.extractall(tmp_path, filter="data")
+        extract_archive(archive, tmp_path)
     return request.param
 
 

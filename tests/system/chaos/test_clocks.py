@@ -15,6 +15,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 import pytest
+from tar_archives import extract_archive
 
 from glasslog.ledger.timestamps import DATE_WITHIN_SECONDS, format_timestamp
 from glasslog_store.store import Store
@@ -89,7 +90,7 @@ def unpack_release(folder: Path, commit: str = RELEASE) -> Path | None:
     if done.returncode != 0:
         return None
     with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
-        archive.extractall(folder, filter="data")
+        extract_archive(archive, folder)
     return compile_sources(folder)
 
 

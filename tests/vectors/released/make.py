@@ -2,7 +2,8 @@
 
 From a checkout, with RELEASE a checkout of the released commit:
 
-    PYTHONPATH=RELEASE/protocol:RELEASE/node:tests python tests/vectors/released/make.py tests/vectors/released/COMMIT
+    export PYTHONPATH=RELEASE/protocol:RELEASE/node:tests:deploy
+    python tests/vectors/released/make.py tests/vectors/released/COMMIT
 
 glasslog reads its version number from the installed package, so first give RELEASE its own: a file
 ``node/glasslog-VERSION.dist-info/METADATA`` with the lines ``Name: glasslog`` and ``Version: VERSION``.

@@ -2,7 +2,8 @@
 
 From a checkout, with RELEASE prepared as for ``make.py``:
 
-    PYTHONPATH=RELEASE/protocol:RELEASE/node:tests python -m vectors.released.make_0_4 tests/vectors/released/COMMIT
+    export PYTHONPATH=RELEASE/protocol:RELEASE/node:tests:deploy
+    python -m vectors.released.make_0_4 tests/vectors/released/COMMIT
 
 ``single_operator.tar.xz`` has one operator's working folder: a stopped log that has rotated its keys, its mirror, an
 allowlist, and a small model for each thing that can happen to a pin or a release. The keys protect nothing.

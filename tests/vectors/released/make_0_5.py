@@ -2,7 +2,8 @@
 
 From a checkout, with RELEASE prepared as for ``make.py``:
 
-    PYTHONPATH=RELEASE/protocol:RELEASE/node:tests python -m vectors.released.make_0_5 tests/vectors/released/COMMIT
+    export PYTHONPATH=RELEASE/protocol:RELEASE/node:tests:deploy
+    python -m vectors.released.make_0_5 tests/vectors/released/COMMIT
 
 ``team.tar.xz`` has a stopped log with two approvers and CI, two mirrors of it, an allowlist, the models, and the
 states of ``verify`` and of the monitor. The keys protect nothing.

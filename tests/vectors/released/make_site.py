@@ -2,7 +2,7 @@
 
 From a checkout, with RELEASE a checkout of the released commit:
 
-    python tests/vectors/released/make_site.py RELEASE tests/vectors/released/COMMIT
+    PYTHONPATH=deploy python tests/vectors/released/make_site.py RELEASE tests/vectors/released/COMMIT
 
 The log is the one that 0.1.0 stored. No validator has attested an explorer page in it, so a check can accept the
 site's page only by recognising it.
@@ -17,6 +17,8 @@ import tarfile
 import tempfile
 from pathlib import Path
 
+from tar_archives import extract_archive
+
 FIRST_RELEASE = Path(__file__).with_name("0c148d4") / "stored.tar.xz"
 COPIES = "institute-de.example https://log.institute-de.example\ninstitute-jp.example https://jp.example:8443/log\n"
 
@@ -26,7 +28,7 @@ def main(release: Path, target: Path) -> None:
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         with tarfile.open(FIRST_RELEASE) as archive:
-            archive.extractall(folder, filter="tar")
+            extract_archive(archive, folder)
         (folder / "copies").write_text(COPIES)
         export = ["mirror", "export", "site", "--from", "replica", "--policy", "network/policy", "--copies", "copies"]
         subprocess.run([sys.executable, "-m", "glasslog_node", *export], cwd=folder, env=environment, check=True)
@@ -36,7 +38,9 @@ def main(release: Path, target: Path) -> None:
 
 
 def _remove_owner(member: tarfile.TarInfo) -> tarfile.TarInfo:
-    return member.replace(uid=0, gid=0, uname="", gname="", deep=False)
+    member.uid = member.gid = 0
+    member.uname = member.gname = ""
+    return member
 
 
 if __name__ == "__main__":
