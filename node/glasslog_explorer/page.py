@@ -29,6 +29,7 @@ RELEASED_PAGES = {
     "0.3.0": "27d163fd3680940bb0e1051cd304505535c2e22edf694ec5c9d7dd6d8f64cab0",
     "0.4.0": "dc0071d8a58489a7d0edaa4aaee8cf31550e6cf79c0ddd37fd48b10709cc83fd",
     "0.5.0": "1d9db772dacbffe42eedd6a36eb4e6ee24db34fbadc7b0bac6acdd8087cc90b7",
+    "0.6.0": "b8da9c8f58b0b1dab083581d21dde88bdc399eaf4e443c772604a670d82738ac",
 }
 """The SHA-256 of each release's ``built/explorer.html``, oldest first. Sites keep serving the page they exported."""
 

@@ -65,6 +65,7 @@ CHANGED = {
     "c7b202f3": IN_0_4,
     "669f0611": {},
     "1ad9c754": {},
+    "b969210c": {},
 }
 """For each release, by the line with which the comparison reports it, or how such lines begin: why."""
 

@@ -20,8 +20,9 @@ from support.paths import TESTS
 from support.ports import free_ports
 from support.waiting import PATIENCE, wait_until
 
-RELEASES = ("0c148d4", "ee276615", "c7b202f3", "669f0611", "1ad9c754")  # 0.1.0 to 0.5.0
+RELEASES = ("0c148d4", "ee276615", "c7b202f3", "669f0611", "1ad9c754", "b969210c")  # 0.1.0 to 0.6.0
 SINCE_0_2, SINCE_0_3, SINCE_0_4, SINCE_0_5 = RELEASES[1:], RELEASES[2:], RELEASES[3:], RELEASES[4:]
+SINCE_0_6 = RELEASES[5:]
 RELEASE = RELEASES[0]
 FOLDER = TESTS / "vectors" / "released"
 ADDED_IN_0_3 = "added_0_3"
@@ -48,7 +49,7 @@ def unpack_single_operator(release: str, folder: Path) -> Path:
     with tarfile.open(FOLDER / release / "single_operator.tar.xz") as archive:
         extract_archive(archive, folder)
     replace_root(folder, STORED_ROOT, str(folder))
-    _move_ports(folder)
+    move_ports(folder)
     return folder / ADDED_IN_0_4
 
 
@@ -61,7 +62,7 @@ def replace_root(folder: Path, old: str, new: str) -> None:
 @contextmanager
 def run_network(folder: Path) -> Generator[Testnet]:
     """Start a stopped network again, on ports that are free here; it has stopped when this ends."""
-    _move_ports(folder.parent)
+    move_ports(folder.parent)
     with run_network_in_place(folder) as testnet:
         yield testnet
 
@@ -91,7 +92,7 @@ def run_network_in_place(folder: Path) -> Generator[Testnet]:
         process.wait()
 
 
-def _move_ports(folder: Path) -> None:
+def move_ports(folder: Path) -> None:
     """Give each port another number, in the nodes' and their clients' files: the stored ones may be in use here."""
     paths = _find_files(folder, FILES_WITH_PORTS)
     used = sorted({port for path in paths for port in re.findall(r"127\.0\.0\.1:(\d+)", path.read_text())})

@@ -14,13 +14,18 @@ from glasslog_host.keys.key_files import Purpose, read_key
 from glasslog_node.network.link import Hello, decode_hello
 from support.command_line import run_command
 from surface.outputs import VALIDATOR, WATERMARK_TEST
-from surface.stored import SINCE_0_2, unpack_stored
+from surface.stored import SINCE_0_2, SINCE_0_6, unpack_stored
 
 
 @pytest.fixture(scope="module", params=SINCE_0_2)
-def unpacked(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, dict[str, Any]]:
+def release(request: pytest.FixtureRequest) -> str:
+    return request.param
+
+
+@pytest.fixture(scope="module")
+def unpacked(release: str, tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, dict[str, Any]]:
     folder = tmp_path_factory.mktemp("stored")
-    return folder / "added", unpack_stored(request.param, folder)["added"]
+    return folder / "added", unpack_stored(release, folder)["added"]
 
 
 @pytest.fixture(autouse=True)
@@ -91,8 +96,9 @@ def test_encrypted_keys_open_with_their_passphrase(monkeypatch: pytest.MonkeyPat
     assert seed.hex() not in (keys / "author.key").read_text()
 
 
-def test_link_hello_is_the_same_bytes() -> None:
-    hello = Hello(b"g" * 32, "lab-1.example", b"r" * 16, 2, (1, 2), "glasslog")
+def test_link_hello_is_the_same_bytes(release: str) -> None:
+    newest_rules = 3 if release in SINCE_0_6 else 2
+    hello = Hello(b"g" * 32, "lab-1.example", b"r" * 16, 2, (1, newest_rules), "glasslog")
     assert decode_hello(Path("hello").read_bytes(), 2) == hello
     assert hello.encode() == Path("hello").read_bytes()
 
