@@ -1,4 +1,4 @@
-"""What is no longer as it was released, on purpose. Whoever adds a line here tells users too (compatibility.md)."""
+"""What is no longer as it was released, on purpose. Whoever adds a line here tells users too (changelog.md)."""
 
 from __future__ import annotations
 

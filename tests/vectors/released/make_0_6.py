@@ -29,9 +29,9 @@ from pathlib import Path
 from unittest.mock import patch
 
 import glasslog
-from glasslog.tensors import content_root
+from glasslog.weights.tensors import content_root
 from glasslog_cli.network import epoch_transition, propose_change
-from glasslog_host.reconfiguration_file import load_change
+from glasslog_host.files.reconfiguration_file import load_change
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs
 from glasslog_trials.testnet import load_testnet
