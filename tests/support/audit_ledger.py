@@ -31,7 +31,7 @@ from glasslog.consensus.wire import encode_certificate
 from glasslog.crypto.checkpoint import Checkpoint, CosignerKeys
 from glasslog.crypto.identity import Ed25519Key, MlDsa44Key
 from glasslog.crypto.merkle import hash_leaf, root, split_path
-from glasslog.crypto.tiles import Edge, HashReader, entries_path, join_entries, split_entries, tile_path
+from glasslog.crypto.tiles import HashReader, entries_path, join_entries, split_entries, tile_path
 from glasslog.encoding.statement import Statement, encode_statement, from_json
 from glasslog.ledger.block import Ref, decode_header_leaf
 from glasslog.ledger.block_body import Block, build_block
@@ -587,16 +587,3 @@ def write_tiles_folder(world: World, folder: Path) -> None:
 def _write(path: Path, data: bytes) -> None:
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_bytes(data)
-
-
-def leaves_of(block: Block) -> list[bytes]:
-    return [*split_entries(block.entries), block.leaf]
-
-
-def rebuild_tiles(source: MemorySource) -> None:
-    """Make the tiles anew from the leaves: what a forger does who knows that tiles are compared."""
-    edge, tiles = Edge.empty().extend(b"".join(map(hash_leaf, source.leaves)))
-    source.tiles = {(tile.level, tile.index): tile.hashes for tile in tiles}
-    for level, partial in enumerate(edge.partials):
-        if partial:
-            source.tiles[level, edge.size >> 8 * (level + 1)] = partial

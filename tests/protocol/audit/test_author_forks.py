@@ -10,8 +10,9 @@ from glasslog.claims import Claims, Outcome, check_claims
 from glasslog.claims.index.claim_store import MemoryClaimStore
 from glasslog.consensus.equivocation_evidence import decode_evidence, verify_evidence
 from glasslog.crypto.identity import verify_ed25519
-from support.audit_ledger import LAB, OTHER_LAB, World, flip, rebuild_tiles
+from support.audit_ledger import LAB, OTHER_LAB, World, flip
 from support.forked_ledger import Branch
+from support.log_forging import rebuild_tiles
 
 
 def side(world: World, label: str) -> Side:

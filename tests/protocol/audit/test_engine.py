@@ -20,18 +20,9 @@ from glasslog.ledger.entry import number_entry
 from glasslog.ledger.membership import read_genesis
 from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog.trust.policy import make_policy
-from support.audit_ledger import (
-    LAB,
-    OTHER_LAB,
-    MemorySource,
-    World,
-    flip,
-    make_genesis,
-    make_validator,
-    make_world,
-    rebuild_tiles,
-)
+from support.audit_ledger import LAB, OTHER_LAB, MemorySource, World, flip, make_genesis, make_validator, make_world
 from support.audit_workers import verify_once
+from support.log_forging import rebuild_tiles
 from system.tamperings.replicas import double_vote
 
 pytestmark = pytest.mark.extended

@@ -17,19 +17,10 @@ from glasslog.claims.index.claim_store import MemoryClaimStore
 from glasslog.encoding.statement import encode_statement, from_json
 from glasslog.ledger.entry import number_entry
 from glasslog.predicates.misbehaviour import EVIDENCE_TYPE
-from support.audit_ledger import (
-    LAB,
-    OTHER_LAB,
-    MemorySource,
-    World,
-    flip,
-    leaves_of,
-    make_statement,
-    make_world,
-    rebuild_tiles,
-)
+from support.audit_ledger import LAB, OTHER_LAB, MemorySource, World, flip, make_statement, make_world
 from support.audit_workers import Scouts, verify_once
 from support.claims_ledger import Story
+from support.log_forging import leaves_of, rebuild_tiles
 
 pytestmark = pytest.mark.extended
 

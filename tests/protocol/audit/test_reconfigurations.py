@@ -25,18 +25,10 @@ from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.reconfiguration.approvals import Decision, decode_decision
 from glasslog.reconfiguration.messages import Change
-from support.audit_ledger import (
-    LAB,
-    OTHER_LAB,
-    MemorySource,
-    World,
-    leaves_of,
-    make_author,
-    make_validator,
-    rebuild_tiles,
-)
+from support.audit_ledger import LAB, OTHER_LAB, MemorySource, World, make_author, make_validator
 from support.audit_workers import Scouts, verify_once
 from support.claims_ledger import key_of
+from support.log_forging import leaves_of, rebuild_tiles
 
 NEWCOMER = make_validator(4, governs=True)
 

@@ -42,7 +42,6 @@ from support.audit_ledger import (
     START,
     World,
     flip,
-    leaves_of,
     make_dated_world,
     make_keys,
     make_sealed_entry,
@@ -51,6 +50,7 @@ from support.audit_ledger import (
     make_world,
     seed,
 )
+from support.log_forging import leaves_of
 
 FIRST = 7  # leaves of the genesis and the members: the first entry's index
 ENTRY = FIRST + 1

@@ -50,9 +50,10 @@ from glasslog.predicates.usage_terms_and_reports import Constraint
 from glasslog.predicates.usage_terms_and_reports import Rule as Term
 from glasslog.predicates.withdrawal import Withdrawal
 from support import claims_ledger as told
-from support.audit_ledger import LAB, OTHER_LAB, START, World, leaves_of, make_keys, make_statement
+from support.audit_ledger import LAB, OTHER_LAB, START, World, make_keys, make_statement
 from support.claims_ledger import LAB_ORG, OTHER_ORG, Step, Story, fixes, names, root, subject
 from support.example_counts import few
+from support.log_forging import leaves_of
 from support.predicate_values import predicates, subjects
 from system.tamperings.histories import (
     Edit,

@@ -24,8 +24,9 @@ from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.release import Release
 from glasslog.rule_versions import FIRST_TERM, EpochRules
-from support.audit_ledger import MemorySource, rebuild_tiles
+from support.audit_ledger import MemorySource
 from support.claims_ledger import BAR, BUILD, Story, dataset, fixes, model, names, root, run, segment, subject
+from support.log_forging import rebuild_tiles
 from system.simulation import authors, suite
 from system.simulation.cluster import Cluster
 from system.simulation.swarm import draw

@@ -20,13 +20,13 @@ from support.audit_ledger import (
     START,
     MemorySource,
     World,
-    leaves_of,
     make_author,
     make_keys,
     make_statement,
     make_world,
     seed,
 )
+from support.log_forging import leaves_of
 from system.tamperings.histories import list_failures
 from system.tamperings.replicas import list_found
 from system.tamperings.row import Found, Original, Tampering

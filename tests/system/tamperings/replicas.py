@@ -31,9 +31,9 @@ from support.audit_ledger import (
     make_sealed_entry,
     make_statement,
     make_validator,
-    rebuild_tiles,
     seed,
 )
+from support.log_forging import rebuild_tiles
 from system.tamperings.row import Found, Original, Tampering
 
 Alter = Callable[[MemorySource], MemorySource]
