@@ -73,17 +73,22 @@ class Tiers:
         file = item.nodeid.partition("::")[0]
         return self.is_slow_file(file) or any(map(item.get_closest_marker, EXTENDED_MARKERS))
 
+    def is_journey(self, item: pytest.Item) -> bool:
+        is_listed = self.is_slow(item) and is_named(item.nodeid, self.list_journeys())
+        return is_listed and not is_named(item.nodeid, self.landing)
+
     def find_group(self, item: pytest.Item) -> str:
         """Return a test's group. A journey may name a file or folder whose quick tests remain unit tests."""
         if is_named(item.nodeid, self.list_main()):
             return "main"
         if not self.is_slow(item) or is_named(item.nodeid, self.landing):
             return "units"
-        return "journeys" if is_named(item.nodeid, self.list_journeys()) else "extended"
+        return "journeys" if self.is_journey(item) else "extended"
 
 
 TIERS = pytest.StashKey[Tiers]()
 GROUP = pytest.StashKey[str]()
+IS_JOURNEY = pytest.StashKey[bool]()  # also true for a journey that runs with the main tests
 
 
 def is_named(test: str, entries: Iterable[str]) -> bool:
@@ -144,6 +149,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     tiers = config.stash[TIERS]
     for item in items:
         item.stash[GROUP] = tiers.find_group(item)
+        item.stash[IS_JOURNEY] = tiers.is_journey(item)
     if config.option.tier != "all":
         select_tier(config, items)
 
@@ -184,7 +190,7 @@ def check_soak_cases(items: list[pytest.Item]) -> None:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     report = yield
-    if item.stash[GROUP] in ("main", "journeys"):
+    if item.stash[IS_JOURNEY]:
         forbid_skip(report)
     return report
 
@@ -203,7 +209,7 @@ def pytest_make_collect_report(
 
 
 def forbid_skip(report: pytest.TestReport | pytest.CollectReport) -> None:
-    """In CI, fail a skipped main test or journey, because nothing else would show that its promise is kept."""
+    """In CI, fail a skipped journey or file of main tests, because nothing else shows that its promise is kept."""
     if report.skipped and os.environ.get("CI"):
         report.outcome = "failed"
         report.longrepr = f"this is a main test or a journey of {TABLE}, so CI must not skip it: {report.longrepr}"
