@@ -1,5 +1,9 @@
 """Operating system helpers shared by all glasslog packages: errors, files, keys, HTTP and processes."""
 
-from glasslog._moved_modules import keep_old_paths
+from typing import TYPE_CHECKING
 
-keep_old_paths()
+from glasslog.lazy_exports import export_lazily
+
+# This keeps the old paths of this package's modules working (glasslog/_moved_modules.py).
+if not TYPE_CHECKING:
+    __getattr__ = export_lazily(__name__, {})

@@ -65,34 +65,58 @@ class _OldPathImporter:
             return None
         return ModuleSpec(name, cast("Any", self))  # the base class of loaders is slow to import
 
-    def create_module(self, _spec: ModuleSpec) -> None:
-        """Let Python create a placeholder. It would overwrite the ``__spec__`` of a module that is returned here."""
+    def create_module(self, spec: ModuleSpec) -> ModuleType:
+        """Return a placeholder, because Python would overwrite the ``__spec__`` of the real module.
+
+        Another thread that imports the same path can get the placeholder, which therefore has to work too.
+        """
+        import_module(CURRENT_PATHS[spec.name])
+        return _ForwardingModule(spec.name)
 
     def exec_module(self, placeholder: ModuleType) -> None:
         sys.modules[placeholder.__name__] = import_module(CURRENT_PATHS[placeholder.__name__])
 
 
-class _FormerModule(ModuleType):
-    """A package that has taken the path of a module, and still offers that module's names."""
+class _ForwardingModule(ModuleType):
+    """A package or placeholder at a module's old path, which reads and writes that module's names."""
+
+    def _import_target(self) -> ModuleType:
+        return import_module(CURRENT_PATHS[self.__name__])
+
+    def _is_own(self, name: str) -> bool:
+        """Return whether a name belongs to the import system, or is a submodule of this package."""
+        if name.startswith("__") or not name.isidentifier():
+            return True
+        return self.__name__ in _MOVED_INTO and find_spec(f"{self.__name__}.{name}") is not None
 
     def __getattr__(self, name: str) -> object:
         if name == "__all__":
             return [each for each in dir(self) if not each.startswith("_")]
-        # `from package import module` looks for an attribute first, and must not load the moved module by doing so.
-        if name.startswith("__") or not name.isidentifier() or find_spec(f"{self.__name__}.{name}"):
+        if self._is_own(name):  # `from package import module` tries this first, which must not load the target
             raise AttributeError(f"module {self.__name__!r} has no attribute {name!r}")
-        return getattr(import_module(CURRENT_PATHS[self.__name__]), name)
+        return getattr(self._import_target(), name)
+
+    def __setattr__(self, name: str, value: object) -> None:
+        if self._is_own(name):
+            super().__setattr__(name, value)
+        else:
+            setattr(self._import_target(), name, value)
+
+    def __delattr__(self, name: str) -> None:
+        if self._is_own(name):
+            super().__delattr__(name)
+        else:
+            delattr(self._import_target(), name)
 
     def __dir__(self) -> list[str]:
-        return dir(import_module(CURRENT_PATHS[self.__name__]))
+        return dir(self._import_target())
 
 
 def keep_old_paths() -> None:
     """Make the old paths importable. The finder goes first, because a leftover folder of bytecode would hide it."""
-    if not any(isinstance(finder, _OldPathImporter) for finder in sys.meta_path):
-        sys.meta_path.insert(0, _OldPathImporter())
+    sys.meta_path.insert(0, _OldPathImporter())
 
 
 def keep_old_names(package: str) -> None:
     """Let a package offer the names of the module that had its path."""
-    sys.modules[package].__class__ = _FormerModule
+    sys.modules[package].__class__ = _ForwardingModule

@@ -7,6 +7,7 @@ import pickle
 import subprocess
 import sys
 from importlib import import_module
+from unittest.mock import patch
 
 import pytest
 from citations import list_statements
@@ -32,6 +33,16 @@ for path in sorted(pathlib.Path.cwd().glob("*/glasslog*/**/*.py")):
     own = [each for each, value in vars(module).items() if each not in imported and not isinstance(value, type(ast))]
     names[name] = [each for each in own if not each.startswith("_")] + list(getattr(module, "__all__", []))
 print(json.dumps(names))
+"""
+IMPORT_IN_THREADS = """
+import concurrent.futures, threading, glasslog
+barrier = threading.Barrier(8)
+def load(_):
+    barrier.wait()
+    from glasslog.policy import Policy
+    return Policy
+with concurrent.futures.ThreadPoolExecutor(8) as pool:
+    print(len(set(pool.map(load, range(8)))))
 """
 
 
@@ -62,6 +73,7 @@ def test_every_module_of_0_6_0_imports_with_the_same_names(tmp_path):
         ("from glasslog.ledger import *", "extend", "glasslog.ledger.ledger"),
         ("from glasslog.claims.lineage import trace", "trace", "glasslog.claims.lineage.lineage"),
         ("from glasslog.claims.rule_engine import Case", "Case", "glasslog.claims.rules.rule_engine"),
+        ("import glasslog_host.key_files", "glasslog_host.file_io.write_atomically", "glasslog_host.files.file_io"),
         ("from glasslog_host import file_io", "file_io.write_atomically", "glasslog_host.files.file_io"),
     ],
 )
@@ -74,6 +86,18 @@ def test_both_paths_give_one_module():
     assert import_module("glasslog.policy") is current
     assert current.__spec__.name == "glasslog.trust.policy"
     assert pickle.loads(b"cglasslog.policy\nPolicy\n.") is current.Policy
+
+
+def test_threads_can_import_an_old_path_at_the_same_time():
+    assert run_python(IMPORT_IN_THREADS).strip() == "1"
+
+
+def test_a_patch_reaches_a_module_whose_path_is_now_a_package():
+    current = import_module("glasslog.ledger.ledger")
+    original = current.extend
+    with patch("glasslog.ledger.extend") as replacement:
+        assert current.extend is replacement
+    assert current.extend is original
 
 
 def list_old_imports(source):

@@ -114,7 +114,7 @@ def test_a_search_lists_members_first_and_credits_envelopes(story, tmp_path, cop
 
 
 def test_a_flood_of_envelopes_hides_no_members_hit(story, monkeypatch):
-    for name in ("claims.digest_search.HITS_MAX", "claims.digest_search.ENVELOPE_HITS_MAX"):
+    for name in ("claims.index.digest_search.HITS_MAX", "claims.index.digest_search.ENVELOPE_HITS_MAX"):
         monkeypatch.setattr(f"glasslog.{name}", 1)
     monkeypatch.setattr("glasslog_cli.investigate.log.search.ENVELOPE_HITS_MAX", 1)
     value = run(story, "search", ROOT, "--json").json
