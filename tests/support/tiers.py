@@ -25,6 +25,7 @@ GROUPS = {
 }
 OTHER_TESTS = """
 These are the tests of the main promises. To run the others (specs/project/contributing.md):
+  deploy/run test PATH        a file or folder; --all -k NAME finds a test in any file
   deploy/run test --changed   the tests for the files that you changed
   deploy/run test --landing   the whole landing tier, without the tests that need PyTorch
   .ci/run                     all that must pass before a change lands; --full adds the extended tier

@@ -18,7 +18,9 @@ from support.paths import ROOT
 CORE, TESTS = ROOT / "protocol", ROOT / "tests"
 COMPILED = (
     "glasslog/consensus/*.py",
-    *(f"glasslog/{name}.py" for name in ("block", "codec", "cose", "entry", "ledger", "merkle")),
+    "glasslog/encoding/codec.py",
+    *(f"glasslog/crypto/{name}.py" for name in ("cose", "merkle")),
+    *(f"glasslog/ledger/{name}.py" for name in ("block", "entry", "ledger")),
     *(
         f"system/simulation/{name}.py"
         for name in ("authors", "changes", "cluster", "links", "node", "suite", "weather", "transcript")
@@ -69,6 +71,8 @@ def _compile(folder: Path) -> None:
     shutil.copytree(CORE, folder, ignore=_CACHES)
     (folder / "glasslog" / "__init__.py").write_text("")  # its exports would make mypyc check the whole node too
     shutil.copytree(TESTS / "system/simulation", folder / "system/simulation", ignore=_CACHES)
+    if missing := [pattern for pattern in COMPILED if not any(folder.glob(pattern))]:
+        raise CompilationError(f"no source file matches {', '.join(missing)}")
     modules = [str(path.relative_to(folder)) for what in COMPILED for path in sorted(folder.glob(what))]
     program = Path(sys.executable).with_name("mypyc")
     try:
