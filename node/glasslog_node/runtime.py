@@ -242,8 +242,16 @@ class Runtime:
         if effects:
             self._put(effects)
         self._note_listened()
+        self._count_failures()
         self._set_alarm()
         return effects
+
+    def _count_failures(self) -> None:
+        views, requests = self.replica.timer.failed, self.replica.requests.failed
+        for counts, metric in ((views, self.metrics.failed_views), (requests, self.metrics.failed_requests)):
+            while counts:
+                member, count = counts.popitem()
+                metric.labels(member).inc(count)
 
     def _note_listened(self) -> None:
         if not self.replica.rollback_detector.is_listening:

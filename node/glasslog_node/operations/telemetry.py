@@ -149,6 +149,18 @@ class Metrics:
         self.dropped = Counter(
             "glasslog_peer_dropped", "Peer messages dropped by the rate limit", ["peer"], registry=registry
         )
+        self.failed_views = Counter(
+            "glasslog_failed_views",
+            "Views that were nullified although there was work, by leader; only validators count them",
+            ["leader"],
+            registry=registry,
+        )
+        self.failed_requests = Counter(
+            "glasslog_peer_failed_requests",
+            "Times that a peer did not deliver requested data in time",
+            ["peer"],
+            registry=registry,
+        )
         self.sent_bytes = Gauge("glasslog_sent_bytes", "Bytes sent to peers", registry=registry)
         self.received_bytes = Gauge("glasslog_received_bytes", "Bytes received from peers", registry=registry)
         rss = Gauge("glasslog_rss_anonymous_bytes", "Anonymous resident memory of this process", registry=registry)

@@ -15,7 +15,7 @@ package is a module of this package. The packages ``glasslog_node`` and ``glassl
 2. **Block.** The same service batches the waiting attestations into a block, and signs its header with the lab's key
    (``glasslog.ledger.block`` and ``glasslog.ledger.block_body``). Each block names the hash of the lab's previous one.
 
-3. **Gossip.** ``replica.Replica._broadcast_block`` sends the block directly to the validators, over the libp2p links
+3. **Gossip.** ``block_exchange.BlockExchange`` sends the block directly to the validators, over the libp2p links
    of ``glasslog_node.network.link``. If a validator is not connected, the replica also announces the block's header
    by gossipsub (``glasslog_node.network.gossip``), and that validator requests the block from a peer
    (``block_fetcher``). Each validator verifies the block, stores it, and adds it to its ``block_pool``.
@@ -42,6 +42,8 @@ package is a module of this package. The packages ``glasslog_node`` and ``glassl
 
 Most other modules handle what can interrupt this path:
 
+- A leader is absent or slow: ``view_timer``.
+- Data is missing, and some peers may not serve it: ``request_scheduler``.
 - A node has fallen behind: ``catch_up_sync``, ``block_download`` and ``certificate_relay``.
 - A node restarts, or has lost data: ``durable_state``, ``rollback_detection`` and ``state_loss_recovery``.
 - A member signs two conflicting messages: ``equivocation_evidence``.

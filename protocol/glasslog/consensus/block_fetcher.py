@@ -1,211 +1,172 @@
-"""Fetch the missing blocks of current views, avoiding requests for blocks in flight (consensus.md, A9).
+"""Find the missing blocks of current views, and the peers that should have them (consensus.md, A9).
 
+A block is needed if a proposal names it, or if a validator or its author offers it. Unless a certificate proves that
+the block exists, only the peers that claim to have it are asked, so an invented block discredits only its inventor.
 A replica that has missed finalized heights uses ``block_download`` instead.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from typing import NamedTuple
 
-from glasslog.consensus.config import Timing
+from glasslog.consensus.block_download import BLOCKS
 from glasslog.consensus.epoch_transition import EpochTransition
 from glasslog.consensus.messages import BlockRequest, Proposal, VoteKind
 from glasslog.consensus.replica_state import ReplicaState
-from glasslog.errors import AdmissionError
+from glasslog.consensus.request_scheduler import Key
 from glasslog.ledger.block import Ref
-from glasslog.limits import PENDING_BLOCKS_PER_AUTHOR_MAX
-
-HINTS_PER_AUTHOR_MAX = 8  # only the newest: their ancestors are fetched with them
-
-
-@dataclass(slots=True)
-class _PendingRequest:
-    request: BlockRequest
-    sources: tuple[str, ...]
-    ask_at: int
-    flow: int  # ms after the author's last block during which this one is assumed in flight
-    latest: int  # the deadline for the first request, whatever else arrives from the author
-    asked: int = 0
+from glasslog.ledger.block_body import Block
+from glasslog.limits import BLOCK_BYTES_MAX, FORK_SIBLINGS_MAX, PENDING_BLOCKS_PER_AUTHOR_MAX
 
 
-class RequestQueue:
-    """The outstanding block requests, each retried with the next peer until the block is no longer needed."""
+class _Arrival(NamedTuple):
+    """The number of a block that its author sent unrequested, and when it arrived."""
 
-    def __init__(self, timing: Timing) -> None:
-        self._timing = timing
-        self._wants: dict[tuple[str, bytes], _PendingRequest] = {}
-        self._fresh: set[tuple[str, bytes]] = set()
-        self._named: set[str] = set()
-        self._arrived: dict[str, tuple[int, int]] = {}  # by author: the latest block's number, and when it came
-
-    def begin(self) -> None:
-        """Start listing the needed blocks again. Requests not renewed before the next call of ``due`` are dropped."""
-        self._fresh.clear()
-        self._named.clear()
-
-    def want(self, request: BlockRequest, sources: Sequence[str], now: int, *, grace: int, named: bool) -> None:
-        """Add or renew a request. It is first sent after *grace* ms, because the blocks may be in flight."""
-        key = (request.author, request.last_hash)
-        self._fresh.add(key)
-        if named:
-            self._named.add(request.author)
-        known = self._wants.get(key)
-        if known is None:
-            timing = self._timing
-            flow, patience = (timing.flow, timing.fetch) if named else (timing.have_flow, timing.have_patience)
-            self._wants[key] = _PendingRequest(request, tuple(sources), now + grace, flow, now + patience)
-            return
-        known.request, known.sources = request, tuple(sources)
-        if named and known.flow != self._timing.flow:
-            known.flow, known.latest = self._timing.flow, min(known.latest, now + self._timing.fetch)
-        if not known.asked:
-            known.ask_at = min(known.ask_at, now + grace)
-
-    def is_named(self, author: str) -> bool:
-        """Return whether a proposal or certificate needs this author's blocks; if so, any number of forks is stored."""
-        return author in self._named
-
-    def arrived(self, author: str, seq: int, now: int) -> None:
-        """Record a block's arrival, and delay requests for the blocks that probably follow it.
-
-        Bodies are large, so under load a duplicate costs more than waiting. Requests for older blocks, which a lagging
-        replica needs, are not delayed.
-        """
-        self._arrived[author] = seq, now
-        for (name, _), want in self._wants.items():
-            if name == author and want.asked and want.request.first_seq <= seq <= want.request.last_seq:
-                want.ask_at = now + self._timing.fetch_retry
-
-    def due(self, now: int, connected: Iterable[str]) -> tuple[list[tuple[str, BlockRequest]], int | None]:
-        """Return the block requests to send now, and the time at which more may be due."""
-        if not self._wants:
-            return [], None
-        reachable = set(connected)
-        self._wants = {key: want for key, want in self._wants.items() if key in self._fresh}
-        requests: list[tuple[str, BlockRequest]] = []
-        for want in self._wants.values():
-            sources = [source for source in want.sources if source in reachable]
-            if not want.asked:
-                seq, at = self._arrived.get(want.request.author, (want.request.first_seq, 0))
-                if seq < want.request.first_seq:
-                    want.ask_at = max(want.ask_at, min(at + want.flow, want.latest))
-            if now >= want.ask_at and sources:
-                requests.append((sources[want.asked % len(sources)], want.request))
-                want.asked += 1
-                want.ask_at = now + self._timing.fetch_retry
-        waiting = [want.ask_at for want in self._wants.values() if want.ask_at > now]
-        return requests, min(waiting, default=None)
-
-
-class SentBlocks:
-    """The local blocks recently sent to each peer, which need no resending while the connection lasts."""
-
-    def __init__(self, timing: Timing) -> None:
-        self._once = timing.once
-        self._sent: dict[int, tuple[int, set[str]]] = {}  # by block number: when, and to whom
-
-    def note(self, seq: int, peers: Iterable[str], now: int) -> None:
-        """Record that a local block was sent to these peers."""
-        self._sent = {number: sent for number, sent in self._sent.items() if now < sent[0] + self._once}
-        self._sent[seq] = now, set(peers)
-
-    def forget(self, peer: str) -> None:
-        """Forget what was sent to a peer whose connection ended."""
-        for _, peers in self._sent.values():
-            peers.discard(peer)
-
-    def trim(self, peer: str, request: BlockRequest, now: int) -> BlockRequest | None:
-        """Return a peer's request minus the local blocks already sent to it, or None if all were sent."""
-        for seq in range(request.first_seq, request.last_seq + 1):
-            at, peers = self._sent.get(seq, (0, ()))
-            if peer not in peers or now >= at + self._once:
-                return replace(request, first_seq=seq)
-        return None
+    seq: int
+    at: int
 
 
 class BlockFetcher:
-    """The replica component that finds missing blocks and chooses the peers to request them from."""
+    """The replica component that declares the missing blocks of current views to the request scheduler."""
 
     def __init__(self, replica: ReplicaState, transition: EpochTransition) -> None:
         self._r = replica
         self._transition = transition
-        self._hints: dict[str, dict[Ref, str]] = {}  # per author, so that one author's hints cannot evict another's
-        self.queue = RequestQueue(replica.config.timing)
+        self._announced: dict[str, Ref] = {}  # by author: the last block that the author itself offered
+        self._arrivals: dict[str, _Arrival] = {}  # by author
+        self._block_bytes: dict[str, int] = {}  # by author: the size of its last block
+        self._covered: dict[str, int] = {}  # by author: blocks up to this number are declared as proven
 
-    def hint(self, ref: Ref, peer: str) -> bool:
-        """Record a peer's hint that a block exists, and return whether it is new. Only validators follow hints."""
-        r = self._r
-        tip = r.branches.tip(ref.author)
-        if r.index is None or not tip.seq < ref.seq <= tip.seq + PENDING_BLOCKS_PER_AUTHOR_MAX:
+    def announced(self, ref: Ref) -> bool:
+        """Record that an author offers a block, and return whether that is new. Only validators follow offers."""
+        if self._r.index is None or self._announced.get(ref.author) == ref:
             return False
-        hints = self._hints.setdefault(ref.author, {})
-        if hints.get(ref) == peer:
-            return False
-        hints[ref] = peer
-        if len(hints) > HINTS_PER_AUTHOR_MAX:
-            del hints[next(iter(hints))]
+        self._announced[ref.author] = ref
         return True
 
-    def collect(self) -> None:
-        """Queue a request for every needed block that is missing, and send the requests that are due."""
-        r = self._r
-        timing = r.config.timing
-        self.queue.begin()
-        for digest in self._needed_proposals():
-            self._want_proposal(r.branches.proposals[digest])
-        for author in r.block_pool.authors():
-            tip = r.branches.tip(author)
-            ref = r.block_pool.wanted(author, tip)
-            if ref is not None:
-                self.want(ref, timing.have_wait, named=False)
-        for hints in self._hints.values():
-            for ref, peer in list(hints.items()):
-                if not self.want(ref, timing.have_wait, named=False, first=peer):
-                    del hints[ref]
-        shown = None if r.recovery is None else r.recovery.tip
-        if shown is not None:  # an author that lost state must have this block before it continues (A10)
-            self.want(shown[1], 0, named=True, first=r.validator_name(shown[0]))
-        requests, wake = self.queue.due(r.now.mono, r.connected)
-        for peer, request in requests:
-            r.send(peer, request)
-        r.wake_at(wake)
+    def arrived(self, block: Block, *, is_unrequested_from_author: bool) -> None:
+        """Record a new, verified block. If its author sent it, the next ones are probably in flight."""
+        self._block_bytes[block.header.author] = block.body_bytes
+        if is_unrequested_from_author:
+            self._arrivals[block.header.author] = _Arrival(block.header.seq, self._r.now.mono)
 
-    def _needed_proposals(self) -> list[bytes]:
-        """Return the proposals whose blocks are needed: certified, about to be finalized, or of the current view."""
+    def list_named(self, author: str) -> list[Ref]:
+        """Return an author's blocks that are needed even if two conflicting blocks are stored."""
         r = self._r
-        digests = [*r.final_path(), *self._transition.wanted()]
+        named = [ref for proposal, _ in self._list_needed_proposals() for ref in proposal.advance]
+        own = [] if r.recovery is None else [ref for ref in r.recovery.tips.values() if ref is not None]
+        return [ref for ref in (*named, *own) if ref.author == author]
+
+    def is_needed(self, digest: bytes) -> bool:
+        """Return whether this proposal's blocks are fetched."""
+        return any(proposal.digest == digest for proposal, _ in self._list_needed_proposals())
+
+    def want_missing(self) -> None:
+        """Declare every needed block that is missing."""
+        r = self._r
+        self._covered.clear()
+        named: set[Ref] = set()
+        for proposal, is_certified in self._list_needed_proposals():
+            if not r.branches.is_executed(proposal.digest):
+                named.update(proposal.advance)
+                for ref in proposal.advance:
+                    self._want_proposed(ref, proposal, is_certified=is_certified)
+        if r.index is not None:
+            for author in sorted({*r.block_pool.authors(), *self._announced}):
+                self._want_offered(author, named)
+        for index, own in () if r.recovery is None else r.recovery.tips.items():
+            if own is not None and (request := self._missing(own)) is not None:  # needed before it continues (A10)
+                r.requests.want((BLOCKS, own), request, [r.validator_name(index)], is_proven=True)
+
+    def _list_needed_proposals(self) -> list[tuple[Proposal, bool]]:
+        """Return the final, notarized and current proposals, oldest first, and whether a quorum stands behind each."""
+        r = self._r
+        needed = dict.fromkeys([*r.final_path(), *self._transition.wanted()], True)
         for view, round_ in sorted(r.tally.rounds.items()):
             certificate = round_.parent_certificate
             if certificate is not None and certificate.kind is not VoteKind.FINALIZE:
-                digests.append(certificate.digest)
+                needed[certificate.digest] = True
             elif view == r.view:
-                digests += [signed.proposal.digest for signed in round_.proposals]
-        return [digest for digest in dict.fromkeys(digests) if digest in r.branches.proposals]
+                for signed in round_.proposals:
+                    if signed.proposal.digest not in round_.refused:
+                        needed.setdefault(signed.proposal.digest, False)
+        known = r.branches.proposals
+        return [(known[digest], is_certified) for digest, is_certified in needed.items() if digest in known]
 
-    def _want_proposal(self, proposal: Proposal) -> None:
-        r = self._r
-        leader = r.validator_name(r.membership.leader(proposal.view))
-        for ref in proposal.advance:
-            self.want(ref, r.config.timing.fetch_grace, named=True, first=leader)
+    def _missing(self, ref: Ref) -> BlockRequest | None:
+        """Return the request for the blocks up to *ref* that are neither stored nor declared as proven."""
+        tip = self._r.branches.tip(ref.author)
+        if ref.seq > tip.seq + PENDING_BLOCKS_PER_AUTHOR_MAX:
+            return None  # it could not be stored yet
+        return self._r.find_missing_blocks(self._covered.get(ref.author, 0) + 1, ref)
 
-    def want(self, ref: Ref, grace: int, *, named: bool, first: str | None = None) -> bool:
-        """Queue a request for the blocks missing up to *ref*, and return whether any is missing.
+    def _want_proposed(self, ref: Ref, proposal: Proposal, *, is_certified: bool) -> None:
+        r, timing, key = self._r, self._r.config.timing, (BLOCKS, ref)
+        request = self._missing(ref)
+        if request is None:
+            return
+        delay = timing.fetch_grace
+        if not r.block_pool.is_penalised(ref.author, r.now.mono):
+            delay = max(delay, min(self._wait_for_author(key, request, timing.flow), timing.fetch))
+        holders = self._list_holders(ref, proposal, is_certified=is_certified)
+        r.requests.want(key, request, holders, size=self._estimate(request), delay=delay, is_proven=is_certified)
+        if is_certified:
+            self._covered[ref.author] = ref.seq
 
-        Peers are tried in order: *first*, validators that announced the blocks (Have), the author, and then any peer.
+    def _list_holders(self, ref: Ref, proposal: Proposal, *, is_certified: bool) -> list[str]:
+        """Return the proposal's leader and voters, and the peers that offer the block.
+
+        The author is last, because it either has sent the block already or withholds it.
         """
         r = self._r
-        tip = r.branches.tip(ref.author)
-        if not tip.seq < ref.seq <= tip.seq + PENDING_BLOCKS_PER_AUTHOR_MAX:
-            return False  # final already, or so far ahead that it could not be held yet
-        try:
-            request = r.block_pool.missing(tip, ref)
-        except AdmissionError:
-            return False  # can never link; rejected where it is used
-        if request is None:
-            return False
-        holders = [r.validator_name(index) for index in r.block_pool.holders(ref.author, request.last_seq - 1)]
-        sources = [*([first] if first else []), *holders, ref.author, *sorted(r.peers.statuses)]
-        others = [source for source in dict.fromkeys(sources) if source != r.config.name]
-        self.queue.want(request, others, r.now.mono, grace=grace, named=named)
-        return True
+        indices = [r.membership.leader(proposal.view)]
+        if (round_ := r.tally.rounds.get(proposal.view)) is not None:
+            votes = round_.votes[VoteKind.NOTARIZE].values()
+            indices += [vote.voter for vote in votes if vote.digest == proposal.digest]
+            if is_certified and round_.parent_certificate is not None:
+                indices += round_.parent_certificate.signers
+        holders = [r.validator_name(index) for index in indices]
+        holders += [peer for peer, offered in self._list_offers(ref.author).items() if offered == ref]
+        return sorted(holders, key=lambda peer: peer == ref.author)
+
+    def _list_offers(self, author: str) -> dict[str, Ref]:
+        """Return, by peer, the author's last block that the peer claims to store."""
+        r = self._r
+        offers = {r.validator_name(index): ref for index, ref in sorted(r.block_pool.haves(author).items())}
+        if author in self._announced:
+            offers.setdefault(author, self._announced[author])
+        return offers
+
+    def _want_offered(self, author: str, named: set[Ref]) -> None:
+        """Declare an author's offered blocks as one request, which each peer gets for the chain that it offers."""
+        r, timing, key = self._r, self._r.config.timing, (BLOCKS, author)
+        if author in self._announced and self._announced[author].seq <= r.branches.tip(author).seq:
+            del self._announced[author]
+        stored = {block.ref.hash for block in r.block_pool.forward(author, r.branches.tip(author))}
+        requests: dict[str, BlockRequest] = {}
+        for peer, ref in self._list_offers(author).items():
+            request = None if ref.hash in stored or ref in named else self._missing(ref)
+            if request is None:
+                continue
+            if r.count_forks(Ref(author, request.last_seq, request.last_hash)) < FORK_SIBLINGS_MAX:
+                requests[peer] = request
+        is_overdue = len(requests) > r.membership.faults or author in requests or author not in r.connected
+        grace = timing.have_wait if is_overdue else timing.fetch  # one validator may merely be nearer to the author
+        for peer, request in requests.items():
+            delay = max(grace, self._wait_for_author(key, request, timing.have_flow))
+            r.requests.want(key, request, [peer], size=self._estimate(request), delay=delay)
+
+    def _wait_for_author(self, key: Key, request: BlockRequest, flow: int) -> int:
+        """Return how long to delay a request while the author's earlier blocks arrive, at most *flow* ms apart.
+
+        Bodies are large, so under load a duplicate costs more than waiting.
+        """
+        last = self._arrivals.get(request.author)
+        if last is None or last.seq >= request.first_seq:
+            return 0
+        return last.at + flow - self._r.requests.missing_since(key)
+
+    def _estimate(self, request: BlockRequest) -> int:
+        """Return a response's expected bytes. The cap keeps a faulty author or leader from buying a long deadline."""
+        blocks = request.last_seq - request.first_seq + 1
+        return min(blocks * self._block_bytes.get(request.author, 0), BLOCK_BYTES_MAX)

@@ -27,6 +27,7 @@ from glasslog.consensus.messages import (
     FinalizedRun,
     Proposal,
     RunRequest,
+    VoteKind,
 )
 from glasslog.consensus.replica_state import ReplicaState
 from glasslog.errors import AdmissionError
@@ -37,12 +38,7 @@ LOOKAHEAD = 4  # finalized heights whose blocks a replica that follows consensus
 HEIGHTS_AHEAD_MAX = 4_096  # verified but not executed: a few seconds of work, which covers a late peer's deadline
 RANGES_AHEAD_MAX = 65_536  # the same limit for heights with many authors
 PROPOSAL_BYTES = 150  # typical
-
-
-class _RunInFlight(NamedTuple):
-    peer: str
-    asked_at: int
-    deadline: int
+RUN, CHAIN, CERTIFICATES = "run", "chain", "certificates"  # the kinds of request
 
 
 class Anchor(NamedTuple):
@@ -116,197 +112,118 @@ def check_run(run: FinalizedRun) -> list[bytes]:
     """Return the digests of a run's proposals, oldest first.
 
     Raises:
-        AdmissionError: The run is empty or not consecutive, or the certificate is not for its last height.
+        AdmissionError: The run is empty or not consecutive, or the certificate does not finalize its last height.
     """
     digests = check_links(run.proposals)
     last = run.certificate
     if not digests or last.digest != digests[-1] or last.view != run.proposals[-1].view:
         raise AdmissionError("RUN-02", "the certificate is not for the last height")
+    if last.kind is not VoteKind.FINALIZE:
+        raise AdmissionError("RUN-02", "the certificate does not finalize the last height")
     return digests
 
 
+class Ending(NamedTuple):
+    """What a replica has of the decided end of its epoch."""
+
+    path: list[bytes]  # the unexecuted heights up to the tip, once all their proposals are known
+    missing: Anchor | None  # the highest ancestor of the tip whose proposal is missing
+    is_complete: bool  # only blocks can still be missing
+
+
 class SyncClient:
-    """The client that requests missing heights, certificates and proposals from peers."""
+    """The replica component that finds missing heights, certificates and proposals, and verifies the responses."""
 
     def __init__(self, replica: ReplicaState) -> None:
         self._r = replica
         self._unreached_since: int | None = None
         self.backfill = Backfill()
         self.download = BlockDownload(replica)
-        self._runs: list[tuple[FinalizedRun, list[bytes]]] = []  # verified and consecutive, with their digests
-        self._known = 0  # the height up to which all finalized proposals are known
-        self._asked: _RunInFlight | None = None
-        self._ms_per_height: dict[str, float] = {}  # by peer, in its last run
-        self._ending_at: int | None = None  # when a run last ended the epoch
-        self.lacks_members = False  # the epoch's end is known, but the next members, which follow that run, were lost
+        self._runs: list[FinalizedRun] = []  # verified and consecutive
+        self._shown: dict[str, int] = {}  # by peer: the view of the last finalize certificate that it sent
 
     @property
     def backlog(self) -> int:
-        """The number of heights that are verified as final, but not yet executed."""
-        return max(self._known - self._r.branches.last_final.height, 0)
+        """The number of missed heights that are verified as final, but not yet executed."""
+        return max(self.download.height - self._r.branches.last_final.height, 0)
 
     @property
     def is_far_behind(self) -> bool:
         """Whether certificates prove that this replica is too far behind to take part in the current views (A22)."""
         return self.backlog > self._r.config.timing.far_behind
 
-    def download_due(self, ending: list[bytes], signed: Container[bytes]) -> bool:
-        """Download the blocks of finalized heights if this replica missed them, and return whether that is in progress.
-
-        ``ending`` are the heights up to the approved end of the epoch. ``signed`` are the proposals that came from
-        their leaders, whose blocks are probably in flight.
-        """
-        r = self._r
-        path = r.final_path()
-        if self._runs and len(path) <= r.config.timing.far_behind:
-            self._adopt(*self._runs.pop(0))
-            r.wake_at(r.now.mono)  # its heights are executed in the next step
-        path = max(path, ending, key=len)
-        self._known = max(self._known, r.branches.last_final.height + len(path))
-        unplanned = path[max(self.download.height - r.branches.last_final.height, 0) :]
-        if len(unplanned) > LOOKAHEAD or any(digest not in signed for digest in unplanned):
-            self.download.plan(r.branches.proposals[digest] for digest in unplanned)
-        self._ask_next_run()  # first, so that the run does not wait behind the blocks
-        if self.download.is_active:
-            self.download.send_due()
-        return self.download.is_active
-
-    def send_due(self, below_tip: Anchor | None) -> None:
-        """Send the requests for missing proposals that are due.
-
-        ``below_tip`` is the highest missing height below the approved end of the epoch.
-        """
-        self._ask_parents()
-        self._ask_chain(below_tip)
-
-    def fail(self, peer: str) -> None:
-        """Ask others for what was requested from a peer that is late, sent invalid data or disconnected."""
-        if self._asked is not None and self._asked.peer == peer:
-            self._asked = None
-        self.download.fail(peer)
-
-    def ask_views(self, views: list[int], peer: str) -> None:
-        """Request the certificates and proposals of these views, which are needed to validate a proposal."""
-        if not views:
-            return
-        r = self._r
-        due, wake = r.peers.views_to_ask(views, r.now.mono)
-        if due and peer != r.config.name:
-            r.send(peer, CertificateRequest(r.membership.epoch, due[:REQUEST_VIEWS_MAX]))
-        r.wake_at(wake)
-
-    def _ask_parents(self) -> None:
-        """Request certified proposals that are missing locally from their certificates' signers."""
-        r = self._r
-        lacking = {
-            view: certificate
-            for view, round_ in sorted(r.tally.rounds.items())
-            if (certificate := round_.parent_certificate) is not None and certificate.digest not in r.branches.proposals
-        }
-        if not lacking:
-            return
-        due, wake = r.peers.views_to_ask(list(lacking), r.now.mono)
-        for view in due:
-            signers = [r.validator_name(index) for index in lacking[view].signers if index != r.index]
-            if not signers:
-                continue  # a single validator that lost its state gets its own heights back by runs (A18)
-            peer = signers[(view + r.now.mono // r.config.timing.fetch_retry) % len(signers)]
-            r.send(peer, CertificateRequest(r.membership.epoch, (view,)))
-        r.wake_at(wake)
-
-    def _ask_next_run(self) -> None:
-        """Ask the fastest peer that is ahead for the next heights, as soon as the last run has arrived."""
-        r, now = self._r, self._r.now.mono
-        if self._asked is not None and now >= self._asked.deadline:
-            self.fail(self._asked.peer)
-        ahead = {peer: status.height for peer, status in r.peers.statuses.items() if status.height > self._known}
-        if ahead:
-            is_urgent = max(ahead.values()) - self._known > IN_FLIGHT_HEIGHTS or self.download.is_active
-            due = now if is_urgent else r.progress_at + r.config.timing.fetch
-            if self._ending_at is not None:
-                due = max(due, self._ending_at + r.config.timing.fetch_retry)
-            if now >= due:
-                usable = self.download.usable(sorted(ahead))
-                self.ask_run(min(usable, key=lambda peer: self._ms_per_height.get(peer, 0.0)))
-            else:
-                r.wake_at(due)
-        r.wake_at(None if self._asked is None else self._asked.deadline)
-
-    def ask_run(self, peer: str) -> None:
-        """Ask a peer for the heights after the known ones, unless a request is in flight or enough heights wait."""
-        r, download = self._r, self.download
-        if self._asked is not None and (download.has_failed(peer) or not download.has_failed(self._asked.peer)):
-            return
-        if self._is_full or (self._ending_at is not None and self.backlog and not self.lacks_members):
-            return
-        known = max(self._known, r.branches.last_final.height)
-        status = r.peers.statuses.get(peer)
-        heights = 1 if status is None else min(max(status.height - known, 1), RUN_HEIGHTS_MAX)
-        self._asked = _RunInFlight(peer, r.now.mono, r.now.mono + download.expect_run(peer, heights * PROPOSAL_BYTES))
-        r.send(peer, RunRequest(known + 1))
-
     @property
     def _is_full(self) -> bool:
         return self.backlog >= HEIGHTS_AHEAD_MAX or self.download.ranges >= RANGES_AHEAD_MAX
 
-    def note_ending(self, peer: str) -> None:
-        """Record that a peer answered with the end of the epoch, after which there are no runs to request."""
-        if self._asked is not None and self._asked.peer == peer:
-            self._asked, self._ending_at = None, self._r.now.mono
+    def _count_known(self, path: list[bytes]) -> int:
+        """Return the height up to which all finalized proposals are known, given the unexecuted ones in the tree."""
+        return self._r.branches.last_final.height + max(len(path), self.backlog)
 
-    def take_run(self, peer: str, run: FinalizedRun) -> bool:
-        """Verify and store a run of finalized heights from any peer. Return whether it is new.
+    # --- what is missing --------------------------------------------------------------------------
 
-        Raises:
-            ProtocolError: The run is malformed, or its certificate is invalid.
+    def want_missing(self, ending: Ending, signed: Container[bytes]) -> None:
+        """Declare the missing proposals, and plan the download of the finalized heights that this replica missed.
+
+        ``signed`` are the proposals that came from their leaders, whose blocks are probably in flight.
         """
         r = self._r
-        digests = check_run(run)
-        if run.certificate.epoch != r.membership.epoch or run.certificate.view <= r.branches.last_final.view:
-            return False
-        r.tally.verify_certificate(run.certificate)
-        known = max(self._known, r.branches.last_final.height)
-        if not run.proposals[0].height <= known + 1 <= run.proposals[-1].height:
-            self._adopt(run, digests)
-            return True
-        if self._asked is not None and self._asked.peer == peer:
-            self._ms_per_height[peer] = (r.now.mono - self._asked.asked_at + 1) / (run.proposals[-1].height - known)
-        self._asked = self._ending_at = None
-        if not self._runs and not self.is_far_behind:
-            self._adopt(run, digests)
-        elif not self._is_full:
-            self._runs.append((run, digests))
-            self._known = run.proposals[-1].height
-            self.download.plan(run.proposals)
-        return True
+        path = r.final_path()
+        if self._runs and len(path) <= r.config.timing.far_behind:
+            self._adopt(self._runs.pop(0))
+            r.wake_at(r.now.mono)  # its heights are executed in the next step
+        path = max(path, ending.path, key=len)
+        unplanned = path[self.backlog :]
+        if self.is_far_behind or len(unplanned) > LOOKAHEAD or any(digest not in signed for digest in unplanned):
+            self.download.plan(r.branches.proposals[digest] for digest in unplanned)
+        unreached = self._unreached_final()
+        if not ending.is_complete and not self._is_full:
+            self._want_run(self._count_known(path), unreached)
+        self._want_certified_proposals()
+        self._want_chain(ending.missing, unreached)
 
-    def _adopt(self, run: FinalizedRun, digests: list[bytes]) -> None:
-        for digest, proposal in zip(digests, run.proposals, strict=True):
-            self._r.branches.add(digest, proposal)
-        self._r.learn_certificate(run.certificate)
-
-    def take_chain(self, chain: Chain) -> None:
-        """Store backfilled heights, which a much later finalize certificate proves final.
-
-        Raises:
-            AdmissionError: The heights are not consecutive.
-        """
+    def want_views(self, views: list[int], leader: str) -> None:
+        """Declare the certificates and proposals of these views as missing. The leader's proposal relies on them."""
         r = self._r
-        heights = self.backfill.take(chain, r.branches.last_final)
-        if heights and heights[0].parent_digest != r.branches.last_final.digest:
-            r.halt("AGREE-02", f"the finalized height {heights[0].height} does not extend the local finalized chain")
-            return
-        for proposal in heights:
-            r.branches.add(proposal.digest, proposal)
-        r.peers.ask_again_soon()
+        if views:
+            request = CertificateRequest(r.membership.epoch, tuple(views[:REQUEST_VIEWS_MAX]))
+            r.requests.want((CERTIFICATES, leader, r.view), request, [leader])
 
-    def _ask_chain(self, below_tip: Anchor | None) -> None:
-        """Fetch ancestors backwards from a final height if forward sync has not reached it for a while."""
+    def _want_certified_proposals(self) -> None:
+        """Declare the missing proposals that have a certificate. Their leaders, which did not send them, come last."""
+        r = self._r
+        for view, round_ in r.tally.rounds.items():
+            certificate = round_.parent_certificate
+            if certificate is None or certificate.digest in r.branches.proposals:
+                continue
+            if certificate.kind is VoteKind.FINALIZE and certificate != r.finalize_certificate:
+                continue  # a run brings it
+            leader = r.membership.leader(view)
+            signers = [r.validator_name(index) for index in sorted(certificate.signers, key=leader.__eq__)]
+            r.requests.want((CERTIFICATES, view), CertificateRequest(r.membership.epoch, (view,)), signers)
+
+    def _want_run(self, known: int, unreached: Certificate | None) -> None:
+        """Declare the heights after *known* as missing, if a certificate proves them or a peer reports them."""
+        r, request = self._r, RunRequest(known + 1)
+        gaps = {peer: status.height - known for peer, status in r.peers.statuses.items() if status.height > known}
+        if unreached is not None and not self._runs:
+            senders = [peer for peer, view in self._shown.items() if view >= unreached.view]
+            gaps = dict.fromkeys(senders, 1) | gaps
+        elif gaps and not self.download.is_active and r.now.mono < r.finalized_at + r.config.timing.fetch:
+            r.wake_at(r.finalized_at + r.config.timing.fetch)
+            gaps = {peer: gap for peer, gap in gaps.items() if gap > IN_FLIGHT_HEIGHTS}
+        is_proven = unreached is not None and not self._runs
+        if gaps or is_proven:
+            size = min(max(gaps.values(), default=1), RUN_HEIGHTS_MAX) * PROPOSAL_BYTES
+            r.requests.want((RUN,), request, sorted(gaps), size=size, is_proven=is_proven)
+
+    def _want_chain(self, below_tip: Anchor | None, unreached: Certificate | None) -> None:
+        """Declare the ancestors of a final height as missing, if runs have not reached it for a while."""
         r, now = self._r, self._r.now.mono
         anchor = self.backfill.next_anchor
         # A higher anchor can be a reconfiguration proposal, which no peer stores as a height (RC6).
         if anchor is None or (below_tip is not None and below_tip.view < anchor.view):
-            missing = None if self.download.is_active else below_tip or self._unreached_final()
+            missing = None if self.download.is_active else below_tip or unreached
             if missing is None:
                 self._unreached_since = None
                 return
@@ -319,13 +236,86 @@ class SyncClient:
             anchor = self.backfill.start(missing.view, missing.digest)
         if r.branches.path_to(anchor.digest):
             return  # its blocks are on their way
-        peer, wake = r.peers.chain_to_ask(r.membership.epoch, anchor.view, now)
-        if peer is not None:
-            r.send(peer, ChainRequest(r.membership.epoch, anchor.view, anchor.digest))
-        r.wake_at(wake)
+        place = r.membership.epoch, anchor.view
+        ahead = [peer for peer, status in r.peers.statuses.items() if (status.epoch, status.finalized_view) >= place]
+        size = min(anchor.view - r.branches.last_final.view, RUN_HEIGHTS_MAX) * PROPOSAL_BYTES
+        r.requests.want((CHAIN,), ChainRequest(*place, anchor.digest), sorted(ahead), size=size)
 
     def _unreached_final(self) -> Certificate | None:
         """Return the highest finalize certificate if some of its ancestors are missing, else None."""
         r = self._r
         highest = next(r.tally.finals(), None)
         return None if highest is None or r.branches.path_to(highest.digest) else highest
+
+    # --- responses --------------------------------------------------------------------------------
+
+    def note_sender(self, peer: str, certificate: Certificate) -> None:
+        """Record that a peer sent a valid finalize certificate, and so probably has its heights."""
+        self._shown[peer] = certificate.view
+
+    def take_run(self, peer: str, run: FinalizedRun) -> bool:
+        """Verify a run of finalized heights from any peer, and keep the next missing ones. Return whether it counts.
+
+        Raises:
+            ProtocolError: The run is malformed, or its certificate is invalid.
+        """
+        r = self._r
+        if run.certificate.epoch != r.membership.epoch or r.halted is not None:
+            return False
+        check_run(run)
+        first, last = run.proposals[0].height, run.proposals[-1].height
+        asked = [request.height for _, request in r.requests.list_asked(peer, RUN) if isinstance(request, RunRequest)]
+        is_response = bool(asked) and first <= asked[0] <= last
+        is_new = run.certificate.view > r.branches.last_final.view
+        if not is_new and not is_response:
+            return False
+        r.tally.verify_certificate(run.certificate)
+        if is_response:
+            self._credit(peer, RUN, last - asked[0] + 1)
+        if is_new:
+            self._keep(run)
+        return True
+
+    def _keep(self, run: FinalizedRun) -> None:
+        """Keep a verified run. Heights beyond a gap are dropped, or a peer could fill the memory with the whole log."""
+        r = self._r
+        first, known = run.proposals[0].height, self._count_known(r.final_path())
+        if not self._runs and not self.is_far_behind:
+            self._adopt(run if first <= known + 1 else FinalizedRun((), run.certificate))
+        elif first <= self.download.height + 1 <= run.proposals[-1].height and not self._is_full:
+            following = run.proposals[self.download.height + 1 - first :]
+            self._runs.append(FinalizedRun(following, run.certificate))
+            self.download.plan(following)
+
+    def _adopt(self, run: FinalizedRun) -> None:
+        for proposal in run.proposals:
+            self._r.branches.add(proposal.digest, proposal)
+        self._r.learn_certificate(run.certificate)
+
+    def _credit(self, peer: str, kind: str, heights: int) -> None:
+        requests = self._r.requests
+        requests.received(peer, (kind,), heights * PROPOSAL_BYTES, self._r.now.mono)
+        requests.answered(peer, (kind,))
+
+    def take_chain(self, peer: str, chain: Chain) -> bool:
+        """Store backfilled heights, which a much later finalize certificate proves final. Return whether they count.
+
+        Only a peer that was asked can answer. Otherwise a faulty one could supply single heights, each of which would
+        make the honest peer's response useless.
+
+        Raises:
+            AdmissionError: The heights are not consecutive.
+        """
+        r, anchor = self._r, self.backfill.next_anchor
+        if not r.requests.list_asked(peer, CHAIN):
+            return False
+        heights = self.backfill.take(chain, r.branches.last_final)
+        if not heights and self.backfill.next_anchor == anchor:
+            return False
+        self._credit(peer, CHAIN, sum(proposal.epoch == r.membership.epoch for proposal in chain.proposals))
+        if heights and heights[0].parent_digest != r.branches.last_final.digest:
+            r.halt("AGREE-02", f"the finalized height {heights[0].height} does not extend the local finalized chain")
+            return True
+        for proposal in heights:
+            r.branches.add(proposal.digest, proposal)
+        return True

@@ -102,7 +102,7 @@ class ChangeProposals:
             return True
         if not self._has_tip(RECENT_MS) or not self._transition.appends:
             unfinalized = list(range(r.branches.last_final.view + 1, r.view))
-            self._sync.ask_views(unfinalized[::-1], r.validator_name(r.membership.leader(r.view)))
+            self._sync.want_views(unfinalized[::-1], r.validator_name(r.membership.leader(r.view)))
             return False
         if proposal != self._build(support.approved):
             raise AdmissionError("PROPOSAL-05", "the reconfiguration proposal differs from the computed one")

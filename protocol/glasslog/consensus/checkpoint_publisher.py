@@ -140,6 +140,7 @@ class TransitionCheckpoints:
             note = side.publish(r.now.mono, gather)
             if note is not None:
                 r.persist(HandoverNote(by, note.note))
+            side.contradictions.clear()
             r.wake_at(side.joins_at(gather))
 
 
@@ -152,8 +153,7 @@ class CheckpointPublisher:
         self._cosigned_at: int | None = None
         self._opens = handover.size > 0  # the epoch's starting size is yet to be cosigned
         self._is_held_back = False  # a larger size waits for the opening checkpoint
-        self._missed: tuple[int, int] | None = None  # a size that others have published, and when to ask for it
-        self._asked = 0
+        self._reported: dict[str, int] = {}  # by peer: its first published size beyond the local one
         self._republish_at: int | None = None  # when batched late cosignatures are due
         self._spare: dict[int, Cosignature] = {}  # by validator: unverified cosignatures beyond a quorum
         self.deferred = DeferredCosignatures(replica.config.timing)
@@ -287,9 +287,11 @@ class CheckpointPublisher:
         r = self._r
         if status.clock is None:
             self.answer(peer, status.published)
-        if self._missed is not None or status.published <= r.publication.published_size:
             return False
-        self._missed = status.published, r.now.mono + r.config.timing.delay
+        own, known = r.publication.published_size, self._reported.get(peer, 0)
+        if status.published <= own or own < known <= status.published:
+            return False
+        self._reported[peer] = status.published
         return True
 
     def answer(self, peer: str, size: int) -> None:
@@ -298,22 +300,17 @@ class CheckpointPublisher:
         if published is not None and size < published.size:
             self._r.send(peer, CheckpointMessage(published.note))
 
-    def ask_missed(self) -> None:
-        """Request a checkpoint whose cosignatures did not arrive, from a different peer each time (wire.md, W6)."""
-        if self._missed is None:
+    def want_missed(self) -> None:
+        """Declare a checkpoint of an executed size as missing, if peers have it and its cosignatures are late (W6)."""
+        r, own = self._r, self._r.publication.published_size
+        self._reported = {peer: size for peer, size in self._reported.items() if size > own}
+        sources = sorted(peer for peer, size in self._reported.items() if size <= r.branches.state.size)
+        if not sources:
             return
-        r, (size, due) = self._r, self._missed
-        own = r.publication.published_size
+        key, delay = ("checkpoint", own), r.config.timing.delay
         if self._defers:
-            due = max(due, self.deferred.until + r.config.timing.delay)
-        if own < size and r.now.mono < due:
-            r.wake_at(due)
-            return
-        self._missed = None
-        ahead = sorted(peer for peer, status in r.peers.statuses.items() if status.published > own)
-        if own < size and ahead:
-            self._asked += 1
-            r.send(ahead[self._asked % len(ahead)], NoteRequest(own))
+            delay += self.deferred.until - r.requests.missing_since(key)
+        r.requests.want(key, NoteRequest(own), sources, delay=delay)
 
     def publish(self) -> None:
         """Publish the largest size that a quorum has cosigned, and add late cosignatures after a short delay."""

@@ -42,8 +42,7 @@ class Timing:
     fetch_grace: int = 60  # a proposed block may still be in flight from its author
     flow: int = 250  # a proposed block is assumed in flight if its author's last block came this recently
     have_flow: int = 1_000  # the same for a block that is known only from Haves
-    have_patience: int = 3_000  # such a block is requested after this anyway; a proposed one after ``fetch``
-    fetch_retry: int = 700  # then the next holder is asked
+    fetch_retry: int = 700  # allowed for any response, besides the time for its size (A23)
     far_behind: int = 64  # heights; a replica this far behind only catches up, and is skipped as leader (A22)
     once: int = 3_000  # an author does not resend a block that it sent this recently (A9)
     standstill: int = 2_000  # without progress while there is work, everything unfinished is resent (A7)

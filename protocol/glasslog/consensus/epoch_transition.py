@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from hashlib import sha256
 from typing import NamedTuple
 
-from glasslog.consensus.catch_up_sync import Anchor, check_links
+from glasslog.consensus.catch_up_sync import Anchor, Ending, check_links
 from glasslog.consensus.change_validation import check_decision, is_online, read_following
 from glasslog.consensus.checkpoint_publisher import CheckpointPublisher
 from glasslog.consensus.closing_statement import ClosingStatement
@@ -444,7 +444,13 @@ class EpochTransition:
         """Return the unfinalized heights up to the approved tip, or None while one is missing."""
         return None if self._approved is None else self._r.branches.path_to(self._approved.tip)
 
-    def find_missing_height(self) -> Anchor | None:
+    def describe_ending(self) -> Ending:
+        """Return what this replica has, and still needs, of the decided end of its epoch."""
+        path = self._path()
+        has_members = self._approved is not None and self._approved.members is not None
+        return Ending(path or [], self._find_missing_height(), path is not None and has_members)
+
+    def _find_missing_height(self) -> Anchor | None:
         """Return the highest ancestor of the approved tip whose proposal is missing, once the tip's own is known."""
         branches = self._r.branches
         lowest = None if self._approved is None else branches.proposals.get(self._approved.tip)
@@ -454,11 +460,6 @@ class EpochTransition:
                 return Anchor(lowest.parent_view, lowest.parent_digest)
             lowest = parent
         return None
-
-    @property
-    def lacks_members(self) -> bool:
-        """Whether the approved reconfiguration is known, but not the members that it commits to."""
-        return self._approved is not None and self._approved.members is None
 
     def wanted(self) -> list[bytes]:
         """Return the heights whose blocks are needed before the reconfiguration can be applied."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import IntEnum
 from functools import lru_cache
 from hashlib import sha256
@@ -48,6 +48,7 @@ class Proposal:
     size: int
     root: bytes
     change: Change | None = None
+    _digest: bytes = field(default=b"", init=False, repr=False, compare=False)  # needed at every step
 
     def encode(self) -> bytes:
         """Return the canonical bytes that ``digest`` covers."""
@@ -71,12 +72,9 @@ class Proposal:
     @property
     def digest(self) -> bytes:
         """SHA-256 over the domain and the canonical proposal (specs/protocol/consensus.md, A17)."""
-        return _digest_of(self)
-
-
-@lru_cache(1024)  # needed at every step, so encode each proposal once
-def _digest_of(proposal: Proposal) -> bytes:
-    return sha256(PROPOSAL_DOMAIN + proposal.encode()).digest()
+        if not self._digest:
+            object.__setattr__(self, "_digest", sha256(PROPOSAL_DOMAIN + self.encode()).digest())
+        return self._digest
 
 
 @dataclass(frozen=True, slots=True)

@@ -126,14 +126,11 @@ class Presence:
 
 @dataclass(slots=True)
 class PeerTracker:
-    """The peers' last statuses, and rate limits for sync requests. Times are monotonic milliseconds."""
+    """The peers' last statuses, and a rate limit for answers to stale votes. Times are monotonic milliseconds."""
 
     timing: Timing
     statuses: dict[str, Status] = field(default_factory=dict[str, Status])
-    _ask_chain_at: int = 0
     _answered_stale: dict[str, int] = field(default_factory=dict[str, int])
-    _asked_views: dict[int, int] = field(default_factory=dict[int, int])
-    _turn: int = 0
 
     def heard(self, peer: str, status: Status) -> None:
         """Record a peer's status."""
@@ -142,32 +139,6 @@ class PeerTracker:
     def lost(self, peer: str) -> None:
         """Forget a disconnected peer."""
         self.statuses.pop(peer, None)
-
-    def chain_to_ask(self, epoch: int, view: int, now: int) -> tuple[str | None, int | None]:
-        """Return the peer to ask for the chain up to this view, if a request is due, and when to check again."""
-        ahead = sorted(
-            peer for peer, status in self.statuses.items() if (status.epoch, status.finalized_view) >= (epoch, view)
-        )
-        if not ahead or now < self._ask_chain_at:
-            return None, self._ask_chain_at if ahead else None
-        self._ask_chain_at = now + self.timing.fetch_retry
-        self._turn += 1
-        return ahead[self._turn % len(ahead)], self._ask_chain_at
-
-    def ask_again_soon(self) -> None:
-        """Allow the next chain request at once, because the last one was answered."""
-        self._ask_chain_at = 0
-
-    def views_to_ask(self, views: list[int], now: int) -> tuple[tuple[int, ...], int | None]:
-        """Return the views whose missing certificates are due to be requested, and when to check again."""
-        due = tuple(view for view in views if now >= self._asked_views.get(view, now))
-        for view in due:
-            self._asked_views[view] = now + self.timing.fetch_retry
-        return due, min((self._asked_views[view] for view in views), default=None)
-
-    def forget_views(self, finalized_view: int) -> None:
-        """Drop the request timers of finalized views."""
-        self._asked_views = {view: at for view, at in self._asked_views.items() if view > finalized_view}
 
     def may_answer_stale(self, peer: str, now: int) -> bool:
         """Return whether to answer a peer's stale vote with the latest finalize certificate, which is rate-limited."""
@@ -181,21 +152,23 @@ class PeerTracker:
 class RecoveryReplies:
     """The peers' replies to this member's recovery request, by validator index. ``needed`` is n - f.
 
-    Only the first n - f replies count, because later ones would keep raising the goal.
+    Only the first n - f replies count for the goal, because later ones would keep raising it. ``tips`` has the local
+    author's last unfinalized block according to each validator.
     """
 
     nonce: bytes
     needed: int
     faults: int
     replies: dict[int, RecoveryReply] = field(default_factory=dict[int, RecoveryReply])
-    tips: dict[int, Ref] = field(default_factory=dict[int, Ref])
+    tips: dict[int, Ref | None] = field(default_factory=dict[int, Ref | None])
 
     def add(self, voter: int, reply: RecoveryReply, tip: Ref | None) -> None:
         """Count a reply to the current recovery request. The caller has verified its certificates and ``tip``."""
-        if reply.nonce == self.nonce and not self.is_answered:
-            self.replies[voter] = reply
-            if tip is not None:
-                self.tips[voter] = tip
+        if reply.nonce != self.nonce:
+            return
+        if not self.is_answered:
+            self.replies[voter], self.tips[voter] = reply, tip
+        self.tips.setdefault(voter, tip)
 
     @property
     def is_answered(self) -> bool:
@@ -220,8 +193,3 @@ class RecoveryReplies:
     def final_view(self) -> int:
         """The highest view that a recovery reply proved final; none of this author's logged blocks is later."""
         return max((reply.final.view for reply in self.replies.values() if reply.final is not None), default=0)
-
-    @property
-    def tip(self) -> tuple[int, Ref] | None:
-        """The local author's highest unfinalized block among the replies, and the validator that stores it."""
-        return max(self.tips.items(), key=lambda shown: (shown[1].seq, -shown[0]), default=None)

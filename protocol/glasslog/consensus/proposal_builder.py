@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from glasslog.consensus.block_pool import BlockPool
 from glasslog.consensus.durable_state import LastFinalized
@@ -13,28 +13,6 @@ from glasslog.ledger.block import Ref
 from glasslog.ledger.ledger import BlockSummary, LedgerState
 from glasslog.ledger.membership import Membership
 from glasslog.limits import HEIGHT_BYTES_MAX, HEIGHT_ENTRIES_MAX
-
-
-@dataclass(slots=True)
-class Penalties:
-    """Backoff for authors whose missing blocks made a view fail: they are selected last for 2^k views (A9)."""
-
-    _count: dict[str, int] = field(default_factory=dict[str, int])
-    _until: dict[str, int] = field(default_factory=dict[str, int])
-
-    def blame(self, author: str, view: int) -> None:
-        """Penalise an author whose proposed blocks were missing when the view was nullified."""
-        self._count[author] = min(self._count.get(author, 0) + 1, 16)
-        self._until[author] = view + 2 ** self._count[author]
-
-    def forgive(self, author: str) -> None:
-        """Clear an author's penalty, after a height with its blocks was finalized."""
-        self._count.pop(author, None)
-        self._until.pop(author, None)
-
-    def is_back(self, author: str, view: int) -> bool:
-        """Return whether the author is penalised in *view*, so that its blocks are selected last."""
-        return self._until.get(author, 0) > view
 
 
 def parent_of(view: int, rounds: Mapping[int, Round], last_final: LastFinalized) -> tuple[int, bytes] | None:
@@ -65,9 +43,7 @@ class Selection:
 NOTHING = Selection((), 0, None)
 
 
-def select(
-    block_pool: BlockPool, membership: Membership, state: LedgerState, penalties: Penalties, view: int, now: int
-) -> Selection:
+def select(block_pool: BlockPool, membership: Membership, state: LedgerState, view: int, now: int) -> Selection:
     """Select the blocks to propose on top of *state*, within each author's quota and the height's limits.
 
     The first author rotates with the view, so that full heights starve no author for long. A few small blocks are
@@ -75,7 +51,7 @@ def select(
     """
     names = [name for name in block_pool.authors() if membership.author_key(name) is not None]
     start = view % len(names) if names else 0
-    order = sorted(names[start:] + names[:start], key=lambda name: penalties.is_back(name, view))
+    order = names[start:] + names[:start]
     entries, size = HEIGHT_ENTRIES_MAX, HEIGHT_BYTES_MAX
     exempt_bytes = block_pool.support.exempt_bytes
     advance: list[Ref] = []
@@ -85,7 +61,7 @@ def select(
         blocks, wake = block_pool.proposable(name, tip, now)
         stored = block_pool.forward(name, tip)
         early_bytes = sum(len(block.leaf) + block.body_bytes for block in stored[len(blocks) :])
-        if early_bytes <= exempt_bytes:
+        if early_bytes <= exempt_bytes and not block_pool.is_penalised(name, now):
             blocks = stored
             exempt_bytes -= early_bytes
         elif wake is not None:

@@ -25,6 +25,14 @@ class Parent:
     state: LedgerState
 
 
+def check_names(proposal: Proposal, membership: Membership) -> None:
+    """Raise ``AdmissionError`` unless a proposal names an earlier view as its parent's, and only admitted authors."""
+    if proposal.parent_view >= proposal.view:
+        raise AdmissionError("PROPOSAL-02", "the parent is not of an earlier view")
+    for ref in proposal.advance:
+        membership.author(ref.author)
+
+
 class ProposalTree:
     """The unfinalized proposals by digest, and their execution results. ``last_final`` is the last finalized height."""
 
@@ -112,8 +120,7 @@ class ProposalTree:
             return None
         if proposal.change is not None:
             raise AdmissionError("PROPOSAL-08", "the proposal extends a reconfiguration, which ends the epoch")
-        if proposal.parent_view >= proposal.view:
-            raise AdmissionError("PROPOSAL-02", "the parent is not of an earlier view")
+        check_names(proposal, self._membership)
         parent = self.parent(proposal.parent_view, proposal.parent_digest)
         if parent is None:
             return None
@@ -129,6 +136,10 @@ class ProposalTree:
         if plan is not None and (plan.state.size, plan.state.root) != (proposal.size, proposal.root):
             raise AdmissionError("PROPOSAL-05", "the proposal's size and root differ from the computed ones")
         return plan
+
+    def is_executed(self, digest: bytes) -> bool:
+        """Return whether a proposal's execution result is cached, which implies that its blocks are stored."""
+        return digest in self._plans
 
     def put_plan(self, digest: bytes, plan: HeightPlan) -> None:
         """Cache the execution result from which this leader built its proposal."""

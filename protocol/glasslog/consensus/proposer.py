@@ -12,7 +12,7 @@ from typing import NamedTuple
 from glasslog.consensus.change_proposals import ChangeProposals
 from glasslog.consensus.epoch_transition import EpochTransition
 from glasslog.consensus.messages import ChangeSupport, Proposal, SignedProposal
-from glasslog.consensus.proposal_builder import NOTHING, Penalties, parent_of, select
+from glasslog.consensus.proposal_builder import NOTHING, parent_of, select
 from glasslog.consensus.replica_state import ReplicaState
 from glasslog.errors import AdmissionError
 from glasslog.ledger.ledger import HeightPosition, extend
@@ -28,13 +28,10 @@ class Draft(NamedTuple):
 class Proposer:
     """The replica component that drafts proposals. It signs nothing itself."""
 
-    def __init__(
-        self, replica: ReplicaState, transition: EpochTransition, changes: ChangeProposals, penalties: Penalties
-    ) -> None:
+    def __init__(self, replica: ReplicaState, transition: EpochTransition, changes: ChangeProposals) -> None:
         self._r = replica
         self._transition = transition
         self._changes = changes
-        self._penalties = penalties
 
     def draft(self) -> Draft | None:
         """Return the proposal for the current view, or None if there is nothing to propose yet."""
@@ -84,7 +81,7 @@ class Proposer:
             return None
         selection = NOTHING
         if self._transition.appends:
-            selection = select(r.block_pool, r.membership, parent.state, self._penalties, r.view, r.now.mono)
+            selection = select(r.block_pool, r.membership, parent.state, r.view, r.now.mono)
         earliest = r.entered_at + (timing.pace_light if selection.entries < timing.light else timing.pace)
         if not selection.advance:
             r.wake_at(selection.wake)

@@ -1,6 +1,6 @@
 """A consensus replica as a pure state machine: ``step(now, event) -> effects``.
 
-The protocol is Simplex (Chan & Pass 2023) by the rules A1 to A22 of consensus.md. In each view one leader
+The protocol is Simplex (Chan & Pass 2023) by the rules A1 to A25 of consensus.md. In each view one leader
 proposes the next height on top of a notarized parent. Upon the proposal, validators that hold its blocks and can
 recompute its root sign *notarize*. Upon q notarize votes, everybody enters the next view and signs *finalize*. Upon q
 finalize votes the height and all its ancestors are final. A validator whose timer ends first signs *nullify*; upon q of
@@ -18,12 +18,13 @@ came to know it:
    ``_execute`` the heights that are final and whose blocks are stored (A8, A18);
    ``change_proposals.decide`` when a reconfiguration proposal is final (online-reconfiguration.md, RC6);
    ``transition.cross`` into the next epoch, once a reconfiguration is decided (epochs.md, Y9);
+   ``_execute_decided`` heights, while the epoch's last blocks are still missing (epochs.md, Y13);
    ``_sign_finalize`` when a proposal is notarized (A3);
    ``_propose`` when it is this validator's turn and there is work (A9, A12, A17);
    ``_sign_notarize`` when the leader's proposal is valid (A2);
    ``_sign_nullify`` when the timer ended, or the leader is absent (A4, A6);
    ``transition.close`` when the epoch is draining and the log is idle (epochs.md, Y5).
-   Then publish what a quorum cosigned (log.md, L9), request missing blocks (A9) and resend lost messages (A7).
+   Then publish what a quorum cosigned (log.md, L9), resend lost messages (A7) and request missing data (A23).
 
 Validators vote; any other member runs the same code without a vote key and only follows.
 """
@@ -31,8 +32,10 @@ Validators vote; any other member runs the same code without a vote key and only
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import takewhile
 
-from glasslog.consensus.block_fetcher import BlockFetcher, SentBlocks
+from glasslog.consensus.block_exchange import BlockExchange
+from glasslog.consensus.block_fetcher import BlockFetcher
 from glasslog.consensus.catch_up_sync import SyncClient
 from glasslog.consensus.certificate_relay import Relay
 from glasslog.consensus.change_pool import ChangePool
@@ -49,10 +52,7 @@ from glasslog.consensus.effects import (
     DroppedBlocks,
     Effect,
     Event,
-    EvidenceFound,
-    Gossip,
     HeightFinalized,
-    HeldBlock,
     Now,
     OperatorRequest,
     OwnBlock,
@@ -71,7 +71,7 @@ from glasslog.consensus.effects import (
     Undrain,
 )
 from glasslog.consensus.epoch_transition import EpochTransition, is_authored, is_of_later_epoch
-from glasslog.consensus.equivocation_evidence import Evidence, decode_evidence, of_headers
+from glasslog.consensus.equivocation_evidence import decode_evidence
 from glasslog.consensus.messages import (
     NO_DIGEST,
     Announcement,
@@ -102,23 +102,24 @@ from glasslog.consensus.messages import (
     VoteKind,
     vote_bytes,
 )
-from glasslog.consensus.proposal_builder import Penalties
+from glasslog.consensus.proposal_tree import check_names
 from glasslog.consensus.proposer import Proposer
 from glasslog.consensus.replica_state import ReplicaState
 from glasslog.consensus.rollback_detection import RollbackDetector
 from glasslog.consensus.state_loss_recovery import Recovery
+from glasslog.consensus.view_timer import ViewTimer
 from glasslog.consensus.vote_tally import Round
 from glasslog.errors import AdmissionError, ProtocolError
-from glasslog.ledger.block import Ref, ref_of
-from glasslog.ledger.block_body import Block, verify_body
+from glasslog.ledger.block import Ref
+from glasslog.ledger.block_body import verify_body
 from glasslog.ledger.ledger import BlockSummary, HeightPlan
-from glasslog.limits import CLOCK_SKEW_MS_MAX, HAVES_MAX, REQUEST_BLOCKS_MAX, WAY_MS_MAX
+from glasslog.limits import CLOCK_SKEW_MS_MAX, WAY_MS_MAX
 
-HAVES_KEPT = 10_000  # ms; every status repeats them
 PROPOSALS_PER_VIEW_MAX = 2  # a second proposal proves that the leader equivocated; more add nothing
 VIEWS_GIVEN_UP_MAX = 64  # unfinalized views after which an empty height is due, so that certificates can be pruned
 _ROUTINE_MESSAGES = (SignedProposal, Vote, Certificate, Have, BlockBody, Cosignature)
 _CURRENT_VIEW_MESSAGES = (SignedProposal, Vote, Certificate, Have, Announcement)
+_SOURCE_MESSAGES = (Vote, Certificate, Have, Status)  # which can show that their sender has missing data
 _SYNC_RESPONSES = (BlockBody, FinalizedRun, EndingRun, Chain, NextMembers)
 
 
@@ -130,17 +131,9 @@ class Replica(ReplicaState):
         self._earlier = durable.epochs[:-1]
         self.signatures: dict[bytes, bytes] = {}
         self._saved: set[bytes] = set(durable.proposals)
-        self.penalties = Penalties()
-        self.accused: set[tuple[str, str, int]] = set()
         self._resent_at = 0
-        self._timer: int | None = None
-        self._given_up = 0  # views since the last finalized height that were nullified before their timeout
-        self._announced: dict[str, Ref] = {}  # by author: the last Have that was broadcast
         self._status_at = 0
         self._cosignature: Cosignature | None = None
-        self._has_new_blocks = False
-        self._lagging: set[int] = set()  # validators whose last status was far behind
-        self.sent_blocks = SentBlocks(config.timing)
         self.relay = Relay(self, durable.last_final.view)
         self.sync = SyncClient(self)
         self.rollback_detector = RollbackDetector(
@@ -151,16 +144,19 @@ class Replica(ReplicaState):
         self.transition = EpochTransition(self, self.checkpoints, durable.closing)
         self.recovery_protocol = Recovery(self, self.checkpoints, self.transition)
         self.block_fetcher = BlockFetcher(self, self.transition)
+        self.blocks = BlockExchange(self, self.block_fetcher, self.sync)
         self.change_pool = ChangePool(self, self.sync, self.handover)
         self.change_proposals = ChangeProposals(self, self.change_pool, self.sync, self.transition)
-        self.proposer = Proposer(self, self.transition, self.change_proposals, self.penalties)
+        self.proposer = Proposer(self, self.transition, self.change_proposals)
+        self.timer = ViewTimer(self, self.change_proposals)
         self._restore(durable)
 
     def _restore(self, durable: DurableState) -> None:
         """Rebuild the in-memory state from the durable state, counting own votes again (A8)."""
         for stored in durable.blocks.values():
             header = self.read_header(stored.header)
-            self.store(verify_body(header, stored.header, stored.entries, rules=self.membership.term.rules))
+            block = verify_body(header, stored.header, stored.entries, rules=self.membership.term.rules)
+            self.block_pool.store(BlockSummary.of(block))
         for digest, signed in durable.proposals.items():
             self.change_proposals.admit(signed)
             self.signatures[digest] = signed.signature
@@ -177,8 +173,7 @@ class Replica(ReplicaState):
             if known_certificate is not None:
                 self.rollback_detector.note_all(known_certificate)
         for data in durable.evidence:
-            known = decode_evidence(data)
-            self.accused.add((known.accused, known.fault.value, known.epoch))
+            self._note_accused(decode_evidence(data))
             self.emit(Report(data))  # the crash may have come before it was logged
 
     # --- public interface -------------------------------------------------------------------------
@@ -194,7 +189,7 @@ class Replica(ReplicaState):
         self._status_at = now.mono + self.config.timing.status  # peers are told when they connect
         self.transition.begin(requests)
         self.rollback_detector.begin()
-        self._note_haves()
+        self.blocks.announce()
         self._drive()
         return self._flush_effects()
 
@@ -226,7 +221,7 @@ class Replica(ReplicaState):
             elif not self._is_of_another_epoch(event.peer, event.message):
                 self.emit(PeerMisbehaved(event.peer, error.code, error.fact))
                 if isinstance(event.message, _SYNC_RESPONSES):
-                    self.sync.fail(event.peer)
+                    self.requests.fail(event.peer, self.now.mono)
             return True
 
     @property
@@ -260,20 +255,6 @@ class Replica(ReplicaState):
         out, self._out = self._out, []
         return out
 
-    def store(self, block: Block) -> None:
-        """Add a persisted block to the block pool."""
-        self.block_pool.store(BlockSummary.of(block))
-
-    def accuse(self, evidence: Evidence) -> None:
-        """Persist and report evidence, once per accused, fault and epoch, so that it cannot flood the log (A14)."""
-        key = (evidence.accused, evidence.fault.value, evidence.epoch)
-        if key in self.accused:
-            return
-        self.accused.add(key)
-        data = evidence.encode()
-        self.persist(EvidenceFound(data))
-        self.emit(Report(data))
-
     # --- events: verified before use, so that an invalid message changes no state -----------------
 
     def _handle_event(self, event: Event) -> bool:
@@ -289,9 +270,12 @@ class Replica(ReplicaState):
                 index = self.membership.index_of(peer)
                 if index is not None:
                     self.presence.heard(index, self.now.mono)
-                return not self._skips(message) and self._handle_message(peer, message)
+                if self._skips(message):
+                    return False
+                may_name_source = self.requests.is_waiting and isinstance(message, _SOURCE_MESSAGES)
+                return self._handle_message(peer, message) or may_name_source
             case OwnBlock(block):
-                return self._on_own_block(block)
+                return self.blocks.take_own(block)
             case PeerUp(peer):
                 self._greet(peer)
             case PeerDown(peer):
@@ -321,11 +305,11 @@ class Replica(ReplicaState):
             case Certificate():
                 return self._on_certificate(peer, message)
             case Have(refs):
-                return self._on_haves(peer, refs)
+                return self.blocks.take_haves(peer, refs)
             case BlockBody():
-                return self._on_block(peer, message)
+                return self.blocks.take(peer, message)
             case BlockRequest():
-                self._answer_blocks(peer, message)
+                self.blocks.answer(peer, message)
             case CertificateRequest():
                 self._answer_certificates(peer, message)
             case RunRequest(height):
@@ -334,16 +318,13 @@ class Replica(ReplicaState):
             case FinalizedRun():
                 return self.sync.take_run(peer, message)
             case EndingRun():
-                is_news = self.transition.take_run(message)
-                self.sync.note_ending(peer)
-                return is_news
+                return self.transition.take_run(message)
             case NextMembers():
                 return self.transition.take_members(message)
             case ChainRequest():
                 self.emit(Serve(peer, message))
             case Chain():
-                self.sync.take_chain(message)
-                return True
+                return self.sync.take_chain(peer, message)
             case Cosignature():
                 return self._on_cosignature(peer, message)
             case Status():
@@ -357,7 +338,7 @@ class Replica(ReplicaState):
             case NoteRequest(size):
                 self.checkpoints.answer(peer, size)
             case Announcement(headers):
-                return self._on_announcement(peer, headers)
+                return self.blocks.take_announcement(peer, headers)
             case ApprovedChange():
                 return self.change_pool.take(peer, message)
             case Readiness():
@@ -377,10 +358,19 @@ class Replica(ReplicaState):
         round_ = self.tally.round(proposal.view)
         certified = any(certificate.digest == digest for certificate in round_.certificates.values())
         if digest not in self.signatures and (certified or len(round_.proposals) < PROPOSALS_PER_VIEW_MAX):
-            self.change_proposals.admit(signed)
-            self.learn_proposal(digest, signed)
+            self._keep_proposal(round_, signed)
         self.count_vote(vote)
         return True
+
+    def _keep_proposal(self, round_: Round, signed: SignedProposal) -> None:
+        """Keep a leader's proposal, unless it names an author or a parent view that cannot exist (A24)."""
+        try:
+            check_names(signed.proposal, self.membership)
+        except AdmissionError as error:
+            self._refuse(round_, error)
+            return
+        self.change_proposals.admit(signed)
+        self.learn_proposal(signed.proposal.digest, signed)
 
     def _on_vote(self, peer: str, vote: Vote) -> bool:
         if vote.epoch == self.membership.epoch and vote.voter == self.index:
@@ -408,21 +398,20 @@ class Replica(ReplicaState):
             return False
         round_ = self.tally.rounds.get(certificate.view)  # not created before the signatures are verified
         known = None if round_ is None else round_.certificates.get(certificate.kind)
-        if known is not None and known.digest == certificate.digest:
-            return False
-        self.tally.verify_certificate(certificate)
-        self.learn_certificate(certificate)
-        is_missing = certificate.kind is VoteKind.FINALIZE and certificate.digest not in self.branches.proposals
-        if is_missing:
-            self.sync.ask_run(peer)
-        return True
+        is_new = known is None or known.digest != certificate.digest
+        if is_new:
+            self.tally.verify_certificate(certificate)
+            self.learn_certificate(certificate)
+        if certificate.kind is VoteKind.FINALIZE:
+            self.sync.note_sender(peer, certificate)
+        return is_new
 
     def _answer_certificates(self, peer: str, request: CertificateRequest) -> None:
         if request.epoch != self.membership.epoch:
             return
         if any(view <= self.tally.finalized_view for view in request.views) and self.finalize_certificate is not None:
             self.send(peer, self.finalize_certificate)
-        for view in request.views:
+        for view in dict.fromkeys(request.views):
             round_ = self.tally.rounds.get(view)
             if round_ is None:
                 continue
@@ -432,106 +421,6 @@ class Replica(ReplicaState):
             for signed in round_.proposals:
                 if signed.proposal.digest in certified:
                     self.send(peer, signed)
-
-    # --- blocks -------------------------------------------------------------------------------------
-
-    def _on_block(self, peer: str, body: BlockBody) -> bool:
-        header = self.read_header(body.header)
-        ref = ref_of(header, body.header)
-        tip = self.branches.tip(ref.author)
-        self._accuse_fork(ref, body.header)
-        self.block_fetcher.queue.arrived(ref.author, ref.seq, self.now.mono)
-        is_requested = ref not in self.block_pool and self.sync.download.expects(peer, ref)
-        if not (
-            is_requested or self.block_pool.may_store(ref, tip, named=self.block_fetcher.queue.is_named(ref.author))
-        ):
-            return False
-        block = verify_body(header, body.header, body.entries, rules=self.membership.term.rules)
-        self._admit(block, is_new=not is_requested)
-        self.sync.download.received(peer, block)
-        return True
-
-    def _on_own_block(self, block: Block) -> bool:
-        """Accept a local block without verification: its entries were checked on submission."""
-        ref = block.ref
-        self._accuse_fork(ref, block.leaf)
-        return self.block_pool.may_store(ref, self.branches.tip(ref.author), named=False) and self._admit(block)
-
-    def _admit(self, block: Block, *, is_new: bool = True) -> bool:
-        ref, body = block.ref, BlockBody(block.leaf, block.entries)
-        member = self.membership.author(ref.author)
-        if block.header.count > member.quota_entries or block.body_bytes > member.quota_bytes:
-            raise AdmissionError("BLOCK-08", f"block {ref.seq} of {ref.author} exceeds the author's quota per height")
-        if is_new and block.ref.author == self.config.name:
-            self._broadcast_block(block.ref, body)  # durable since it was built (storage.md, S11)
-        self.persist(HeldBlock(block.ref, body.header, body.entries))
-        self.store(block)
-        self._has_new_blocks = True
-        return True
-
-    def _broadcast_block(self, ref: Ref, body: BlockBody) -> None:
-        """Send a local block to the validators, and announce it by gossip if some are not connected (wire.md, W6)."""
-        others = {validator.name for validator in self.membership.validators} - {self.config.name}
-        self.broadcast(body)
-        self.sent_blocks.note(ref.seq, others & self.connected, self.now.mono)
-        if not others <= self.connected:
-            self.emit(Gossip(Announcement((body.header,))))
-
-    def _answer_blocks(self, peer: str, request: BlockRequest) -> None:
-        if not 0 <= request.last_seq - request.first_seq < REQUEST_BLOCKS_MAX:
-            return
-        remaining = (
-            self.sent_blocks.trim(peer, request, self.now.mono) if request.author == self.config.name else request
-        )
-        if remaining is not None:
-            self.emit(Serve(peer, remaining))
-
-    def _accuse_fork(self, ref: Ref, header: bytes) -> None:
-        for other in self.block_pool.conflicting_headers(ref):
-            self.accuse(of_headers(self.membership.epoch, ref.author, other, header))
-
-    def _note_haves(self) -> None:
-        """Announce (Have) the stored blocks of each author whose gapless local chain has grown (A9)."""
-        self._has_new_blocks = self.sync.is_far_behind  # then they are final already, and of no use to a leader
-        if self._has_new_blocks:
-            return
-        grown: list[Ref] = []
-        for author in sorted({*self.block_pool.authors(), *self._announced}):
-            chain = self.block_pool.forward(author, self.branches.tip(author))
-            if not chain:
-                self._announced.pop(author, None)  # finalized, or lost to a conflicting block
-            elif self._announced.get(author) != chain[-1].ref:
-                self._announced[author] = chain[-1].ref
-                grown.append(chain[-1].ref)
-                if self.index is not None:
-                    self.block_pool.have(self.index, chain[-1].ref, self.now.mono)
-        if (
-            grown and self.index is not None
-        ):  # only validators' Haves count; other members send theirs with their status
-            self.broadcast(Have(tuple(grown[:HAVES_MAX])))
-
-    def _own_haves(self) -> tuple[Ref, ...]:
-        return tuple(self._announced[author] for author in sorted(self._announced))
-
-    def _on_haves(self, peer: str, refs: tuple[Ref, ...]) -> bool:
-        is_news = False
-        index = self.membership.index_of(peer)
-        for ref in refs:
-            if self.membership.author_key(ref.author) is None:
-                raise AdmissionError("HAVE-01", f"{ref.author} is not admitted as an author")
-            if index is not None and ref.seq > self.branches.tip(ref.author).seq:
-                is_news |= self.block_pool.have(index, ref, self.now.mono)
-            if ref.author == peer:
-                is_news |= self.block_fetcher.hint(ref, peer)
-        return is_news
-
-    def _on_announcement(self, peer: str, headers: tuple[bytes, ...]) -> bool:
-        is_news = False
-        for leaf in headers:
-            ref = ref_of(self.read_header(leaf), leaf)
-            self._accuse_fork(ref, leaf)
-            is_news |= self.block_fetcher.hint(ref, peer)
-        return is_news
 
     # --- peers and status -------------------------------------------------------------------------
 
@@ -553,7 +442,7 @@ class Replica(ReplicaState):
     def _greet(self, peer: str) -> None:
         self.connected.add(peer)
         self.duplicate_reporters.discard(peer)
-        self.sent_blocks.forget(peer)
+        self.blocks.sent.forget(peer)
         self.relay.forget(peer)
         index = self.membership.index_of(peer)
         if index is not None:
@@ -570,7 +459,7 @@ class Replica(ReplicaState):
         if self.recovery is not None:
             self.send(peer, self.recovery_protocol.question())
         if index is not None:
-            haves = self._own_haves()
+            haves = self.blocks.list_haves()
             if haves:
                 self.send(peer, Have(haves))
             if self.index is not None:
@@ -580,8 +469,7 @@ class Replica(ReplicaState):
     def _on_peer_down(self, peer: str) -> None:
         self.connected.discard(peer)
         self.peers.lost(peer)
-        if self.sync.download.is_active:
-            self.sync.fail(peer)
+        self.requests.fail(peer, self.now.mono)
         index = self.membership.index_of(peer)
         if index is not None:
             self.presence.lost(index, self.now.mono)
@@ -596,12 +484,14 @@ class Replica(ReplicaState):
                 status.participation if status.epoch == epoch else Participation.CLOSED
             )  # it votes in another epoch
             is_closed = participation is Participation.CLOSED and status.epoch >= epoch
+            is_news |= not self.clocks.is_backed(self.now)  # a cosignature may wait for this clock (O7)
             self.clocks.heard(index, status.clock, self.now)
             is_news |= self.presence.set_participation(index, participation) | self.transition.heard(
                 index, is_closed=is_closed
             )
             is_lagging = status.height + self.config.timing.far_behind < self.branches.last_final.height
-            (self._lagging.add if is_lagging else self._lagging.discard)(index)
+            is_news |= is_lagging and index not in self.timer.lagging
+            (self.timer.lagging.add if is_lagging else self.timer.lagging.discard)(index)
         if status.epoch != epoch:
             return is_news
         if index is not None:
@@ -642,24 +532,17 @@ class Replica(ReplicaState):
     # --- periodic work ----------------------------------------------------------------------------
 
     def _send_periodic(self) -> None:
-        """Send status messages, sync requests and repeated cosignatures (proofs of life) when they are due."""
+        """Send status messages and repeated cosignatures (proofs of life) when they are due."""
         now, timing = self.now.mono, self.config.timing
         if now >= self._status_at:
             self._status_at = now + timing.status
             self.broadcast(self.status(), Audience.MEMBERS)
-            haves = self._own_haves()
-            if haves:
-                self.broadcast(Have(haves))
-            if self.index is not None:
-                for ref in haves:
-                    self.block_pool.have(self.index, ref, now)
-            self.block_pool.forget_unrepeated(now - HAVES_KEPT)
+            self.blocks.repeat_haves()
             if self.recovery is not None:
                 self.broadcast(self.recovery_protocol.question())
         self.wake_at(self._status_at)
-        self.sync.send_due(self.transition.find_missing_height())
+        self.wake_at(self.block_pool.next_pardon(now))
         self.change_pool.send_due()
-        self.checkpoints.ask_missed()
         self.checkpoints.cosign_heartbeat()
         if self.recovery is not None:
             self.recovery_protocol.report_tip()
@@ -693,7 +576,7 @@ class Replica(ReplicaState):
         if is_final and (best is None or certificate.view > best.view):
             self.finalize_certificate = certificate
         if certificate.kind is VoteKind.NULLIFY:
-            self._blame_authors(certificate.view)
+            self.blocks.blame_authors(certificate.view)
         self.transition.on_certificate(certificate)
         self._save_proposal(certificate.view, certificate.digest)
         self.persist(SavedCertificate(certificate))
@@ -715,20 +598,13 @@ class Replica(ReplicaState):
             self._saved.add(digest)
             self.persist(SavedProposal(signed))
 
-    def _blame_authors(self, view: int) -> None:
-        """Penalise the authors whose proposed blocks were missing in a nullified view (A9)."""
-        for signed in self.tally.round(view).proposals:
-            for ref in signed.proposal.advance:
-                tip = self.branches.tip(ref.author)
-                if ref.seq > tip.seq and ref not in self.block_pool:
-                    self.penalties.blame(ref.author, view)
-
     # --- the rules, in order ----------------------------------------------------------------------
 
     def _drive(self) -> None:
         self._deadline = None
-        if self._has_new_blocks:
-            self._note_haves()
+        self.requests.begin(self.now.mono)
+        if self.blocks.has_new_blocks:
+            self.blocks.announce()
         if self.halted is None:
             while (
                 self.rollback_detector.stop_on_rollback()
@@ -738,6 +614,7 @@ class Replica(ReplicaState):
                 or self._execute()
                 or self.change_proposals.decide()
                 or self.transition.cross()
+                or self._execute_decided()
                 or (not self.rollback_detector.is_listening and self._vote())
                 or self.transition.close()
             ):
@@ -748,11 +625,24 @@ class Replica(ReplicaState):
             self.handover.publish()
         self.relay.send_due()  # including the certificate that caused a halt
         if self.halted is None:
-            self.sync.lacks_members = self.transition.lacks_members
-            if not self.sync.download_due(self.transition.wanted(), self.signatures):
-                self.block_fetcher.collect()
             self._resend()
             self._send_periodic()
+            self.blocks.drop_unneeded_forks()
+            self._request_missing()
+
+    def _request_missing(self) -> None:
+        """Declare all missing data to the request scheduler, and send the requests that are due (A23)."""
+        download = self.sync.download
+        self.sync.want_missing(self.transition.describe_ending(), self.signatures)
+        self.checkpoints.want_missed()
+        if download.is_active:
+            download.want_open()
+        else:
+            self.block_fetcher.want_missing()  # no current proposal can be executed before the finalized heights
+        self._out += self.requests.send_due()
+        while download.is_active and download.want_next():
+            self._out += self.requests.send_due()
+        self.wake_at(self.requests.deadline)
 
     def _vote(self) -> bool:
         if self.index is None:
@@ -764,9 +654,9 @@ class Replica(ReplicaState):
         view = self.tally.highest_certified_view + 1
         if view <= self.view:
             return False
+        self.timer.leave_view()
         self.view = view
         self.entered_at = self.progress_at = self.now.mono
-        self._timer = None
         return True
 
     def _sign(self, kind: VoteKind, view: int, digest: bytes) -> Vote:
@@ -826,7 +716,8 @@ class Replica(ReplicaState):
                 else:
                     is_valid = self.change_proposals.may_notarize(signed.proposal, signed.support)
             except AdmissionError as error:
-                self._refuse(round_, digest, error)
+                round_.refused.add(digest)
+                self._refuse(round_, error)
                 continue
             if is_valid:
                 self._saved.add(digest)
@@ -834,9 +725,8 @@ class Replica(ReplicaState):
                 return True
         return False
 
-    def _refuse(self, round_: Round, digest: bytes, error: AdmissionError) -> None:
+    def _refuse(self, round_: Round, error: AdmissionError) -> None:
         """Reject an invalid proposal: report its leader, and expire the view without waiting for the timer."""
-        round_.refused.add(digest)
         round_.expired = True
         leader = self.validator_name(self.membership.leader(round_.view))
         self.emit(PeerMisbehaved(leader, error.code, error.fact))
@@ -876,7 +766,7 @@ class Replica(ReplicaState):
                 raise AdmissionError("PROPOSAL-07", "the parent is not the certified proposal of its view")
         skipped = range(parent + 1, proposal.view)
         lacking += [view for view in skipped if VoteKind.NULLIFY not in self.tally.round(view).certificates]
-        self.sync.ask_views(lacking, self.validator_name(self.membership.leader(proposal.view)))
+        self.sync.want_views(lacking, self.validator_name(self.membership.leader(proposal.view)))
         return not lacking
 
     def _propose(self) -> bool:
@@ -910,13 +800,13 @@ class Replica(ReplicaState):
         return len(nullify) > self.membership.faults
 
     def _has_heights_to_finish(self) -> bool:
-        """Return whether f+1 validators store new blocks (unless the epoch ends, Y4) or a view is unfinished (A12)."""
+        """Return whether validators store new blocks (unless the epoch ends, Y4) or a view is unfinished (A12)."""
         if any(round_.is_unfinished for round_ in self.tally.rounds.values()):
             return True
         if self.change_proposals.is_height_due:
             return True
         return (
-            self.block_pool.has_work(self.branches.state.frontier)
+            self.block_pool.has_work(self.branches.tip, self.now.mono)
             if self.transition.appends
             else self.transition.is_height_due
         )
@@ -928,7 +818,7 @@ class Replica(ReplicaState):
 
     def view_time(self) -> int:
         """Return the current view's timeout (A6)."""
-        return self.config.timing.timeout_at(self.view - self.branches.last_final.view - 1 - self._given_up)
+        return self.timer.timeout
 
     def _sign_nullify(self) -> bool:
         """Vote to nullify the view if its timer has ended, or its leader has nullified it or is absent (A4, A6)."""
@@ -936,21 +826,11 @@ class Replica(ReplicaState):
         if not self.may_sign or VoteKind.NULLIFY in round_.own or not round_.may_nullify():
             return False
         if not self.has_work():
-            self._timer = None
+            self.timer.stop()
             return False
-        now = self.now.mono
-        if self._timer is None:
-            self._timer = now + self.view_time()
-        leader = self.membership.leader(self.view)
-        is_gone = leader != self.index and self.presence.is_gone(leader, now)
-        is_gone |= leader in self._lagging
-        given_up = round_.expired or leader in round_.votes[VoteKind.NULLIFY] or is_gone
         is_idle = not self._has_heights_to_finish() and not self.is_height_due()  # others wait for the view to pass
-        if now < self._timer and not given_up and not is_idle:
-            self.wake_at(self._timer)
-            self.wake_at(None if leader == self.index else self.presence.gone_from(leader))
+        if not self.timer.is_over(round_, is_idle=is_idle):
             return False
-        self._given_up += now < self._timer and not round_.expired
         self._cast(self._sign(VoteKind.NULLIFY, self.view, NO_DIGEST))
         return True
 
@@ -970,9 +850,19 @@ class Replica(ReplicaState):
         except AdmissionError as error:
             self.halt("AGREE-02", f"a quorum finalized an invalid proposal: {error}")
             return False
-        if moved:
-            self.peers.ask_again_soon()
         return moved
+
+    def _execute_decided(self) -> bool:
+        """Append the available heights below the epoch's decided tip while later blocks are missing (Y13).
+
+        The download stays a limited distance ahead of the executed heights, so it might never reach the tip otherwise.
+        """
+        path = self.transition.wanted()
+        if len(path) < 2 or not self.branches.is_executed(path[0]) or self.branches.is_executed(path[-1]):
+            return False
+        for digest in list(takewhile(self.branches.is_executed, path)):
+            self._finalize(digest)
+        return True
 
     def final_path(self) -> list[bytes]:
         """Return the digests of finalized but unexecuted heights, up to the highest whose ancestors are known (A18)."""
@@ -990,23 +880,21 @@ class Replica(ReplicaState):
         lost: list[Ref] = []
         for author, tip in plan.tips:
             lost += self.block_pool.finalize(author, tip)
-            self.penalties.forgive(author)
             if author == self.config.name:
                 self.checkpoints.deferred.awaited = plan.state.size
         self.persist(record, *([DroppedBlocks(tuple(lost))] if lost else []))
         self.tally.prune(proposal.view)
-        self.peers.forget_views(proposal.view)
         self.signatures = {d: s for d, s in self.signatures.items() if d in self.branches.proposals}
         self._saved &= self.branches.proposals.keys()
         self.progress_at = self.finalized_at = self.now.mono
-        self._given_up = 0
+        self.timer.finalized(proposal.view)
         self.transition.finalized(proposal)
         self.change_proposals.finalized(proposal)
         self.sync.backfill.drop_finalized(self.branches.last_final)
         state = plan.state
         self.emit(HeightFinalized(state.height, state.size, state.root, proposal.time, blocks))
         self.publication.executed(state.size, state.root)
-        self._note_haves()
+        self.blocks.announce()
         if not self.sync.is_far_behind:  # otherwise a later checkpoint covers this height (A22)
             self.checkpoints.cosign(state, proposal.time)
 

@@ -12,12 +12,27 @@ from glasslog.consensus.block_pool import BlockPool, Support
 from glasslog.consensus.config import ReplicaConfig
 from glasslog.consensus.cosigning import CosignaturePool
 from glasslog.consensus.durable_state import DurableState
-from glasslog.consensus.effects import Audience, Broadcast, Effect, FinalHeight, Halt, Now, Persist, Record, Send
-from glasslog.consensus.messages import Certificate, Message, Status
+from glasslog.consensus.effects import (
+    Audience,
+    Broadcast,
+    Effect,
+    EvidenceFound,
+    FinalHeight,
+    Halt,
+    Now,
+    Persist,
+    Record,
+    Report,
+    Send,
+)
+from glasslog.consensus.equivocation_evidence import Evidence, Fault
+from glasslog.consensus.messages import BlockRequest, Certificate, Message, Status
 from glasslog.consensus.peer_state import Clocks, PeerTracker, Presence, RecoveryReplies
 from glasslog.consensus.proposal_tree import ProposalTree
+from glasslog.consensus.request_scheduler import RequestScheduler
 from glasslog.consensus.vote_tally import Tally
-from glasslog.ledger.block import Header
+from glasslog.errors import AdmissionError
+from glasslog.ledger.block import Header, Ref
 from glasslog.ledger.ledger import HeightPlan, LedgerState
 
 
@@ -46,6 +61,8 @@ class ReplicaState(ABC):
         self.duplicate_reporters: set[str] = set()  # validators that are connected to another process with our keys
         self.halted: Halt | None = None
         self.connected: set[str] = set()
+        self.requests = RequestScheduler(self.membership, config.timing, self.connected)
+        self.accused: set[tuple[str, str, int]] = set()
         self.presence = Presence(config.timing.inactive)
         self.view = 0
         self.now = Now(0, 0)
@@ -98,6 +115,35 @@ class ReplicaState(ABC):
     def read_header(self, leaf: bytes) -> Header:
         """Return an admitted author's block header; raises as ``block.verify_header``."""
         return self.membership.read_header(leaf, self.config.verify)
+
+    def find_missing_blocks(self, first_seq: int, last: Ref) -> BlockRequest | None:
+        """Return the request for the unfinalized blocks from *first_seq* to *last* that have not arrived, if any."""
+        try:
+            return self.block_pool.missing_from(max(first_seq, self.branches.tip(last.author).seq + 1), last)
+        except AdmissionError:
+            return None  # the chain can never link, and is rejected where it is used
+
+    def count_forks(self, ref: Ref) -> int:
+        """Return how many blocks that conflict with *ref* are kept."""
+        return len(self.block_pool.siblings(ref))
+
+    def accuse(self, evidence: Evidence) -> bool:
+        """Persist and report evidence, once per accused, fault and epoch (A14). Return whether it is new."""
+        if not self._note_accused(evidence):
+            return False
+        data = evidence.encode()
+        self.persist(EvidenceFound(data))
+        self.emit(Report(data))
+        return True
+
+    def _note_accused(self, evidence: Evidence) -> bool:
+        key = (evidence.accused, evidence.fault.value, evidence.epoch)
+        if key in self.accused:
+            return False
+        self.accused.add(key)
+        if evidence.fault is Fault.AUTHOR_FORK and evidence.epoch == self.membership.epoch:
+            self.block_pool.forked.add(evidence.accused)
+        return True
 
     def final_height(self, digest: bytes) -> tuple[FinalHeight, HeightPlan]:
         """Finalize the next height, and return its state changes as one record (A8)."""

@@ -16,10 +16,12 @@ from glasslog.consensus.messages import RecoveryReply, RecoveryRequest, VoteKind
 from glasslog.consensus.replica_state import ReplicaState
 from glasslog.errors import AdmissionError
 from glasslog.ledger.block import Ref, ref_of
+from glasslog.ledger.ledger import Tip
 
 VIEWS_ASKED_FOR = 4  # two for the rule, and two for late replies
 PAUSE_DOUBLINGS_MAX = 9  # 8 s become 68 minutes
 REST_MS = 86_400_000  # after a day without requests, the backoff is reset
+OWN_BLOCKS_MS = 60_000  # after this, a reply whose blocks nobody serves is replaced by another validator's
 
 
 @dataclass(slots=True)
@@ -62,6 +64,7 @@ class Recovery:
         self._transition = transition
         self._askers: dict[int, RecoveryThrottle] = {}
         self._is_tip_reported = False
+        self._fetches_until: int | None = None
 
     def answer(self, peer: str, request: RecoveryRequest) -> bool:
         """Answer a recovery request. Return True if the requester needs the network to advance through more views."""
@@ -160,16 +163,28 @@ class Recovery:
             return True
         if not r.recovery.is_answered or r.branches.last_final.view < r.recovery.final_view:
             return False
-        tip = r.branches.tip(r.config.name)
-        shown = r.recovery.tip
-        if shown is not None and shown[1].seq > tip.seq:
-            try:
-                chain = r.block_pool.chain_of(tip, shown[1])
-            except AdmissionError:
-                chain = []  # its own fork lost, so it continues from the finalized tip
-            if chain is None:
-                return False  # the block fetcher requests it
-            tip = chain[-1].tip if chain else tip
+        tips = [self._find_stored_tip(shown) for shown in r.recovery.tips.values()]
+        stored = [tip for tip in tips if tip is not None]
+        if len(stored) < len(tips):  # the block fetcher requests the others
+            if self._fetches_until is None:
+                self._fetches_until = r.now.mono + OWN_BLOCKS_MS
+            if r.now.mono < self._fetches_until:
+                r.wake_at(self._fetches_until)
+                return False
+            if len(stored) < r.recovery.needed:
+                return False
         self._is_tip_reported = True
-        r.emit(AuthorRecovered(tip))
+        r.emit(AuthorRecovered(max(stored, key=lambda tip: tip.seq, default=r.branches.tip(r.config.name))))
         return True
+
+    def _find_stored_tip(self, shown: Ref | None) -> Tip | None:
+        """Return this author's tip according to one validator, or None while the blocks that it showed are missing."""
+        r = self._r
+        final = r.branches.tip(r.config.name)
+        if shown is None or shown.seq <= final.seq:
+            return final
+        try:
+            chain = r.block_pool.chain_of(final, shown)
+        except AdmissionError:
+            return final  # its own fork lost
+        return None if chain is None else chain[-1].tip

@@ -55,6 +55,19 @@ def asked(effects: list[Effect]) -> list[ChainRequest]:
     return [message for message in sent(effects) if isinstance(message, ChainRequest)]
 
 
+def answer(bench: Bench, chain: Chain) -> list[Effect]:
+    """Let the peers answer in turn, until it is one that was asked."""
+    return next((effects for peer in ("v1", "v2", "v3") if (effects := bench.hear(peer, chain))), [])
+
+
+def test_peer_that_was_not_asked_cannot_make_the_response_useless() -> None:
+    bench = behind()
+    bench.wait(TIMING.standstill)
+    bench.hear("lab", Chain((HEIGHTS[-1],)))
+    bench.hear("v1", Chain(tuple(HEIGHTS)))
+    assert bench.replica.branches.last_final.height == 10
+
+
 def test_goes_down_to_the_floor_and_up_again() -> None:
     bench = behind()
     assert asked(bench.wait(TIMING.standstill - 1)) == [], "runs come first"
@@ -65,7 +78,7 @@ def test_goes_down_to_the_floor_and_up_again() -> None:
         assert requests[0].view == HEIGHTS[at].view
         answers += 1
         assert answers < 10
-        requests = asked(bench.hear("v1", Chain(tuple(HEIGHTS[max(at - PIECE + 1, 0) : at + 1]))))
+        requests = asked(answer(bench, Chain(tuple(HEIGHTS[max(at - PIECE + 1, 0) : at + 1]))))
     assert bench.replica.branches.last_final.digest == HEIGHTS[-1].digest
     assert requests == []
     assert asked(bench.wait(60_000)) == []
@@ -112,7 +125,7 @@ def test_another_history_with_more_heights_below_the_floor_stops_the_replica_too
     assert (bench.replica.branches.last_final.height, bench.replica.branches.last_final.view) == (1, 5)
     effects = bench.wait(TIMING.standstill)
     for last in (10, 7, 5):
-        effects += bench.hear("v1", Chain(tuple(HEIGHTS[last - PIECE : last])))
+        effects += answer(bench, Chain(tuple(HEIGHTS[last - PIECE : last])))
     assert [effect.code for effect in effects if isinstance(effect, Halt)] == ["AGREE-02"]
 
 

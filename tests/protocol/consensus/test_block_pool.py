@@ -5,12 +5,11 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.consensus.block_pool import BlockPool, Support
+from glasslog.consensus.block_pool import PENALTY_MS, BlockPool, Support
 from glasslog.consensus.messages import BlockRequest
 from glasslog.ledger.block import Ref
 from glasslog.ledger.block_body import Block
 from glasslog.ledger.ledger import BlockSummary, Tip
-from glasslog.limits import PENDING_BLOCKS_PER_AUTHOR_MAX
 from system.simulation.suite import make_block, make_network
 
 GENESIS_HASH = make_network(4).membership.genesis_hash
@@ -52,14 +51,14 @@ def test_forward_is_the_gapless_start_of_the_chain(order: list[Block], left_out:
 def test_missing_asks_from_the_first_gap_to_the_last(left_out: set[int]) -> None:
     shelf = shelf_of(*[block for number, block in enumerate(CHAIN) if number not in left_out])
     last = max(left_out)
-    assert shelf.missing(ROOT, CHAIN[-1].ref) == BlockRequest("lab", min(left_out) + 1, last + 1, CHAIN[last].hash)
+    assert shelf.missing_from(1, CHAIN[-1].ref) == BlockRequest("lab", min(left_out) + 1, last + 1, CHAIN[last].hash)
     assert shelf.chain_of(ROOT, CHAIN[-1].ref) is None
 
 
 def test_nothing_is_missing_where_the_chain_reaches_the_tip() -> None:
     shelf = shelf_of(*CHAIN)
-    assert shelf.missing(ROOT, CHAIN[-1].ref) is None
-    assert shelf.missing(BlockSummary.of(CHAIN[1]).tip, CHAIN[-1].ref) is None
+    assert shelf.missing_from(1, CHAIN[-1].ref) is None
+    assert shelf.missing_from(3, CHAIN[-1].ref) is None
 
 
 def test_misnumbered_block_ends_the_chain() -> None:
@@ -68,16 +67,11 @@ def test_misnumbered_block_ends_the_chain() -> None:
     assert refs(shelf_of(CHAIN[0], bad).forward("lab", ROOT)) == [CHAIN[0].ref]
 
 
-def test_window_and_fork_limits_hold_but_not_for_what_is_named() -> None:
-    third = make_chain(1, salt=2)[0]
-    fourth = make_chain(1, salt=3)[0]
-    shelf = shelf_of(CHAIN[0], FORK[0])
-    assert shelf.may_store(third.ref, ROOT, named=True)
-    shelf.store(BlockSummary.of(third))
-    assert not shelf.may_store(fourth.ref, ROOT, named=False)
-    assert not shelf.may_store(CHAIN[0].ref, ROOT, named=True)
-    assert not shelf.may_store(Ref("lab", PENDING_BLOCKS_PER_AUTHOR_MAX + 1, b""), ROOT, named=True)
-    assert shelf.may_store(Ref("lab", PENDING_BLOCKS_PER_AUTHOR_MAX, b""), ROOT, named=False)
+@given(st.permutations([*CHAIN[:3], *FORK]))
+def test_validators_follow_the_same_side_of_a_fork_in_any_order_of_arrival(order):
+    assert shelf_of(*order).forward("lab", ROOT) == shelf_of(*CHAIN[:3], *FORK).forward("lab", ROOT)
+    for longer in (CHAIN[3], *make_chain(1, after=FORK[-1])):
+        assert shelf_of(*order, longer).forward("lab", ROOT)[-1].ref == longer.ref
 
 
 def test_finalizing_drops_every_block_that_lost_and_keeps_what_follows() -> None:
@@ -117,18 +111,31 @@ def test_single_have_or_haves_of_another_fork_name_nothing() -> None:
 def test_work_needs_f_plus_one_haves_above_the_frontier() -> None:
     shelf = shelf_of()
     shelf.have(0, CHAIN[1].ref, 0)
-    assert not shelf.has_work({})
+    assert not shelf.has_work(lambda _: ROOT, 0)
     shelf.have(1, CHAIN[1].ref, 0)
-    assert shelf.has_work({})
-    assert not shelf.has_work({"lab": BlockSummary.of(CHAIN[1]).tip})
+    assert shelf.has_work(lambda _: ROOT, 0)
+    assert not shelf.has_work(lambda _: BlockSummary.of(CHAIN[1]).tip, 0)
     shelf.forget_haves(1)
-    assert not shelf.has_work({})
+    assert not shelf.has_work(lambda _: ROOT, 0)
 
 
-def test_wanted_is_what_f_plus_one_hold_even_where_the_end_is_here_and_a_part_is_not() -> None:
-    shelf = shelf_of(CHAIN[4])
-    shelf.have(1, CHAIN[4].ref, 0)
-    assert shelf.wanted("lab", ROOT) is None
-    shelf.have(2, CHAIN[4].ref, 0)
-    assert shelf.wanted("lab", ROOT) == CHAIN[4].ref
-    assert shelf.missing(ROOT, CHAIN[4].ref) == BlockRequest("lab", 1, 4, CHAIN[3].hash)
+def test_penalised_author_needs_q_haves_until_the_penalty_expires():
+    shelf = shelf_of(CHAIN[0])
+    shelf.penalise("lab", 0)
+    for voter in (0, 1):
+        shelf.have(voter, CHAIN[0].ref, 0)
+    assert not shelf.has_work(lambda _: ROOT, PENALTY_MS - 1)
+    assert shelf.proposable("lab", ROOT, PENALTY_MS - 1) == ([], None)
+    assert shelf.has_work(lambda _: ROOT, PENALTY_MS)
+    shelf.have(2, CHAIN[0].ref, 0)
+    assert shelf.has_work(lambda _: ROOT, 1)
+    assert refs(shelf.proposable("lab", ROOT, 1)[0]) == [CHAIN[0].ref]
+
+
+def test_haves_of_longer_chains_do_not_count_for_an_author_that_forked():
+    shelf = shelf_of(CHAIN[0])
+    for voter in range(3):
+        shelf.have(voter, FORK[-1].ref, 0)
+    assert shelf.has_work(lambda _: ROOT, 0)
+    shelf.forked.add("lab")
+    assert not shelf.has_work(lambda _: ROOT, 100 * PENALTY_MS)

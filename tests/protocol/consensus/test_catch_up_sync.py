@@ -81,7 +81,7 @@ def test_peers_ahead_are_asked_in_turn_and_not_more_often_than_the_retry() -> No
     bench = Bench()
     asked = asked_for_runs(bench.hear("v1", status(50)) + bench.hear("v2", status(50)))
     assert asked_for_runs(bench.wait(TIMING.fetch_retry)) == []
-    asked += asked_for_runs(bench.wait(4 * TIMING.fetch_retry))
+    asked += asked_for_runs(bench.wait(3 * TIMING.fetch_retry))
     assert asked == ["v1", "v2", "v1", "v2"]
     assert set(asked_for_runs(bench.step(PeerDown("v1")) + bench.wait(10_000))) == {"v2"}
 
@@ -119,11 +119,7 @@ def test_stale_votes_are_answered_now_and_then() -> None:
     assert catchup.may_answer_stale("v2", 0)
 
 
-def test_certificates_of_a_view_are_asked_for_again_after_a_while() -> None:
-    catchup = PeerTracker(TIMING)
-    retry = TIMING.fetch_retry
-    assert catchup.views_to_ask([4, 5], 0) == ((4, 5), retry)
-    assert catchup.views_to_ask([4, 5, 6], 1) == ((6,), retry)
-    assert catchup.views_to_ask([6], 2) == ((), retry + 1)
-    assert catchup.views_to_ask([4], retry) == ((4,), 2 * retry)
-    assert catchup.views_to_ask([], retry) == ((), None)
+def test_run_beyond_a_gap_is_not_kept():
+    bench, proposals = Bench(), make_run(9).proposals[4:]
+    bench.hear("lab", FinalizedRun(proposals, certify(18, VoteKind.FINALIZE, proposals[-1].digest)))
+    assert (bench.replica.view, bench.replica.branches.proposals) == (19, {})

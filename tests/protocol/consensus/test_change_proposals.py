@@ -9,7 +9,7 @@ import pytest
 from glasslog.consensus.change_validation import is_recent
 from glasslog.consensus.config import ReplicaConfig
 from glasslog.consensus.durable_state import DurableState, Epoch
-from glasslog.consensus.effects import EpochBegun, PeerMisbehaved, SignReadiness
+from glasslog.consensus.effects import EpochBegun, PeerMisbehaved, PeerUp, SignReadiness
 from glasslog.consensus.messages import (
     ApprovedChange,
     Chain,
@@ -134,6 +134,7 @@ def test_backfill_from_the_reconfigurations_certificate_continues_from_the_tip()
 
     lagging = start()
     for peer in ("v1", "v2", "v3"):
+        lagging.step(PeerUp(peer))
         lagging.hear(peer, Status(2, 1, 0, 4, 100, 0, clock=lagging.now.wall), certificate)
     assert ChainRequest(1, 4, certificate.digest) in sent(lagging.wait(5_000))
     lagging.hear("v1", EndingRun((heights[2],), begun.decision), NextMembers(2, begun.members.leaves()))

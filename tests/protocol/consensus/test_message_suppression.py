@@ -159,7 +159,7 @@ def test_block_is_announced_where_a_validator_has_no_link_to_its_author() -> Non
 def test_nobody_asks_for_blocks_that_it_holds() -> None:
     bench = Bench()
     bench.hear("lab", body(ONE), body(TWO), Have((THREE.ref,)))
-    asked = [message for message in sent(bench.wait(TIMING.have_patience)) if isinstance(message, BlockRequest)]
+    asked = [message for message in sent(bench.wait(TIMING.have_flow)) if isinstance(message, BlockRequest)]
     assert set(asked) == {BlockRequest("lab", 3, 3, THREE.hash)}
 
 
@@ -181,12 +181,13 @@ def test_note_goes_to_who_asks_and_to_software_that_cannot_ask() -> None:
 
 
 def test_missed_note_is_asked_of_one_peer_and_then_of_another() -> None:
-    bench, asked = Bench("lab"), list[list[str]]()
-    for _ in range(3):
-        for peer in ("v0", "v1", "v2"):
-            assert receivers(bench.hear(peer, Status(1, 1, 0, 0, 0, 99, clock=WALL)), NoteRequest) == []
-        asked.append(receivers(bench.wait(TIMING.status), NoteRequest))
-    assert sorted(asked) == [["v0"], ["v1"], ["v2"]]
+    bench = Bench("lab")
+    bench.finalize(1, ONE)
+    ahead = replace(bench.replica.status(), published=bench.replica.branches.state.size)
+    bench.hear("v3", replace(ahead, published=2**63))
+    for peer in ("v0", "v1", "v2"):
+        assert receivers(bench.hear(peer, ahead), NoteRequest) == []
+    assert [receivers(bench.wait(TIMING.fetch_retry), NoteRequest) for _ in range(3)] == [["v0"], ["v1"], ["v2"]]
 
 
 def test_note_whose_lines_come_by_themselves_is_not_asked_for() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from glasslog.consensus.block_pool import BlockPool, Support
 from glasslog.consensus.durable_state import LastFinalized
 from glasslog.consensus.messages import Certificate, VoteKind
-from glasslog.consensus.proposal_builder import Penalties, parent_of, select
+from glasslog.consensus.proposal_builder import parent_of, select
 from glasslog.consensus.vote_tally import Round
 from glasslog.ledger.block_body import Block
 from glasslog.ledger.ledger import BlockSummary, genesis_state
@@ -66,31 +66,28 @@ def test_every_author_with_nameable_blocks_is_named_once_in_order() -> None:
     more = make_block(MEMBERSHIP.genesis_hash, "ann", 2, ann.hash, 1, 1)
     bob = first_block("bob")
     shelf = shelf_with(bob, ann, more)
-    chosen = select(shelf, MEMBERSHIP, STATE, Penalties(), 1, 0)
+    chosen = select(shelf, MEMBERSHIP, STATE, 1, 0)
     assert chosen.advance == (more.ref, bob.ref)
 
 
 def test_author_is_advanced_to_its_quota_and_no_further() -> None:
     ann = first_block("ann", QUOTA_ENTRIES)
     more = make_block(MEMBERSHIP.genesis_hash, "ann", 2, ann.hash, QUOTA_ENTRIES, 1)
-    assert select(shelf_with(ann, more), MEMBERSHIP, STATE, Penalties(), 1, 0).advance == (ann.ref,)
+    assert select(shelf_with(ann, more), MEMBERSHIP, STATE, 1, 0).advance == (ann.ref,)
 
 
 def test_block_of_nobody_admitted_is_never_named() -> None:
     shelf = shelf_with(first_block("ann"))
     stranger = make_network(4, ("bob", "cy")).membership
-    assert select(shelf, stranger, STATE, Penalties(), 1, 0).advance == ()
+    assert select(shelf, stranger, STATE, 1, 0).advance == ()
 
 
-def test_penalty_doubles_and_is_forgiven() -> None:
-    penalties = Penalties()
-    penalties.blame("ann", 10)
-    assert [penalties.is_back("ann", view) for view in (11, 12)] == [True, False]
-    penalties.blame("ann", 12)
-    assert [penalties.is_back("ann", view) for view in (15, 16)] == [True, False]
-    penalties.forgive("ann")
-    penalties.blame("ann", 20)
-    assert not penalties.is_back("ann", 22)
+def test_small_block_of_a_penalised_author_needs_haves() -> None:
+    pool, ann, bob = BlockPool(Support(3, 2, 200, 64 << 10)), first_block("ann"), first_block("bob")
+    for block in (ann, bob):
+        pool.store(BlockSummary.of(block))
+    pool.penalise("ann", 0)
+    assert select(pool, MEMBERSHIP, STATE, 0, 0).advance == (bob.ref,)
 
 
 def select_without_haves(exempt_bytes: int, *blocks: Block) -> tuple:
@@ -98,7 +95,7 @@ def select_without_haves(exempt_bytes: int, *blocks: Block) -> tuple:
     for block in blocks:
         pool.store(BlockSummary.of(block))
         pool.have(0, block.ref, 0)  # only the leader's own
-    return select(pool, MEMBERSHIP, STATE, Penalties(), 0, 0).advance
+    return select(pool, MEMBERSHIP, STATE, 0, 0).advance
 
 
 def test_limit_without_haves_is_for_all_authors_together() -> None:

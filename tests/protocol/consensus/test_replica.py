@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from glasslog.consensus.block_exchange import HAVES_KEPT
 from glasslog.consensus.effects import (
     Cosign,
     CosignIntent,
@@ -21,7 +22,6 @@ from glasslog.consensus.messages import (
     SignedProposal,
     VoteKind,
 )
-from glasslog.consensus.replica import HAVES_KEPT
 from support.replica_harness import (
     GENESIS_HASH,
     ONE,
@@ -46,14 +46,14 @@ from system.simulation.suite import make_block
 def test_gap_in_a_chain_is_fetched_though_its_end_is_held() -> None:
     """Found by simulation: block 1 was lost on the way, block 2 arrived, and nobody asked for 1 again."""
     bench = Bench()
-    effects = bench.hear("lab", body(TWO), Have((TWO.ref,))) + bench.wait(TIMING.have_patience)
+    effects = bench.hear("lab", body(TWO), Have((TWO.ref,))) + bench.wait(TIMING.have_flow)
     assert BlockRequest("lab", 1, 1, ONE.hash) in sent(effects)
 
 
 def test_gap_is_fetched_for_what_f_plus_one_validators_hold() -> None:
     bench = Bench()
     effects = bench.hear("v1", body(THREE), Have((THREE.ref,))) + bench.hear("v2", Have((THREE.ref,)))
-    effects += bench.wait(TIMING.have_patience)
+    effects += bench.wait(TIMING.have_flow)
     assert BlockRequest("lab", 1, 2, TWO.hash) in sent(effects)
 
 
@@ -182,7 +182,7 @@ def test_own_notarize_in_a_nullified_view_is_no_work() -> None:
     assert own_kinds(bench.wait(60_000)) == []
 
 
-def test_branch_that_lost_to_another_side_of_a_fork_is_no_work_for_long() -> None:
+def test_branch_that_lost_to_another_side_of_a_fork_is_no_work() -> None:
     """A12: all that held it had said so, and one author that forked would have kept the timers running for ever."""
     bench = Bench()
     other = make_block(GENESIS_HASH, "lab", 1, GENESIS_HASH, 0, 1, salt=1)
@@ -190,9 +190,18 @@ def test_branch_that_lost_to_another_side_of_a_fork_is_no_work_for_long() -> Non
     bench.hear("v1", body(other), body(lost), Have((lost.ref,)))
     bench.hear("v2", Have((lost.ref,)))
     bench.finalize(1, ONE)
-    assert bench.replica.has_work()
+    assert not bench.replica.has_work()
     effects = bench.wait(HAVES_KEPT + TIMING.status)
     assert [message for message in sent(effects) if isinstance(message, Have)] == []
+    assert not bench.replica.has_work()
+
+
+def test_haves_that_are_not_repeated_are_no_work_for_long() -> None:
+    bench = Bench()
+    for peer in ("v1", "v2"):
+        bench.hear(peer, Have((ONE.ref,)))
+    assert bench.replica.has_work()
+    bench.wait(HAVES_KEPT + TIMING.status)
     assert not bench.replica.has_work()
 
 

@@ -163,8 +163,8 @@ class Member:
         if move is PROPOSE:
             return [(Now(max(mono, replica.entered_at + TIMING.pace), self._wall), Tick())]
         if move is EXPIRE:
-            assert replica._timer is not None, "there is always work"
-            return [(Now(max(mono, replica._timer), self._wall), Tick())]
+            assert replica.timer.expires_at is not None, "there is always work"
+            return [(Now(max(mono, replica.timer.expires_at), self._wall), Tick())]
         now = Now(mono, self._wall)
         return [(now, PeerMessage(self._sender(item), self.items.contents[item])) for item in move.items]
 

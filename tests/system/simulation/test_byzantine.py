@@ -185,7 +185,7 @@ WEAKNESSES = {
     "skipped views need no certificate": (
         "stale-fork", "A2", (Replica, "_is_justified", SkipsUnproven._is_justified),
     ),
-    "blocks are not fetched": ("withholding-author", "LIVENESS", (BlockFetcher, "collect", lambda _wants: None)),
+    "blocks are not fetched": ("withholding-author", "LIVENESS", (BlockFetcher, "want_missing", lambda _wants: None)),
 }  # fmt: skip
 
 

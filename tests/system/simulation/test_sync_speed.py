@@ -98,7 +98,7 @@ class CatchUp:
             events.append(heapq.heappop(self.events)[2])
         for effect in bench.apply(bench.replica.step_all(bench.now, events[1:] or events)):
             self.effects.append(effect)
-            if isinstance(effect, Send):
+            if isinstance(effect, Send) and effect.peer in ROUND_TRIPS:
                 self.serve(effect.peer, effect.message)
 
     def serve(self, peer, request):

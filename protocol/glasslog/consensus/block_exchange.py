@@ -1,0 +1,286 @@
+"""Receive, store, announce and serve unfinalized blocks (specs/protocol/consensus.md, A9)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from glasslog.consensus.block_download import BLOCKS
+from glasslog.consensus.block_fetcher import BlockFetcher
+from glasslog.consensus.catch_up_sync import SyncClient
+from glasslog.consensus.config import Timing
+from glasslog.consensus.effects import DroppedBlocks, Gossip, HeldBlock, Serve
+from glasslog.consensus.equivocation_evidence import of_headers
+from glasslog.consensus.messages import Announcement, BlockBody, BlockRequest, Have, Proposal, VoteKind
+from glasslog.consensus.replica_state import ReplicaState
+from glasslog.consensus.request_scheduler import Key
+from glasslog.errors import AdmissionError
+from glasslog.ledger.block import Ref, ref_of
+from glasslog.ledger.block_body import Block, verify_body
+from glasslog.ledger.ledger import BlockSummary
+from glasslog.limits import FORK_SIBLINGS_MAX, HAVES_MAX, PENDING_BLOCKS_PER_AUTHOR_MAX, REQUEST_BLOCKS_MAX
+
+HAVES_KEPT = 10_000  # ms; every status repeats them
+REFUSED_LINKS_MAX = 16 * REQUEST_BLOCKS_MAX  # per peer
+
+
+class SentBlocks:
+    """The local blocks recently sent to each peer, which need no resending while the connection lasts."""
+
+    def __init__(self, timing: Timing) -> None:
+        self._once = timing.once
+        self._sent: dict[int, tuple[int, set[str]]] = {}  # by block number: when, and to whom
+
+    def note(self, seq: int, peers: Iterable[str], now: int) -> None:
+        """Record that a local block was sent to these peers."""
+        self._sent = {number: sent for number, sent in self._sent.items() if now < sent[0] + self._once}
+        self._sent[seq] = now, set(peers)
+
+    def forget(self, peer: str) -> None:
+        """Forget what was sent to a peer whose connection ended."""
+        for _, peers in self._sent.values():
+            peers.discard(peer)
+
+    def trim(self, peer: str, request: BlockRequest, now: int) -> BlockRequest | None:
+        """Return a peer's request minus the local blocks already sent to it, or None if all were sent."""
+        for seq in range(request.first_seq, request.last_seq + 1):
+            at, peers = self._sent.get(seq, (0, ()))
+            if peer not in peers or now >= at + self._once:
+                return replace(request, first_seq=seq)
+        return None
+
+
+class BlockExchange:
+    """The replica component that handles blocks, Haves, announcements and requests for blocks."""
+
+    def __init__(self, replica: ReplicaState, fetcher: BlockFetcher, sync: SyncClient) -> None:
+        self._r = replica
+        self._fetcher = fetcher
+        self._sync = sync
+        self._announced: dict[str, Ref] = {}  # by author: the last Have that was broadcast
+        self._refused: dict[str, dict[bytes, bytes]] = {}  # by peer and block hash: the previous block's hash
+        self.has_new_blocks = False
+        self.sent = SentBlocks(replica.config.timing)
+
+    # --- receiving --------------------------------------------------------------------------------
+
+    def take(self, peer: str, body: BlockBody) -> bool:
+        """Verify and store a peer's block if it is needed, and return whether the rules must run again.
+
+        Raises:
+            ProtocolError: The header or the body is invalid.
+        """
+        r = self._r
+        header = r.read_header(body.header)
+        ref = ref_of(header, body.header)
+        is_accused = self._accuse_fork(ref, body.header)
+        if not self._is_in_window(ref) or ref in r.block_pool:
+            return is_accused
+        asked = self._find_requests(peer, ref)
+        if r.count_forks(ref) >= FORK_SIBLINGS_MAX and not self._is_named(ref):
+            if asked:
+                self._remember_link(peer, ref, header.prev)
+            return is_accused
+        block = verify_body(header, body.header, body.entries, rules=r.membership.term.rules)
+        self._store(block, is_new=not self._sync.download.list_targets(ref))
+        self._record_arrival(peer, block, asked)
+        return True
+
+    def take_own(self, block: Block) -> bool:
+        """Store a local block without verification: its entries were checked on submission."""
+        r, ref = self._r, block.ref
+        self._accuse_fork(ref, block.leaf)
+        if self._is_in_window(ref) and ref not in r.block_pool and r.count_forks(ref) < FORK_SIBLINGS_MAX:
+            self._store(block, is_new=True)
+        return True
+
+    def _is_in_window(self, ref: Ref) -> bool:
+        """Return whether a block's number is among the author's next ones, or in a range that is being downloaded."""
+        ahead = ref.seq - self._r.branches.tip(ref.author).seq
+        return ahead > 0 and (ahead <= PENDING_BLOCKS_PER_AUTHOR_MAX or bool(self._sync.download.list_targets(ref)))
+
+    def _find_requests(self, peer: str, ref: Ref) -> list[tuple[Key, BlockRequest]]:
+        """Return the requests to this peer that include a block's author and number."""
+        return [
+            (key, request)
+            for key, request in self._r.requests.list_asked(peer, BLOCKS)
+            if isinstance(request, BlockRequest)
+            and request.author == ref.author
+            and request.first_seq <= ref.seq <= request.last_seq
+        ]
+
+    def _is_named(self, ref: Ref) -> bool:
+        """Return whether hash links lead to this block from one that a needed proposal names."""
+        if self._r.halted is not None:
+            return False
+        for named in self._sync.download.list_targets(ref) or self._fetcher.list_named(ref.author):
+            block_hash: bytes | None = named.hash
+            seq = named.seq
+            while block_hash is not None and seq > ref.seq:
+                block_hash, seq = self._find_previous(ref.author, block_hash), seq - 1
+            if block_hash == ref.hash:
+                return True
+        return False
+
+    def _find_previous(self, author: str, block_hash: bytes) -> bytes | None:
+        stored = self._r.block_pool.find(author, block_hash)
+        if stored is not None:
+            return stored.prev
+        return next((links[block_hash] for links in self._refused.values() if block_hash in links), None)
+
+    def _remember_link(self, peer: str, ref: Ref, prev: bytes) -> None:
+        """Keep the hash link of a requested block that was refused as a third fork.
+
+        Peers send the oldest block first, so only the end of a response shows which of its blocks were needed. With
+        the links, one more request gets them all.
+        """
+        links = self._refused.setdefault(peer, {})
+        links[ref.hash] = prev
+        if len(links) > REFUSED_LINKS_MAX:
+            del links[next(iter(links))]
+
+    def _record_arrival(self, peer: str, block: Block, asked: list[tuple[Key, BlockRequest]]) -> None:
+        r, author = self._r, block.header.author
+        self._fetcher.arrived(block, is_unrequested_from_author=peer == author and not asked)
+        if not asked:
+            return
+        self._sync.download.measure(block)
+        r.requests.received(peer, asked[0][0], block.body_bytes, r.now.mono)
+        for key, request in asked:
+            if request.last_hash == block.hash:
+                r.requests.answered(peer, key)
+        is_proposed = any(isinstance(key[1], Ref) for key, _ in asked)
+        if is_proposed and not self._sync.download.is_active:
+            r.block_pool.penalise(author, r.now.mono)  # a view had to wait for this block
+
+    def _store(self, block: Block, *, is_new: bool) -> None:
+        r, ref, body = self._r, block.ref, BlockBody(block.leaf, block.entries)
+        member = r.membership.author(ref.author)
+        if block.header.count > member.quota_entries or block.body_bytes > member.quota_bytes:
+            raise AdmissionError("BLOCK-08", f"block {ref.seq} of {ref.author} exceeds the author's quota per height")
+        if is_new and ref.author == r.config.name:
+            self._broadcast(ref, body)  # durable since it was built (storage.md, S11)
+        r.persist(HeldBlock(ref, body.header, body.entries))
+        r.block_pool.store(BlockSummary.of(block))
+        self.has_new_blocks = True
+
+    def _accuse_fork(self, ref: Ref, header: bytes) -> bool:
+        """Report a header that conflicts with a known one, and return whether that evidence is new."""
+        r = self._r
+        others = r.block_pool.conflicting_headers(ref)
+        return bool(others) and r.accuse(of_headers(r.membership.epoch, ref.author, others[0], header))
+
+    def drop_unneeded_forks(self) -> None:
+        """Drop the blocks beyond two per author and number once no proposal needs them (A24)."""
+        r = self._r
+        if not self._sync.download.is_active and r.block_pool.has_extra_forks:
+            proposals = [proposal for proposal in r.branches.proposals.values() if not self._is_abandoned(proposal)]
+            named = [ref for proposal in proposals for ref in proposal.advance]
+            if dropped := r.block_pool.drop_extra_forks(named, spared=r.config.name):
+                r.persist(DroppedBlocks(dropped))
+
+    def _is_abandoned(self, proposal: Proposal) -> bool:
+        """Return whether only its leader's signature speaks for a proposal of another view than the current one."""
+        r, digest = self._r, proposal.digest
+        round_ = r.tally.rounds.get(proposal.view)
+        if round_ is None or round_.find_proposal(digest) is None or r.branches.is_executed(digest):
+            return False
+        vote = round_.own.get(VoteKind.NOTARIZE)
+        return (vote is None or vote.digest != digest) and not self._fetcher.is_needed(digest)
+
+    def blame_authors(self, view: int) -> None:
+        """Penalise the authors whose proposed blocks were missing in a nullified view (A9)."""
+        r = self._r
+        for signed in r.tally.round(view).proposals:
+            for ref in signed.proposal.advance:
+                if ref.seq > r.branches.tip(ref.author).seq and ref not in r.block_pool:
+                    r.block_pool.penalise(ref.author, r.now.mono)
+
+    # --- sending ----------------------------------------------------------------------------------
+
+    def _broadcast(self, ref: Ref, body: BlockBody) -> None:
+        """Send a local block to the validators, and announce it by gossip if some are not connected (wire.md, W6)."""
+        r = self._r
+        others = {validator.name for validator in r.membership.validators} - {r.config.name}
+        r.broadcast(body)
+        self.sent.note(ref.seq, others & r.connected, r.now.mono)
+        if not others <= r.connected:
+            r.emit(Gossip(Announcement((body.header,))))
+
+    def answer(self, peer: str, request: BlockRequest) -> None:
+        """Serve a peer's request, except for local blocks that are in flight to it."""
+        r = self._r
+        if not 0 <= request.last_seq - request.first_seq < REQUEST_BLOCKS_MAX:
+            return
+        remaining = self.sent.trim(peer, request, r.now.mono) if request.author == r.config.name else request
+        if remaining is not None:
+            r.emit(Serve(peer, remaining))
+
+    # --- Haves and announcements ------------------------------------------------------------------
+
+    def announce(self) -> None:
+        """Announce (Have) the stored blocks of each author whose gapless local chain has grown (A9)."""
+        r = self._r
+        self.has_new_blocks = self._sync.is_far_behind  # then they are final already, and of no use to a leader
+        if self.has_new_blocks:
+            return
+        grown: list[Ref] = []
+        for author in sorted({*r.block_pool.authors(), *self._announced}):
+            chain = r.block_pool.forward(author, r.branches.tip(author))
+            if not chain:
+                self._announced.pop(author, None)  # finalized, or lost to a conflicting block
+            elif self._announced.get(author) != chain[-1].ref:
+                self._announced[author] = chain[-1].ref
+                grown.append(chain[-1].ref)
+        if grown and r.index is not None:  # only validators' Haves count; other members send theirs with their status
+            self._send_haves(grown)
+
+    def list_haves(self) -> tuple[Ref, ...]:
+        """Return the last block of each author's local chain, as far as one message can name them."""
+        return tuple(self._announced[author] for author in sorted(self._announced)[:HAVES_MAX])
+
+    def repeat_haves(self) -> None:
+        """Send the local Haves again, and drop the other validators' Haves that were not repeated."""
+        if self._announced:
+            self._send_haves(list(self.list_haves()))
+        self._r.block_pool.forget_unrepeated(self._r.now.mono - HAVES_KEPT)
+
+    def _send_haves(self, refs: list[Ref]) -> None:
+        r = self._r
+        r.broadcast(Have(tuple(refs[:HAVES_MAX])))
+        if r.index is not None:
+            for ref in refs:
+                r.block_pool.have(r.index, ref, r.now.mono)
+
+    def take_haves(self, peer: str, refs: tuple[Ref, ...]) -> bool:
+        """Record which blocks a peer claims to store, and return whether the rules must run again.
+
+        Raises:
+            AdmissionError: HAVE-01 if a name is not an author's.
+        """
+        r, is_news = self._r, False
+        index = r.membership.index_of(peer)
+        for ref in refs:
+            if r.membership.author_key(ref.author) is None:
+                raise AdmissionError("HAVE-01", f"{ref.author} is not admitted as an author")
+            if ref.seq <= r.branches.tip(ref.author).seq:
+                continue
+            if index is not None:
+                is_news |= r.block_pool.have(index, ref, r.now.mono)
+            elif ref.author == peer:
+                is_news |= self._fetcher.announced(ref)
+        return is_news
+
+    def take_announcement(self, peer: str, headers: tuple[bytes, ...]) -> bool:
+        """Verify gossiped block headers, and return whether the rules must run again.
+
+        Raises:
+            ProtocolError: A header is invalid.
+        """
+        is_news = False
+        for leaf in headers:
+            ref = ref_of(self._r.read_header(leaf), leaf)
+            is_news |= self._accuse_fork(ref, leaf)
+            if ref.author == peer:
+                is_news |= self._fetcher.announced(ref)
+        return is_news
