@@ -9,6 +9,7 @@ from contextlib import nullcontext
 from glasslog.consensus.replica import Replica
 from system.simulation.changes import make_cluster
 from system.simulation.cluster import MakeReplica
+from system.simulation.persistent import command as persistent
 from system.simulation.planted_faults import FAULTS
 from system.simulation.replay import adapt, command_of, find_violation, run_to_end, tell_tail
 from system.simulation.shrink import shrink
@@ -27,13 +28,20 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m system.simulation")
     parser.add_argument("--validators", type=int, required=True)
     parser.add_argument("--seed", type=int, required=True)
-    parser.add_argument("--about", choices=DRAWS, default="any", help="what the seed is about, as in the campaign")
+    parser.add_argument(
+        "--about", choices=[*DRAWS, persistent.ABOUT], default="any", help="what the seed is about, as in the campaign"
+    )
     parser.add_argument("--plain", action="store_true", help="a configuration without faults, not what the seed draws")
     parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="one setting, as in Swarm")
     parser.add_argument("--fault", help="the name of a planted fault, with its own configuration")
     parser.add_argument("--tail", type=int, default=0, help="only the last lines")
     parser.add_argument("--shrink", action="store_true", help="cut a failing configuration down first")
+    parser.add_argument("--messages", action="store_true", help="with persistent faults: list every message too")
     options = parser.parse_args()
+    if options.about == persistent.ABOUT:
+        if options.plain or options.set or options.fault:
+            parser.error(f"--plain, --set and --fault do not apply to --about {persistent.ABOUT}")
+        return persistent.replay(options)
     fault = next((fault for fault in FAULTS if fault.name == options.fault), None)
     if options.fault and fault is None:
         parser.error(f"planted faults are: {', '.join(fault.name for fault in FAULTS)}")

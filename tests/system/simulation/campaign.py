@@ -19,6 +19,7 @@ from concurrent.futures import FIRST_COMPLETED, Future, ProcessPoolExecutor, wai
 from dataclasses import dataclass
 from pathlib import Path
 
+from system.simulation.persistent import command as persistent
 from system.simulation.replay import Tally, check, command_of, find_violation
 from system.simulation.shrink import shrink
 from system.simulation.sources import digest_sources
@@ -33,6 +34,7 @@ SHARES = {
 SHARES_ABOUT = {4: 0.7, 5: 0.05, 7: 0.2, 10: 0.05}  # where all are about one thing: by validators
 SHARES_CHANGING = {4: 0.92, 5: 0.05, 7: 0.03}  # by the validators at first: changes lead to any number from 4 to 7
 SHARES_ONLINE = {4: 0.84, 5: 0.07, 6: 0.03, 7: 0.06}
+SHARES_PERSISTENT = {4: 0.75, 5: 0.1, 6: 0.05, 7: 0.1}
 CHUNK_SEEDS = 80  # of a network of one, so to speak: larger networks have smaller chunks
 FAILURES_MAX = 20
 SHRINK_RUNS = 150
@@ -69,6 +71,11 @@ def run_chunk(group: Group, span: Span) -> Chunk:
     validators, about = group
     started, tally, failures = time.process_time(), Tally(), list[Failure]()
     for seed in range(*span):
+        if about == persistent.ABOUT:
+            if (story := persistent.check(validators, seed, tally)) is not None:
+                replay = persistent.command_of(validators, seed) + " --shrink"
+                failures.append(Failure(validators, seed, story.split("\n", maxsplit=1)[0], replay, story))
+            continue
         swarm = DRAWS[about](validators, seed)
         try:
             check(swarm, tally)
@@ -89,7 +96,7 @@ class Results:
         self.cpu: defaultdict[Group, float] = defaultdict(float)
         self.failures: list[Failure] = []
         self.seconds = 0.0
-        self.sources = digest_sources("system.simulation.replay", "system.simulation.swarm")
+        self.sources = digest_sources("system.simulation.replay", "system.simulation.swarm", persistent.__name__)
 
     def add(self, chunk: Chunk) -> None:
         """Enter what came of a chunk."""
@@ -209,7 +216,12 @@ class Plan:
     """Deals chunks so that at any time the groups stand to one another as their shares do."""
 
     def __init__(self, results: Results, first_seed: int, *, about: str | None, seeds: int | None) -> None:
-        special = {"changes": SHARES_CHANGING, "online": SHARES_ONLINE, "growth": {1: 1.0}}
+        special = {
+            "changes": SHARES_CHANGING,
+            "online": SHARES_ONLINE,
+            "growth": {1: 1.0},
+            persistent.ABOUT: SHARES_PERSISTENT,
+        }
         sizes = special.get(about or "", SHARES_ABOUT)
         self._shares = SHARES if about is None else {(n, about): share for n, share in sizes.items()}
         self._dealt = {group: list(results.spans.get(group, [])) for group in self._shares}
@@ -317,7 +329,7 @@ def main() -> int:
     parser.add_argument("--seeds", type=int, help="this many more seeds")
     parser.add_argument("--first-seed", type=int, default=0)
     parser.add_argument("--workers", type=int, default=os.cpu_count() or 1)
-    parser.add_argument("--about", choices=DRAWS, help="only seeds about this")
+    parser.add_argument("--about", choices=[*DRAWS, persistent.ABOUT], help="only seeds about this")
     parser.add_argument("--resume", type=Path, metavar="FILE", help="add to what this file holds")
     parser.add_argument("--json", type=Path, required=True, metavar="FILE")
     options = parser.parse_args()

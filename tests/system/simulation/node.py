@@ -82,15 +82,17 @@ class Disk:
             last_hash = blocks[last_hash].header.prev
         return found[::-1]
 
-    def serve_run(self, height: int) -> list[Message]:
+    def serve_run(self, height: int, limit: int | None = None) -> list[Message]:
         """Few heights from this one on, up to one that has a certificate of its own; more where none of the few has.
 
         A run ends with its epoch: then the change stands for the certificate, and the next members follow (Y13).
+        ``limit`` replaces the simulator's small limits on the length of a run.
         """
+        run_max, bridged_max = limit or RUN_MAX, limit or BRIDGED_MAX
         run = list[Proposal]()
         tip = min((at for at in self.endings if at >= height - 1), default=len(self.heights))
-        for proposal in self.heights[height - 1 : min(height - 1 + BRIDGED_MAX, tip)]:
-            if len(run) >= RUN_MAX and run[-1].digest in self.finals:
+        for proposal in self.heights[height - 1 : min(height - 1 + bridged_max, tip)]:
+            if len(run) >= run_max and run[-1].digest in self.finals:
                 break
             run.append(proposal)
         while run and run[-1].digest not in self.finals:
@@ -100,15 +102,15 @@ class Disk:
         if tip not in self.endings:
             return []
         ending = self.endings[tip]
-        last = EndingRun(tuple(self.heights[min(height, tip) - 1 : tip][-BRIDGED_MAX:]), ending.decision)
+        last = EndingRun(tuple(self.heights[min(height, tip) - 1 : tip][-bridged_max:]), ending.decision)
         return [last, NextMembers(ending.members.epoch, ending.members.leaves())]
 
-    def serve_chain(self, epoch: int, view: int, digest: bytes) -> Chain | None:
+    def serve_chain(self, epoch: int, view: int, digest: bytes, limit: int | None = None) -> Chain | None:
         """The heights that end in the one of this view and digest; None where that is not final here."""
         at = bisect_left(self.heights, (epoch, view), key=lambda proposal: (proposal.epoch, proposal.view))
         if at == len(self.heights) or self.heights[at].digest != digest:
             return None
-        return Chain(tuple(self.heights[max(0, at + 1 - CHAIN_MAX) : at + 1]))
+        return Chain(tuple(self.heights[max(0, at + 1 - (limit or CHAIN_MAX)) : at + 1]))
 
 
 @cache

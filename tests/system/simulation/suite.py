@@ -84,7 +84,13 @@ class Network:
 
 
 @cache
-def make_network(validators: int, authors: tuple[str, ...] = ("lab",), observers: tuple[str, ...] = ()) -> Network:
+def make_network(
+    validators: int,
+    authors: tuple[str, ...] = ("lab",),
+    observers: tuple[str, ...] = (),
+    quota: tuple[int, int] | None = None,
+) -> Network:
+    """Return a network. ``quota`` replaces every member's small quota of entries and bytes."""
     width = len(str(validators - 1))  # sorted by name as by number, also beyond ten
     names = tuple(f"v{number:0{width}}" for number in range(validators))
     members = [
@@ -94,6 +100,8 @@ def make_network(validators: int, authors: tuple[str, ...] = ("lab",), observers
     members += [make_member(name, Role.AUTHOR, "US", author=True) for name in authors]
     members += [make_member(name, Role.OBSERVER, "US", author=False) for name in observers]
     members = [replace(member, waives=validators == 1) for member in members]
+    if quota is not None:
+        members = [replace(member, quota_entries=quota[0], quota_bytes=quota[1]) for member in members]
     leaves = [encode_leaf(MembershipLeaf(1, member)) for member in sorted(members, key=lambda member: member.name)]
     draft = Membership(1, b"", tuple(sorted(members, key=lambda member: member.name)))
     founded = encode_leaf(Genesis("sim", "log.example/sim", GENESIS_TIME, draft.membership_hash, draft.is_waived))

@@ -1,0 +1,249 @@
+"""What a seed draws: the members, the log's history, and each faulty member's behaviour.
+
+A behaviour is a random set of independent faults. Most combine a message type, a change to its content, a way of
+delivering it and some peers. Each seed leaves most combinations out, so that one fault does not hide another (swarm
+testing). Each message type has its own random stream, so a new type leaves the other faults of a seed unchanged.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from enum import Enum
+from random import Random
+
+from glasslog.consensus.messages import BlockBody, SignedProposal, VoteKind
+from glasslog.limits import PENDING_BLOCKS_PER_AUTHOR_MAX
+from system.simulation.persistent.generator import BUILDERS, RESPONSES
+from system.simulation.persistent.network import NODE_TIMING
+
+PERIODS = (150, 400, 400, 600, 900, 2_500)  # ms, on both sides of a node's timers
+WEIGHTS: dict[type, int] = {BlockBody: 6, SignedProposal: 2}  # replicas wait for these types, and store them
+
+
+class Content(Enum):
+    """How a faulty member changes a message."""
+
+    UNCHANGED = "unchanged"
+    TRUNCATED = "truncated"
+    MUTATED = "with an extreme or invented field"
+    INFLATED = "with a list of invented elements"
+    REPLAYED = "replaced by an earlier one"
+    REBUILT = "replaced by another plausible one"
+
+
+class Delivery(Enum):
+    """When a faulty member sends a message."""
+
+    NEVER = "never"
+    PROMPT = "at once"
+    LATE = "after {} ms"
+    DRIPPED = "one every {} ms"
+    REPEATED = "again every {} ms"
+
+
+@dataclass(frozen=True)
+class Tampering:
+    """Changes the messages of one type that the member's replica sends, including its responses."""
+
+    member: str
+    peers: tuple[str, ...]
+    kind: type
+    content: Content
+    delivery: Delivery
+    period: int
+
+    def __str__(self) -> str:
+        kind, peers = self.kind.__name__, ", ".join(self.peers)
+        if self.delivery is Delivery.NEVER:
+            return f"{self.member} withholds each {kind} from {peers}"
+        when = self.delivery.value.format(self.period)
+        return f"{self.member} sends each {kind} to {peers} {self.content.value}, {when}"
+
+
+@dataclass(frozen=True)
+class WrongResponse:
+    """Answers one type of request with generated messages, in place of the member's replica."""
+
+    member: str
+    request: type
+    kind: type
+    content: Content
+
+    def __str__(self) -> str:
+        what = f"a generated {self.kind.__name__}, {self.content.value}"
+        return f"{self.member} answers each {self.request.__name__} with {what}"
+
+
+@dataclass(frozen=True)
+class Unsolicited:
+    """Keeps sending generated messages that nobody requested."""
+
+    member: str
+    peers: tuple[str, ...]
+    kind: type
+    content: Content
+    period: int
+
+    def __str__(self) -> str:
+        what = f"a generated {self.kind.__name__}, {self.content.value},"
+        return f"{self.member} sends {what} to {', '.join(self.peers)} every {self.period} ms"
+
+
+@dataclass(frozen=True)
+class Authoring:
+    """Signs chains of blocks whenever an honest author is about to submit, and deals them out to the validators."""
+
+    member: str
+    length: int
+    forks: int
+    leader_only: bool
+    newest_first: bool
+    drip: int | None  # ms between the blocks that each validator was not given at first
+
+    def __str__(self) -> str:
+        receivers = "the leader" if self.leader_only else "each validator"
+        order = "newest" if self.newest_first else "oldest"
+        rest = "" if self.drip is None else f", and a block of the other chains every {self.drip} ms"
+        chains = f"{self.forks} chain(s) of {self.length} block(s)"
+        return f"{self.member} signs {chains}, gives one to {receivers}, {order} block first{rest}"
+
+
+@dataclass(frozen=True)
+class Abstention:
+    """Stops sending some kinds of vote after a while."""
+
+    member: str
+    kinds: tuple[VoteKind, ...]
+    after: int
+
+    def __str__(self) -> str:
+        kinds = ", ".join(kind.name.lower() for kind in self.kinds)
+        return f"{self.member} stops voting ({kinds}) {self.after} ms after the faults begin"
+
+
+Fault = Tampering | WrongResponse | Unsolicited | Authoring | Abstention
+
+
+@dataclass(frozen=True)
+class Plan:
+    """One run. Times are in milliseconds."""
+
+    validators: int
+    seed: int
+    faulty: tuple[str, ...] = ()  # validators and labs
+    faults: tuple[Fault, ...] = ()
+    authors: tuple[str, ...] = ("lab",)  # the honest members that submit blocks
+    delay: int = 20  # between honest members; each link has between half of this and all of it
+    faulty_delay: int = 20
+    bandwidth: int | None = None  # bytes per millisecond
+    absent: str | None = None  # an honest validator or the observer "watch", which is down at first
+    missed_blocks: int = 0
+    missed_epochs: int = 0
+    removed: tuple[str, ...] = ()  # faulty members that the first reconfiguration removes
+    lost_votes: VoteKind | None = None  # honest validators miss these for a moment, before the faults begin
+    faults_begin_early: bool = True  # otherwise when the absent node returns
+    far_behind: int = NODE_TIMING.far_behind  # heights; smaller in some seeds, because simulated logs are short
+    rounds: int = 3  # of honest submissions, once every honest node is running
+    burst: int = 1  # blocks of each honest author in a round
+    pause: int = 300  # before each round
+
+    @property
+    def labs(self) -> tuple[str, ...]:
+        return ("lab", *(name for name in self.faulty if name.endswith("-lab")))
+
+    @property
+    def observers(self) -> tuple[str, ...]:
+        return ("watch",) if self.absent == "watch" else ()
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        return (*(f"v{number}" for number in range(self.validators)), *self.labs, *self.observers)
+
+    @property
+    def honest(self) -> tuple[str, ...]:
+        return tuple(name for name in self.names if name not in self.faulty)
+
+    def __str__(self) -> str:
+        rate = "unlimited bandwidth" if self.bandwidth is None else f"{self.bandwidth} kB/s"
+        lines = [
+            f"seed {self.seed}: honest are {', '.join(self.honest)}; faulty are {', '.join(self.faulty)}",
+            f"links take up to {self.delay} ms, and {self.faulty_delay} ms for faulty members, with {rate}",
+            f"a node is far behind after {self.far_behind} heights",
+        ]
+        return "\n".join([*lines, *(f"  {fault}" for fault in self.faults)])
+
+
+def draw_plan(validators: int, seed: int) -> Plan:
+    """Draw a run in which the honest validators that are running form a quorum whenever faults are active."""
+    random = Random(f"persistent {validators} {seed}")
+    names, tolerated = [f"v{number}" for number in range(validators)], (validators - 1) // 3
+    random.shuffle(names)
+    byzantine = sorted(names[: random.choice((0, 1, tolerated))])
+    # The names sort before and after the honest ones, in case a replica breaks ties by name.
+    labs = random.sample(("bad-lab", "worse-lab"), random.choice((0, 0, 0, 1) if byzantine else (1, 1, 1, 2)))
+    delay = random.choice((10, 20, 50, 100))
+    plan = Plan(
+        validators,
+        seed,
+        faulty=(*byzantine, *labs),
+        authors=("lab", names[-1]) if random.random() < 0.2 else ("lab",),
+        delay=delay,
+        faulty_delay=random.choice((4, 4, delay)),
+        bandwidth=random.choice((None, None, 1_250)),
+        rounds=validators,
+        burst=random.choice((1, 1, 1, 2)),
+        pause=random.choice((0, 300, 800)),
+    )
+    if random.random() < 0.5:
+        absent = random.choice(("watch", names[-2]))
+        lost_votes = random.choice((None, None, VoteKind.NOTARIZE, VoteKind.FINALIZE))
+        has_quorum = absent == "watch" or len(byzantine) < tolerated
+        removable = [*labs, *(byzantine[:1] if validators > 4 else [])]
+        plan = replace(
+            plan,
+            absent=absent,
+            missed_blocks=random.choice((2, 3, 5, 10)),
+            missed_epochs=random.choice((0, 0, 1, 1, 2)),
+            removed=tuple(name for name in removable if random.random() < 0.5),
+            lost_votes=lost_votes,
+            faults_begin_early=has_quorum and lost_votes is None and random.random() < 0.5,
+            far_behind=random.choice((1, 2, plan.far_behind)),
+            rounds=2,
+        )
+    return replace(plan, faults=tuple(fault for member in plan.faulty for fault in _draw_faults(plan, member)))
+
+
+def _draw_faults(plan: Plan, member: str) -> Iterator[Fault]:
+    stream = f"persistent {plan.validators} {plan.seed} {member}"
+    random = Random(stream)
+    victim = plan.absent or random.choice([name for name in plan.honest if name != "lab"])
+    some = tuple(name for name in plan.honest if name == victim or random.random() < 0.5)
+    audiences = ((victim,), (victim,), some, plan.honest)
+    tampering, unsolicited = random.choice((0.1, 0.1, 0.3)), random.choice((0.0, 0.05, 0.1))
+    if random.random() < (0.3 if plan.absent else 0.85):
+        yield Authoring(
+            member,
+            length=random.choice((1, 1, 1, 1, 2, 2, 6, PENDING_BLOCKS_PER_AUTHOR_MAX)),
+            forks=random.choice((1, 1, 2, plan.validators, plan.validators)),
+            leader_only=random.random() < 0.3,
+            newest_first=random.random() < 0.5,
+            drip=random.choice(PERIODS) if random.random() < 0.5 else None,
+        )
+    if member not in plan.labs and random.random() < 0.5:
+        kinds = random.choice((tuple(VoteKind), (random.choice(list(VoteKind)),)))
+        yield Abstention(member, kinds, random.choice((0, random.randrange(5_000))))
+    for kind in BUILDERS:
+        random, weight = Random(f"{stream} {kind.__name__}"), WEIGHTS.get(kind, 1)
+        if random.random() < tampering * weight:
+            content = random.choice((Content.UNCHANGED, Content.TRUNCATED, *Content))
+            delivery = random.choice((Delivery.NEVER, Delivery.REPEATED, *Delivery))
+            yield Tampering(member, random.choice(audiences), kind, content, delivery, random.choice(PERIODS))
+        if random.random() < unsolicited * weight:
+            peers = random.choice(audiences)
+            period = random.choice((40, 150, 400) if len(peers) == 1 else PERIODS)
+            contents = (Content.UNCHANGED, Content.MUTATED, Content.TRUNCATED, Content.INFLATED, Content.REPLAYED)
+            yield Unsolicited(member, peers, kind, random.choice((*contents[:2], *contents)), period)
+        if kind in RESPONSES and random.random() < 0.4:
+            content = random.choice((Content.UNCHANGED, Content.UNCHANGED, Content.MUTATED, Content.TRUNCATED))
+            yield WrongResponse(member, kind, random.choice((RESPONSES[kind][0], *RESPONSES[kind])), content)
