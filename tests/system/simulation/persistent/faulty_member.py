@@ -8,7 +8,7 @@ from functools import partial
 from random import Random
 
 from glasslog.consensus.effects import OwnBlock
-from glasslog.consensus.messages import BlockBody, Message, SignedProposal, Vote, VoteKind
+from glasslog.consensus.messages import BlockBody, BlockRequest, Message, SignedProposal, Vote, VoteKind
 from glasslog.ledger.block_body import Block
 from system.simulation.persistent.generator import Generator, body_of
 from system.simulation.persistent.mutation import inflate, mutate, truncate
@@ -95,6 +95,10 @@ class FaultyMember:
     def _filter_incoming(self, peer: str, message: Message) -> bool:
         self.generator.record(message)
         fault = self._responses.get(type(message))
+        if fault is None and isinstance(message, BlockRequest):  # the replica assumes that it has sent its blocks
+            for body in self._network.serve(self.name, message):
+                self._network.emit(self.name, [peer], body)
+            return False
         if fault is None or peer in self._network.faulty:
             return True
         self.generate([peer], fault.kind, fault.content)
@@ -134,7 +138,7 @@ class FaultyMember:
     def author_blocks(self) -> None:
         """Sign the next chains and deal them out. They pass through the member's other faults."""
         fault, network = self._authoring, self._network
-        if fault is None:
+        if fault is None or (fault.in_own_view and network.leader(self.name) != self.name):
             return
         replica = self.generator.replica
         length = fault.length if self._signed_blocks < SIGNED_BLOCKS_MAX else 1

@@ -19,6 +19,7 @@ from glasslog.reconfiguration.approvals import Decision
 from glasslog.reconfiguration.messages import Change
 from system.simulation import suite
 from system.simulation.online.operators import DAY, approve
+from system.simulation.persistent.mutation import draw_distance
 from system.simulation.persistent.network import RULES_VERSION, SimulatedNetwork
 
 RECORDED_MAX = 64  # messages of each type
@@ -125,11 +126,12 @@ class Generator:
     # --- views ------------------------------------------------------------------------------------
 
     def view(self) -> int:
-        return self.replica.view + self.random.choice((0, 0, 1, self.random.randrange(200)))
+        return self.replica.view + self.random.choice((0, draw_distance(self.random)))
 
     def proposal(self) -> m.SignedProposal:
         """Return a proposal on the last finalized height, for a view that this member leads if it is a validator."""
         last, state, view = self.disk.durable.last_final, self.replica.branches.state, self.view()
+        view += self.random.choice((0, self.random.randrange(64)))
         view += ((self.replica.index or 0) - view) % len(self.replica.membership.validators)
         place = self.epoch, view, last.height + 1, last.view, last.digest
         return m.SignedProposal(

@@ -23,6 +23,11 @@ def invent_name(random: Random) -> str:
     return f"x{random.getrandbits(64):x}".ljust(NAME_BYTES_MAX, "x")
 
 
+def draw_distance(random: Random) -> int:
+    """Return one of a few short distances, so that a bounded table is soon full, or any long one."""
+    return random.choice((1, 2, 60, random.randrange(1_000, 1_000_000)))
+
+
 def mutate(value: Any, random: Random, names: tuple[str, ...]) -> Any:
     """Give one field, at any depth, a nearby, extreme or invented value. ``names`` are the members."""
     match value:
@@ -31,7 +36,7 @@ def mutate(value: Any, random: Random, names: tuple[str, ...]) -> Any:
         case Enum():
             return random.choice(list(type(value)))
         case int():
-            ahead = value + random.randint(2, 200)
+            ahead = value + draw_distance(random)
             return min(random.choice((0, max(value - 1, 0), value + 1, ahead, ahead, 1 << 32, INT_MAX)), INT_MAX)
         case bytes():
             return random.randbytes(len(value))
@@ -42,13 +47,9 @@ def mutate(value: Any, random: Random, names: tuple[str, ...]) -> Any:
             return (*value[:index], mutate(value[index], random, names), *value[index + 1 :])
         case _ if is_dataclass(value):
             name, old = random.choice([item for item in _fields_of(value).items() if item[1] is not None])
-            return _replace(value, {name: mutate(old, random, names)})
+            return replace(value, **{name: mutate(old, random, names)})
         case _:
             return value
-
-
-def _replace(value: Any, changes: dict[str, Any]) -> Any:
-    return replace(value, **changes)
 
 
 def truncate(value: Any, random: Random) -> Any:
@@ -60,7 +61,7 @@ def truncate(value: Any, random: Random) -> Any:
         nested_first = sorted(_fields_of(value).items(), key=lambda item: not is_dataclass(item[1]))
         for name, old in reversed(nested_first):
             if (new := truncate(old, random)) != old:
-                return _replace(value, {name: new})
+                return replace(value, **{name: new})
     return value
 
 
@@ -77,5 +78,5 @@ def inflate(value: Any, random: Random, names: tuple[str, ...]) -> Any:
     if is_dataclass(value):
         for name, old in _fields_of(value).items():
             if (new := inflate(old, random, names)) is not old:
-                return _replace(value, {name: new})
+                return replace(value, **{name: new})
     return value

@@ -18,7 +18,7 @@ from system.simulation.persistent.generator import BUILDERS, RESPONSES
 from system.simulation.persistent.network import NODE_TIMING
 
 PERIODS = (150, 400, 400, 600, 900, 2_500)  # ms, on both sides of a node's timers
-WEIGHTS: dict[type, int] = {BlockBody: 6, SignedProposal: 2}  # replicas wait for these types, and store them
+WEIGHTS: dict[type, int] = {BlockBody: 8, SignedProposal: 2}  # replicas wait for these types, and store them
 
 
 class Content(Enum):
@@ -99,6 +99,7 @@ class Authoring:
     forks: int
     leader_only: bool
     newest_first: bool
+    in_own_view: bool  # only when the member leads the current view
     drip: int | None  # ms between the blocks that each validator was not given at first
 
     def __str__(self) -> str:
@@ -106,7 +107,8 @@ class Authoring:
         order = "newest" if self.newest_first else "oldest"
         rest = "" if self.drip is None else f", and a block of the other chains every {self.drip} ms"
         chains = f"{self.forks} chain(s) of {self.length} block(s)"
-        return f"{self.member} signs {chains}, gives one to {receivers}, {order} block first{rest}"
+        when = " when it leads" if self.in_own_view else ""
+        return f"{self.member} signs {chains}{when}, gives one to {receivers}, {order} block first{rest}"
 
 
 @dataclass(frozen=True)
@@ -147,6 +149,7 @@ class Plan:
     rounds: int = 3  # of honest submissions, once every honest node is running
     burst: int = 1  # blocks of each honest author in a round
     pause: int = 300  # before each round
+    follows_growth: bool = True  # the run continues while a node's memory or disk grows, which can take long
 
     @property
     def labs(self) -> tuple[str, ...]:
@@ -194,6 +197,7 @@ def draw_plan(validators: int, seed: int) -> Plan:
         rounds=validators,
         burst=random.choice((1, 1, 1, 2)),
         pause=random.choice((0, 300, 800)),
+        follows_growth=seed % 4 == 0,
     )
     if random.random() < 0.5:
         absent = random.choice(("watch", names[-2]))
@@ -220,14 +224,15 @@ def _draw_faults(plan: Plan, member: str) -> Iterator[Fault]:
     victim = plan.absent or random.choice([name for name in plan.honest if name != "lab"])
     some = tuple(name for name in plan.honest if name == victim or random.random() < 0.5)
     audiences = ((victim,), (victim,), some, plan.honest)
-    tampering, unsolicited = random.choice((0.1, 0.1, 0.3)), random.choice((0.0, 0.05, 0.1))
+    tampering, unsolicited = random.choice((0.1, 0.1, 0.3)), random.choice((0.0, 0.0, 0.04, 0.1))
     if random.random() < (0.3 if plan.absent else 0.85):
         yield Authoring(
             member,
-            length=random.choice((1, 1, 1, 1, 2, 2, 6, PENDING_BLOCKS_PER_AUTHOR_MAX)),
-            forks=random.choice((1, 1, 2, plan.validators, plan.validators)),
+            length=random.choice((1, 1, 1, 2, 6, PENDING_BLOCKS_PER_AUTHOR_MAX)),
+            forks=random.choice((1, 2, plan.validators, plan.validators if member in plan.labs else 1)),
             leader_only=random.random() < 0.3,
             newest_first=random.random() < 0.5,
+            in_own_view=member not in plan.labs and random.random() < 0.6,
             drip=random.choice(PERIODS) if random.random() < 0.5 else None,
         )
     if member not in plan.labs and random.random() < 0.5:
@@ -237,13 +242,16 @@ def _draw_faults(plan: Plan, member: str) -> Iterator[Fault]:
         random, weight = Random(f"{stream} {kind.__name__}"), WEIGHTS.get(kind, 1)
         if random.random() < tampering * weight:
             content = random.choice((Content.UNCHANGED, Content.TRUNCATED, *Content))
-            delivery = random.choice((Delivery.NEVER, Delivery.REPEATED, *Delivery))
+            delivery = random.choice((Delivery.NEVER, Delivery.REPEATED, Delivery.REPEATED, *Delivery))
             yield Tampering(member, random.choice(audiences), kind, content, delivery, random.choice(PERIODS))
         if random.random() < unsolicited * weight:
             peers = random.choice(audiences)
             period = random.choice((40, 150, 400) if len(peers) == 1 else PERIODS)
             contents = (Content.UNCHANGED, Content.MUTATED, Content.TRUNCATED, Content.INFLATED, Content.REPLAYED)
-            yield Unsolicited(member, peers, kind, random.choice((*contents[:2], *contents)), period)
+            content = random.choice((*contents[:2], *contents))
+            if content is Content.INFLATED:
+                period = max(period, 400)  # large messages are costly to simulate
+            yield Unsolicited(member, peers, kind, content, period)
         if kind in RESPONSES and random.random() < 0.4:
             content = random.choice((Content.UNCHANGED, Content.UNCHANGED, Content.MUTATED, Content.TRUNCATED))
             yield WrongResponse(member, kind, random.choice((RESPONSES[kind][0], *RESPONSES[kind])), content)

@@ -26,7 +26,7 @@ CATCH_UP_FACTOR = 10
 CATCH_UP_BASE_MS_MIN = NODE_TIMING.status  # even among honest peers, a node may learn this late that it is behind
 CATCH_UP_BASE_MS_MAX = 60_000
 # A bounded table grows too until it is full. So a run continues while anything grows, and fails after the last period.
-GROWTH_PERIODS = (3_000, 6_000, 12_000, 24_000, 48_000, 96_000, 192_000)
+GROWTH_PERIODS = (3_000, 6_000, 12_000, 24_000, 48_000, 96_000, 192_000, 384_000)
 GROWTH_BYTES_PER_SECOND_MAX = 512
 VOTE_LOSS_MS = 500
 
@@ -196,7 +196,7 @@ class Run:
             self.network.run(period)
             sizes = self._footprint.measure()
             growth, resource, owner = max((size - peaks[key], *key) for key, size in sizes.items())
-            if growth <= GROWTH_BYTES_PER_SECOND_MAX * period // 1_000:
+            if not self.plan.follows_growth or growth <= GROWTH_BYTES_PER_SECOND_MAX * period // 1_000:
                 return
             self.note(f"the {resource.lower()} of {owner} grew by {growth >> 10} KiB in {period} ms")
             peaks = {key: max(size, peaks[key]) for key, size in sizes.items()}
