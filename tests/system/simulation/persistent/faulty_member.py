@@ -24,7 +24,7 @@ from system.simulation.persistent.plan import (
     WrongResponse,
 )
 
-SIGNED_BLOCKS_MAX = 64  # after this many, a member's chains have one block each, which limits the cost of a seed
+SIGNED_BLOCKS_MAX = 64  # chains have one block in the first round and after this many, which limits a seed's cost
 
 
 class FaultyMember:
@@ -63,6 +63,8 @@ class FaultyMember:
                     self._authoring = fault
                     if fault.drip is not None:
                         self._network.every(fault.drip, self._drip_blocks)
+                    if fault.repeat is not None:
+                        self._network.every(fault.repeat, self._repeat_block)
 
     # --- messages ---------------------------------------------------------------------------------
 
@@ -71,7 +73,7 @@ class FaultyMember:
         self._send(peers, self.generator.build(kind), content)
 
     def _send(self, peers: Sequence[str], message: Message, content: Content) -> None:
-        running = [peer for peer in peers if peer in self._network.replicas]
+        running = [peer for peer in peers if peer in self._network.replicas and peer != self.name]
         if running and self._network.send(self.name, running, self._alter(message, content)):
             self.sent[type(message).__name__] += len(running)
 
@@ -141,7 +143,7 @@ class FaultyMember:
         if fault is None or (fault.in_own_view and network.leader(self.name) != self.name):
             return
         replica = self.generator.replica
-        length = fault.length if self._signed_blocks < SIGNED_BLOCKS_MAX else 1
+        length = fault.length if 0 < self._signed_blocks < SIGNED_BLOCKS_MAX else 1
         self._signed_blocks += length * fault.forks
         chains = [network.make_chain(self.name, length, salt=salt) for salt in range(fault.forks)]
         validators = [member.name for member in replica.membership.validators if member.name != self.name]
@@ -158,6 +160,11 @@ class FaultyMember:
                 self._dealt_header = block.leaf
                 network.step(self.name, OwnBlock(block))
             self._dealt_header = None
+
+    def _repeat_block(self) -> None:
+        block = self._network.blocks.get(self.generator.replica.branches.tip(self.name).hash)
+        if block is not None:
+            self._send(self._network.validators, body_of(block), Content.UNCHANGED)
 
     def _drip_blocks(self) -> None:
         for peers, blocks in self._undelivered:

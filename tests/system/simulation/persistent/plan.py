@@ -101,11 +101,14 @@ class Authoring:
     newest_first: bool
     in_own_view: bool  # only when the member leads the current view
     drip: int | None  # ms between the blocks that each validator was not given at first
+    repeat: int | None  # ms between repetitions of the member's last finalized block
 
     def __str__(self) -> str:
         receivers = "the leader" if self.leader_only else "each validator"
         order = "newest" if self.newest_first else "oldest"
         rest = "" if self.drip is None else f", and a block of the other chains every {self.drip} ms"
+        if self.repeat is not None:
+            rest += f", and repeats its last finalized block every {self.repeat} ms"
         chains = f"{self.forks} chain(s) of {self.length} block(s)"
         when = " when it leads" if self.in_own_view else ""
         return f"{self.member} signs {chains}{when}, gives one to {receivers}, {order} block first{rest}"
@@ -201,7 +204,7 @@ def draw_plan(validators: int, seed: int) -> Plan:
     )
     if random.random() < 0.5:
         absent = random.choice(("watch", names[-2]))
-        lost_votes = random.choice((None, None, VoteKind.NOTARIZE, VoteKind.FINALIZE))
+        lost_votes = random.choice((None, VoteKind.NOTARIZE if absent == "watch" else None, VoteKind.FINALIZE))
         has_quorum = absent == "watch" or len(byzantine) < tolerated
         removable = [*labs, *(byzantine[:1] if validators > 4 else [])]
         plan = replace(
@@ -229,11 +232,12 @@ def _draw_faults(plan: Plan, member: str) -> Iterator[Fault]:
         yield Authoring(
             member,
             length=random.choice((1, 1, 1, 2, 6, PENDING_BLOCKS_PER_AUTHOR_MAX)),
-            forks=random.choice((1, 2, plan.validators, plan.validators if member in plan.labs else 1)),
+            forks=random.choice((1, 2, plan.validators, 2 if member in plan.labs else 1)),
             leader_only=random.random() < 0.3,
             newest_first=random.random() < 0.5,
             in_own_view=member not in plan.labs and random.random() < 0.6,
             drip=random.choice(PERIODS) if random.random() < 0.5 else None,
+            repeat=random.choice((None, None, *PERIODS[:2])),
         )
     if member not in plan.labs and random.random() < 0.5:
         kinds = random.choice((tuple(VoteKind), (random.choice(list(VoteKind)),)))

@@ -104,7 +104,7 @@ class Run:
         """Add the heights and epochs that the absent node misses."""
         plan, network = self.plan, self.network
         for number in range(plan.missed_blocks):
-            if plan.lost_votes is not None and number == plan.missed_blocks - 1:
+            if plan.lost_votes is not None and number == plan.missed_blocks - 2:
                 self._lose_votes(plan.lost_votes)
             self._await_publication(network.submit())
         via = next(name for name in plan.honest if name != plan.absent)
