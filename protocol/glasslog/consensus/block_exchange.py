@@ -113,14 +113,19 @@ class BlockExchange:
         """Return whether hash links lead to this block from one that a needed proposal names."""
         if self._r.halted is not None:
             return False
-        for named in self._sync.download.list_targets(ref) or self._fetcher.list_named(ref.author):
-            block_hash: bytes | None = named.hash
-            seq = named.seq
-            while block_hash is not None and seq > ref.seq:
-                block_hash, seq = self._find_previous(ref.author, block_hash), seq - 1
-            if block_hash == ref.hash:
-                return True
-        return False
+        return ref.hash in self._trace(self._sync.download.list_targets(ref) or self._fetcher.list_named(ref.author))
+
+    def _trace(self, refs: Iterable[Ref]) -> set[bytes]:
+        """Return the hashes of these blocks and of their ancestors, as far as the links are known."""
+        hashes: set[bytes] = set()
+        for ref in refs:
+            block_hash: bytes | None = ref.hash
+            for _ in range(PENDING_BLOCKS_PER_AUTHOR_MAX):  # a faulty author can link any number of blocks
+                if block_hash is None:
+                    break
+                hashes.add(block_hash)
+                block_hash = self._find_previous(ref.author, block_hash)
+        return hashes
 
     def _find_previous(self, author: str, block_hash: bytes) -> bytes | None:
         stored = self._r.block_pool.find(author, block_hash)
@@ -175,8 +180,8 @@ class BlockExchange:
         r = self._r
         if not self._sync.download.is_active and r.block_pool.has_extra_forks:
             proposals = [proposal for proposal in r.branches.proposals.values() if not self._is_abandoned(proposal)]
-            named = [ref for proposal in proposals for ref in proposal.advance]
-            if dropped := r.block_pool.drop_extra_forks(named, spared=r.config.name):
+            needed = self._trace(ref for proposal in proposals for ref in proposal.advance)
+            if dropped := r.block_pool.drop_extra_forks(needed, spared=r.config.name):
                 r.persist(DroppedBlocks(dropped))
 
     def _is_abandoned(self, proposal: Proposal) -> bool:
