@@ -108,13 +108,15 @@ class SignedStatement:
     signature: bytes
 
 
-def parse_signed_statement(data: bytes, *, size_max: int = LEAF_BYTES_MAX) -> SignedStatement:
+def parse_signed_statement(
+    data: bytes, *, size_max: int = LEAF_BYTES_MAX, items_max: int | None = None
+) -> SignedStatement:
     """Parse a third party's tagged COSE_Sign1 and check that the log may accept it (RFC 9943; specs/protocol/log.md).
 
     Raises:
         DecodeError: CBOR-nn if it is not canonical; COSE-02 to COSE-05 if it is not an acceptable signed statement.
     """
-    value = codec.decode(data, size_max=size_max, tags=(TAG,))
+    value = codec.decode(data, size_max=size_max, tags=(TAG,), items_max=items_max)
     if not isinstance(value, Tagged) or not isinstance(value.value, list) or len(value.value) != 4:
         raise DecodeError("COSE-02", "the signed statement is not tag 18 on an array of four items")
     protected, unprotected, payload, signature = value.value

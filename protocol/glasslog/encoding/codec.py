@@ -90,11 +90,11 @@ def _read(data: bytes, at: int, depth: int, rules: _Rules) -> tuple[Value, int]:
     initial = data[at]
     info = initial & 0x1F
     if initial >= 0xE0:
-        return _read_simple(data, at, info)
+        return read_simple(data, at, info)
     if info < 24:
         argument, after = info, at + 1
     else:
-        argument, after = _read_argument(data, at, info)
+        argument, after = read_argument(data, at, info)
     if initial < 0x20:
         return argument, after
     return _READERS[initial >> 5](data, at, after, argument, depth, rules)
@@ -114,7 +114,7 @@ def _cut_short(at: int) -> DecodeError:
     return DecodeError("CBOR-02", f"the data ends inside an item, at byte {at}")
 
 
-def _read_argument(data: bytes, at: int, info: int) -> tuple[int, int]:
+def read_argument(data: bytes, at: int, info: int) -> tuple[int, int]:
     """Read the argument that follows an initial byte, in its shortest form only (RFC 8949 4.2.1)."""
     if info == 31:
         raise DecodeError("CBOR-06", f"indefinite length at byte {at}")
@@ -241,7 +241,7 @@ _READERS: tuple[_Reader, ...] = (
 )
 
 
-def _read_simple(data: bytes, at: int, info: int) -> tuple[Value, int]:
+def read_simple(data: bytes, at: int, info: int) -> tuple[Value, int]:
     """Read major type 7: false, true, null, and finite floats in their shortest form."""
     if info in (20, 21, 22):
         return (False, True, None)[info - 20], at + 1

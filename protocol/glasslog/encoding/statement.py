@@ -70,11 +70,23 @@ def decode_statement(data: bytes, rules: Rules = NEWEST) -> Statement:
 def check_statement(value: Value, rules: Rules = NEWEST) -> None:
     """Validate a decoded statement. ``codec`` checks canonical form and size.
 
-    These are the only rules that look at content, and the validation cache depends on that.
+    These are the only rules that look at content, and the validation cache and ``statement_scan`` depend on that.
 
     Raises:
         DecodeError: STMT-05 to STMT-13.
     """
+    fields = check_fields(value, rules)
+    for name in ("subject", "predicate"):
+        if name in fields:
+            _check_strings(fields[name], (None, name), 2)
+    for more in () if fields.keys() <= _FIELDS else sorted(fields.keys() - _FIELDS, key=repr):
+        if not isinstance(more, str):
+            raise DecodeError("STMT-07", "the statement has a field whose name is not text")
+        _check_strings(fields[more], (None, more), 2)
+
+
+def check_fields(value: Value, rules: Rules) -> Statement:
+    """Check a statement's own fields and its subjects, and return it. No number and no other container is read."""
     if not isinstance(value, dict):
         raise DecodeError("STMT-07", "the statement is not an object")
     if value.get("_type") != STATEMENT_TYPE:
@@ -88,13 +100,7 @@ def check_statement(value: Value, rules: Rules = NEWEST) -> None:
     if not isinstance(value.get("predicate", {}), dict):
         raise DecodeError("STMT-07", "predicate is not an object")
     _check_subjects(value.get("subject"), rules)
-    for name in ("subject", "predicate"):
-        if name in value:
-            _check_strings(value[name], (None, name), 2)
-    for more in sorted(unknown, key=repr) if unknown else ():
-        if not isinstance(more, str):
-            raise DecodeError("STMT-07", "the statement has a field whose name is not text")
-        _check_strings(value[more], (None, more), 2)
+    return value
 
 
 def _check_subjects(subjects: Value, rules: Rules) -> None:
@@ -129,7 +135,7 @@ def _check_strings(value: Value, path: _Path, depth: int) -> None:
             if not isinstance(key, str):
                 raise DecodeError("STMT-07", f"{_show(path)} has a field whose name is not text")
             if in_digest and isinstance(item, bytes | str):
-                _check_digest(item, (path, key))
+                check_digest(item, (path, key))
             else:
                 _check_strings(item, (path, key), depth + 1)
     elif isinstance(value, list):
@@ -145,7 +151,8 @@ def _check_depth(path: _Path, depth: int) -> None:
         raise DecodeError("STMT-05", f"nested deeper than {STATEMENT_DEPTH_MAX} at {_show(path)}")
 
 
-def _check_digest(item: bytes | str, path: _Path) -> None:
+def check_digest(item: bytes | str, path: _Path) -> None:
+    """Raise STMT-13 unless this value of a digest map has the type that its JSON form determines."""
     if not item and isinstance(item, bytes):
         raise DecodeError("STMT-13", f"{_show(path)} is empty bytes where JSON can only have empty text")
     if isinstance(item, str) and _HEX.fullmatch(item):

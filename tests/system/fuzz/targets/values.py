@@ -30,6 +30,7 @@ from glasslog.ledger.entry import (
     leaf_kind,
     read_prefix,
 )
+from glasslog.ledger.entry_scan import scan_entry
 from glasslog.ledger.validation_cache import ShapeCache
 from glasslog.predicates.misbehaviour import read_evidence
 from glasslog.rule_versions import FIRST, KNOWN, NEWEST, Rules
@@ -118,6 +119,15 @@ def run_shapes(data: bytes) -> None:
         for rules in KNOWN[::-1]:  # what version 2 took first must not pass version 1
             expected = _outcome(None, entry, seq, rules)
             assert _outcome(shapes, entry, seq, rules) == expected, f"entry {number} is judged twice"
+            assert _passes_scan(entry, seq, rules) == (expected == "accepted"), f"the scan differs on entry {number}"
+
+
+def _passes_scan(entry: bytes, seq: int, rules: Rules) -> bool:
+    try:
+        list(scan_entry(entry, "lab", seq, rules))
+    except ProtocolError:
+        return False
+    return True
 
 
 def run_signed_statement(data: bytes) -> None:
