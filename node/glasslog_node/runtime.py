@@ -80,6 +80,7 @@ from glasslog_store.store import Store
 
 STEP_EVENTS_MAX = 64
 STEP_BYTES = 2 << 20  # message bytes per step: about 50 ms of block bodies
+VALIDATION_PAUSE = 0.5  # after a slice of block validation, as a share of its CPU time
 INDEX_SECONDS = 2.0
 INDEX_LEAVES = 20_000  # per batch when idle: about a quarter of a second
 INDEX_LEAVES_BUSY = 1_000  # per batch under load, besides the new leaves
@@ -304,7 +305,11 @@ class Runtime:
             with trio.CancelScope() as self._alarm:
                 self._set_alarm()
                 await trio.sleep_forever()
+            begun = time.thread_time()
             self.step(Tick())
+            if self.replica.validation.has_work:
+                # Yielding is not enough: a message takes many turns of the loop, and a commit needs the GIL many times.
+                await trio.sleep((time.thread_time() - begun) * VALIDATION_PAUSE)
 
     def _set_alarm(self) -> None:
         deadline = self.replica.deadline

@@ -286,7 +286,7 @@ class Replica(ReplicaState):
             case CosignatureMade(cosignature):
                 self._on_own_cosignature(cosignature)
             case Tick():
-                pass
+                self._on_validated(self.validation.run_slice(self.branches.tip))
             case Drain() | Undrain() | CloseNow() | ApplyChange():
                 self.transition.ask(event)
         return True

@@ -9,6 +9,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 
 from glasslog.consensus.block_pool import BlockPool, Support
+from glasslog.consensus.block_validation import ValidationQueue
 from glasslog.consensus.config import ReplicaConfig
 from glasslog.consensus.cosigning import CosignaturePool
 from glasslog.consensus.durable_state import DurableState
@@ -45,6 +46,7 @@ class ReplicaState(ABC):
         self.index = None if config.sign_vote is None else self.membership.index_of(config.name)
         quorum, some = self.membership.quorum, self.membership.faults + 1
         self.block_pool = BlockPool(Support(quorum, some, config.timing.have_wait, config.timing.without_haves))
+        self.validation = ValidationQueue(self.membership)
         state = LedgerState(durable.last_final.height, durable.last_final.time, durable.edge, dict(durable.frontier))
         self.branches = ProposalTree(self.membership, self.block_pool, durable.last_final, state)
         self.tally = Tally(self.membership, config.verify, durable.last_final.view)

@@ -1,7 +1,7 @@
 """Build and validate the body of an attestation block: the entries that its header signs (specs/protocol/log.md).
 
-``verify_body`` validates untrusted entries, and is the hot path of every node. A verifier of proofs needs only the
-header, which is in ``block``.
+``verify_body`` validates untrusted entries at once. A replica calls ``authenticate_body``, and validates the entries in
+slices. A verifier of proofs needs only the header, which is in ``block``.
 """
 
 from __future__ import annotations
@@ -87,6 +87,17 @@ def verify_body(
     Raises:
         DecodeError: BLOCK-01, BLOCK-06, BLOCK-07, TILE-03 or an entry's own code if the entries are invalid.
     """
+    block, leaves = authenticate_body(header, header_leaf, entries)
+    shapes.check_entries(leaves, header.author, header.first, rules)
+    return block
+
+
+def authenticate_body(header: Header, header_leaf: bytes, entries: bytes) -> tuple[Block, list[bytes]]:
+    """Check that a verified header signs these entries. Return the block and its entries, which may still be invalid.
+
+    Raises:
+        DecodeError: BLOCK-01, BLOCK-06, BLOCK-07 or TILE-03.
+    """
     if len(entries) + 2 + len(header_leaf) > BLOCK_BYTES_MAX:
         raise DecodeError("BLOCK-01", f"a block of over {BLOCK_BYTES_MAX} bytes")
     leaves = split_entries(entries)
@@ -95,5 +106,5 @@ def verify_body(
     hashes = merkle.hash_leaves(leaves)
     if merkle.root(hashes) != header.entries_root:
         raise DecodeError("BLOCK-07", f"the entries are not those that block {header.seq} of {header.author} signs")
-    shapes.check_entries(leaves, header.author, header.first, rules)
-    return Block(header, header_leaf, sha256(header_leaf).digest(), entries, hashes + merkle.hash_leaf(header_leaf))
+    hashes += merkle.hash_leaf(header_leaf)
+    return Block(header, header_leaf, sha256(header_leaf).digest(), entries, hashes), leaves

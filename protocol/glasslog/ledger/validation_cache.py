@@ -26,13 +26,18 @@ from glasslog.ledger.entry import LeafKind, check_entry, entry_prefix, leaf_kind
 from glasslog.rule_versions import FIRST, Rules
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Iterable, Iterator, Sequence
+
+    _Check: TypeAlias = Callable[[bytes, str, int, Rules], Iterable[int] | None]
 
 SHAPES_MAX = 512  # in each of two generations
 SHAPE_BYTES_MAX = 2_048  # larger entries are few to a block, and their shapes would be large
 SHAPES_PER_LENGTH_MAX = 16
 # Learning costs as much again as the full check; an author who varies the form of every entry must not double the work.
 LEARNT_PER_CALL_MAX = 64
+_LEARNT_WORK_MAX = 1_000  # of an entry's check in ``scan_entries``, because learning cannot be suspended
+_LEARNING_FACTOR = 10  # the work of learning, as a multiple of the work of that check
+_FREE_MATCHES = 4  # this many comparisons cost no more than hashing the entry
 
 _NUMBER_WIDTHS = (24, 1 << 8, 1 << 16, 1 << 32, 1 << 64)  # where the number in the prefix grows
 
@@ -77,15 +82,27 @@ class ShapeCache:
         Raises:
             DecodeError: as ``entry.check_entry``, with the number of the entry.
         """
+        for _ in self.scan_entries(entries, author, first, rules, check_entry):
+            pass
+
+    def scan_entries(
+        self, entries: Sequence[bytes], author: str, first: int, rules: Rules, check: _Check
+    ) -> Iterator[int]:
+        """Do ``check_entries`` as the iterator is consumed, and yield the work for entries that miss the cache.
+
+        ``check`` validates those entries. It is ``check_entry``, or ``scan_entry``, which yields within an entry.
+        """
         start, last = 0, first + len(entries)
         for bound in _NUMBER_WIDTHS:
             stop = min(bound, last) - first
             if stop > start:
                 run = entries[start:stop] if stop - start < len(entries) else entries
-                self._check_run(run, author, first + start, rules)
+                yield from self._check_run(run, author, first + start, rules, check)
                 start = stop
 
-    def _check_run(self, entries: Sequence[bytes], author: str, first: int, rules: Rules) -> None:
+    def _check_run(
+        self, entries: Sequence[bytes], author: str, first: int, rules: Rules, check: _Check
+    ) -> Iterator[int]:
         """Validate entries whose sequence numbers all have the same encoded length."""
         placed: dict[int, tuple[_PrefixedShape, ...]] = {}
         learn = LEARNT_PER_CALL_MAX
@@ -95,7 +112,7 @@ class ShapeCache:
         for seq, entry in enumerate(entries, first):
             expected += unit
             if len(entry) > SHAPE_BYTES_MAX:
-                _check_in_full(entry, author, seq, rules)
+                yield from _check_in_full(entry, author, seq, rules, check)
                 continue
             value = from_bytes(entry, "big")
             if (
@@ -106,27 +123,37 @@ class ShapeCache:
                 continue
             known = placed.get(len(entry), ())
             current = next((shape for shape in known if _matches(shape, value, seq)), None)
+            if len(known) > _FREE_MATCHES:
+                yield len(known) * (1 + len(entry) // 256)
             if current is None:
                 kind, prefix = _begin(entry, author, seq)
                 key = None if kind is None else (rules.version, kind, len(entry) - len(prefix))
                 current = self._find(key, prefix, value, seq)
+                yield (1 + len(self._list(key))) * (8 + len(entry) // 64)
                 if current is None:
-                    _check_in_full(entry, author, seq, rules)
-                    if key is None or learn == 0:
+                    work = 0
+                    for step in _check_in_full(entry, author, seq, rules, check):
+                        work += step
+                        yield step
+                    if key is None or learn == 0 or work > _LEARNT_WORK_MAX:
                         continue
                     learn -= 1
                     current = self._learn(key, prefix, entry, seq)
+                    yield _LEARNING_FACTOR * work
                 placed[len(entry)] = (current, *known[: SHAPES_PER_LENGTH_MAX - 1])
             length = len(entry)
             mask, pattern, unit, range_mask, addend, carries, carry_pattern = current
             expected = pattern + seq * unit
+
+    def _list(self, key: _Key | None) -> tuple[Shape, ...]:
+        return () if key is None else self._young.get(key) or self._old.get(key) or ()
 
     def _find(self, key: _Key | None, prefix: bytes, value: int, seq: int) -> _PrefixedShape | None:
         """Return a cached bit pattern that matches the entry, combined with the author's prefix."""
         if key is None:
             return None
         length = len(prefix) + key[2]
-        for shape in self._young.get(key) or self._old.get(key) or ():
+        for shape in self._list(key):
             placed = _place(shape, prefix, length, seq)
             if _matches(placed, value, seq):
                 if key not in self._young:
@@ -152,9 +179,9 @@ class ShapeCache:
 SHAPES = ShapeCache()  # shared by the whole process, since it never changes a result
 
 
-def _check_in_full(entry: bytes, author: str, seq: int, rules: Rules) -> None:
+def _check_in_full(entry: bytes, author: str, seq: int, rules: Rules, check: _Check) -> Iterator[int]:
     try:
-        check_entry(entry, author, seq, rules)
+        yield from check(entry, author, seq, rules) or ()
     except ProtocolError as error:
         raise type(error)(error.code, f"entry {seq} of {author}: {error.fact}") from error
 

@@ -42,11 +42,12 @@ def forget_what_waits(self: frames.FrameReader, chunk: bytes) -> Iterator[bytes]
 ORIGINAL_FEED = frames.FrameReader.feed
 
 
-def believe_shapes(self: validation_cache.ShapeCache, entries: Any, author: str, first: int, rules: Any) -> None:
-    del self, author, first, rules
+def believe_shapes(self: validation_cache.ShapeCache, entries: Any, *_: Any) -> list[int]:
+    del self
     for entry in entries:
         if not entry:
             raise ProtocolError("PLANTED", "empty")
+    return []
 
 
 def fail_on_certificates(self: replica.Replica) -> None:

@@ -2,7 +2,17 @@
 
 from __future__ import annotations
 
-from system.mutants.catalogue import blocks, durability, epochs, evidence, online, publication, recovery, votes
+from system.mutants.catalogue import (
+    blocks,
+    durability,
+    epochs,
+    evidence,
+    online,
+    publication,
+    recovery,
+    validation,
+    votes,
+)
 from system.mutants.mutant import Mutant
 
 AREAS: dict[str, tuple[Mutant, ...]] = {
@@ -14,5 +24,6 @@ AREAS: dict[str, tuple[Mutant, ...]] = {
     "publication": publication.MUTANTS,
     "epochs": epochs.MUTANTS,
     "online": online.MUTANTS,
+    "validation": validation.MUTANTS,
 }
 MUTANTS = tuple(mutant for mutants in AREAS.values() for mutant in mutants)

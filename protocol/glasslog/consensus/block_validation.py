@@ -1,0 +1,169 @@
+"""Validate blocks' entries in slices, so that an expensive block delays only its author (consensus.md, A9; T3).
+
+A block is validated on arrival while its author's allowance lasts, which ordinary blocks do not exhaust. Otherwise it
+waits in its author's queue, and each ``Tick`` gives one slice of work to the next author. Work is counted in the units
+of ``statement_scan`` and never timed, so the replica stays deterministic.
+"""
+
+from __future__ import annotations
+
+from bisect import insort
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+
+from glasslog.crypto.tiles import split_entries
+from glasslog.errors import AdmissionError, ProtocolError
+from glasslog.ledger.block import Ref
+from glasslog.ledger.block_body import Block
+from glasslog.ledger.entry_scan import scan_entry
+from glasslog.ledger.ledger import Tip
+from glasslog.ledger.membership import Membership
+from glasslog.ledger.validation_cache import ShapeCache
+from glasslog.limits import HEIGHT_BYTES_MAX, PENDING_BLOCKS_PER_AUTHOR_MAX
+
+SLICE_WORK = 10_000  # 2 to 3 ms
+ALLOWANCE_WORK, ALLOWANCE_MS = 50_000, 200  # per author: about 12 ms in every 200
+QUEUED_BYTES_MAX = HEIGHT_BYTES_MAX  # per author
+INVALID_MAX = PENDING_BLOCKS_PER_AUTHOR_MAX  # remembered per author
+_BLOCK_BYTES = 4_096  # of memory for a queued block, besides its data
+_BLOCK_WORK = 200  # for storing a block, besides one unit for each entry
+
+
+@dataclass(frozen=True, slots=True)
+class Validated:
+    """A block whose validation has ended, and how it arrived. An ``error`` is the fault of the block's author."""
+
+    block: Block
+    peer: str
+    is_requested: bool
+    error: ProtocolError | None
+
+
+@dataclass(frozen=True, slots=True)
+class _Job:
+    block: Block
+    peer: str
+    is_requested: bool
+    steps: Iterator[int]
+
+    @property
+    def size(self) -> int:
+        return _BLOCK_BYTES + len(self.block.entries) + len(self.block.leaf_hashes)
+
+
+class _Author:
+    def __init__(self) -> None:
+        self.jobs: list[_Job] = []  # by block number, because a proposal can need only a prefix of the chain
+        self.size = 0
+        self.invalid: list[Ref] = []
+        self.allowance = 0
+        self.renewed_at = -ALLOWANCE_MS
+
+
+def check_quota(block: Block, membership: Membership) -> None:
+    """Raise ``AdmissionError`` BLOCK-08 if the block can never fit a height."""
+    header = block.header
+    member = membership.author(header.author)
+    if header.count > member.quota_entries or block.body_bytes > member.quota_bytes:
+        raise AdmissionError("BLOCK-08", f"block {header.seq} of {header.author} exceeds the author's quota per height")
+
+
+class ValidationQueue:
+    """The authentic blocks whose entries are not validated yet. ``work`` is the total that has been done."""
+
+    def __init__(self, membership: Membership) -> None:
+        self._membership = membership
+        self._shapes = ShapeCache()  # not the process's, whose contents would change the count of work
+        self._authors: dict[str, _Author] = {}
+        self._turns: list[str] = []  # the authors with queued blocks
+        self._known: set[Ref] = set()
+        self.work = 0
+
+    def __contains__(self, ref: object) -> bool:
+        """Return whether a block is queued or known to be invalid, so that another copy is of no use."""
+        return ref in self._known
+
+    @property
+    def has_work(self) -> bool:
+        """Whether any block is queued."""
+        return bool(self._turns)
+
+    def refs(self, author: str) -> list[Ref]:
+        """Return an author's queued blocks, by number."""
+        return [job.block.ref for job in self._authors[author].jobs] if author in self._authors else []
+
+    def add(self, block: Block, leaves: list[bytes], peer: str, now: int, *, is_requested: bool) -> list[Validated]:
+        """Take a new result of ``authenticate_body``, and return its outcome unless it has to wait.
+
+        A full queue drops its highest block numbers, which can be requested again.
+        """
+        name = block.header.author
+        if name not in self._authors:
+            self._authors[name] = _Author()
+        author = self._authors[name]
+        is_first = not author.jobs
+        job = _Job(block, peer, is_requested, self._check(block, leaves if is_first else None))
+        insort(author.jobs, job, key=lambda queued: queued.block.header.seq)
+        author.size += job.size
+        self._known.add(block.ref)
+        while author.size > QUEUED_BYTES_MAX:
+            self._remove(author, -1)
+        if not is_first:
+            return []
+        if now >= author.renewed_at + ALLOWANCE_MS:
+            author.allowance, author.renewed_at = ALLOWANCE_WORK, now
+        until = self.work + author.allowance
+        done = self._advance(author, until)
+        author.allowance = until - self.work
+        if author.jobs:
+            self._turns.append(name)
+        return done
+
+    def run_slice(self, tip_of: Callable[[str], Tip]) -> list[Validated]:
+        """Do one slice of work for the next author. Its blocks up to its finalized tip are dropped."""
+        if not self._turns:
+            return []
+        name = self._turns.pop(0)
+        author, until = self._authors[name], self.work + SLICE_WORK
+        while author.jobs and author.jobs[0].block.header.seq <= tip_of(name).seq:
+            self._remove(author, 0)
+        done: list[Validated] = []
+        while author.jobs and self.work < until:
+            for result in self._advance(author, until):
+                self.work += _BLOCK_WORK + result.block.header.count
+                done.append(result)
+        if author.jobs:
+            self._turns.append(name)
+        return done
+
+    def _check(self, block: Block, leaves: list[bytes] | None) -> Iterator[int]:
+        """Validate a block. One that waits is split again, because its leaves would double its memory."""
+        check_quota(block, self._membership)
+        header, rules = block.header, self._membership.term.rules
+        entries = split_entries(block.entries) if leaves is None else leaves
+        yield from self._shapes.scan_entries(entries, header.author, header.first, rules, scan_entry)
+
+    def _advance(self, author: _Author, until: int) -> list[Validated]:
+        """Validate an author's first block until ``work`` reaches a total. Return its outcome, if there is one."""
+        job = author.jobs[0]
+        try:
+            while self.work < until:
+                work = next(job.steps, None)
+                if work is None:
+                    self._remove(author, 0)
+                    return [Validated(job.block, job.peer, job.is_requested, None)]
+                self.work += work
+        except ProtocolError as error:
+            self.work += SLICE_WORK  # the step that failed has not reported its work
+            self._remove(author, 0)
+            self._known.add(job.block.ref)
+            author.invalid.append(job.block.ref)
+            if len(author.invalid) > INVALID_MAX:
+                self._known.discard(author.invalid.pop(0))
+            return [Validated(job.block, job.peer, job.is_requested, error)]
+        return []
+
+    def _remove(self, author: _Author, position: int) -> None:
+        job = author.jobs.pop(position)
+        author.size -= job.size
+        self._known.discard(job.block.ref)
