@@ -73,6 +73,7 @@ from glasslog_node.network.transport import (
 from glasslog_node.operations.telemetry import Metrics, release_memory
 from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_node.submission.service import Author
+from glasslog_node.validation_pacing import ValidationPacer
 from glasslog_store.archive_reader import ArchiveError
 from glasslog_store.search_index import SearchIndex
 from glasslog_store.spool import Stage
@@ -80,7 +81,6 @@ from glasslog_store.store import Store
 
 STEP_EVENTS_MAX = 64
 STEP_BYTES = 2 << 20  # message bytes per step: about 50 ms of block bodies
-VALIDATION_PAUSE = 0.5  # after a slice of block validation, as a share of its CPU time
 INDEX_SECONDS = 2.0
 INDEX_LEAVES = 20_000  # per batch when idle: about a quarter of a second
 INDEX_LEAVES_BUSY = 1_000  # per batch under load, besides the new leaves
@@ -301,6 +301,7 @@ class Runtime:
         self._audiences[Audience.MEMBERS] = tuple(sorted({*self._audiences[Audience.MEMBERS], *self.transport.peers()}))
 
     async def _keep_time(self) -> None:
+        pacer = ValidationPacer(self.replica)
         while True:
             with trio.CancelScope() as self._alarm:
                 self._set_alarm()
@@ -308,8 +309,7 @@ class Runtime:
             begun = time.thread_time()
             self.step(Tick())
             if self.replica.validation.has_work:
-                # Yielding is not enough: a message takes many turns of the loop, and a commit needs the GIL many times.
-                await trio.sleep((time.thread_time() - begun) * VALIDATION_PAUSE)
+                await trio.sleep(pacer.pause_after(time.thread_time() - begun))
 
     def _set_alarm(self) -> None:
         deadline = self.replica.deadline

@@ -21,11 +21,12 @@ from glasslog.ledger.membership import Membership
 from glasslog.ledger.validation_cache import ShapeCache
 from glasslog.limits import HEIGHT_BYTES_MAX, PENDING_BLOCKS_PER_AUTHOR_MAX
 
-SLICE_WORK = 10_000  # 2 to 3 ms
+SLICE_WORK = 4_000  # about 1 ms
 ALLOWANCE_WORK, ALLOWANCE_MS = 50_000, 200  # per author: about 12 ms in every 200
 QUEUED_BYTES_MAX = HEIGHT_BYTES_MAX  # per author
 INVALID_MAX = PENDING_BLOCKS_PER_AUTHOR_MAX  # remembered per author
 _BLOCK_BYTES = 4_096  # of memory for a queued block, besides its data
+_STEP_WORK_MAX = 35_000  # for the largest protected header of a signed statement, which is read at once
 _BLOCK_WORK = 200  # for storing a block, besides one unit for each entry
 
 
@@ -154,7 +155,7 @@ class ValidationQueue:
                     return [Validated(job.block, job.peer, job.is_requested, None)]
                 self.work += work
         except ProtocolError as error:
-            self.work += SLICE_WORK  # the step that failed has not reported its work
+            self.work += _STEP_WORK_MAX  # the step that failed has not reported its work
             self._remove(author, 0)
             self._known.add(job.block.ref)
             author.invalid.append(job.block.ref)

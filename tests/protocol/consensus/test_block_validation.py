@@ -7,11 +7,11 @@ import pytest
 from glasslog.consensus import block_validation
 from glasslog.consensus.block_validation import ALLOWANCE_MS, ALLOWANCE_WORK, INVALID_MAX, SLICE_WORK, ValidationQueue
 from glasslog.consensus.effects import HeldBlock, PeerMisbehaved, Report, Tick
-from glasslog.consensus.messages import BlockBody
+from glasslog.consensus.messages import BlockBody, BlockRequest, Have
 from glasslog.ledger.validation_cache import ShapeCache
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, FORK_SIBLINGS_MAX
 from support.dense_entries import DENSE, numbered, statement
-from support.replica_harness import GENESIS_HASH, ONE, PRESENT, Bench, body, records
+from support.replica_harness import GENESIS_HASH, ONE, PRESENT, Bench, body, records, sent
 from system.simulation.suite import QUOTA_ENTRIES, seal_block
 
 LISTS = DENSE["lists"]()
@@ -42,7 +42,7 @@ def test_another_author_is_finalized_while_a_dense_block_waits(kind):
         assert bench.replica.deadline == bench.clock
         before = queue.work
         bench.step(Tick())
-        assert queue.work - before < (5 if kind == "signed" else 2) * SLICE_WORK  # a protected header is one step
+        assert queue.work - before < {"signed": 10, "learnt": 4}.get(kind, 2) * SLICE_WORK  # these have longer steps
     assert dense.ref in bench.durable.blocks
     assert bench.replica.deadline > bench.clock
 
@@ -121,3 +121,10 @@ def test_restart_does_not_validate_stored_blocks_again(monkeypatch):
     monkeypatch.delattr(ShapeCache, "_check_run")
     bench.boot()
     assert ONE.ref in bench.replica.block_pool
+
+
+def test_queued_block_is_not_requested():
+    bench, dense = Bench(), block_of(MAPS)
+    bench.hear("lab", body(dense), Have((dense.ref,)))
+    bench.clock += 5_000
+    assert not any(isinstance(message, BlockRequest) for message in sent(bench.step(Tick())))
