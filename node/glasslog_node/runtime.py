@@ -71,6 +71,7 @@ from glasslog_node.network.transport import (
     TransportEvent,
 )
 from glasslog_node.operations.telemetry import Metrics, release_memory
+from glasslog_node.store_io import IndexPacer
 from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_node.submission.service import Author
 from glasslog_node.validation_pacing import ValidationPacer
@@ -388,7 +389,7 @@ class Runtime:
             while index.size < self.store.size and leaves:
                 until = min(index.size + leaves, self.store.size)
                 try:
-                    await trio.to_thread.run_sync(index.catch_up, self.store, until)
+                    await trio.to_thread.run_sync(index.catch_up, self.store, until, IndexPacer().pace)
                 except ArchiveError as error:  # voting does not need the archive (storage.md, S16)
                     self._log.error(
                         "the search index is paused", code=error.code, fact=error.fact, next=error.next_step

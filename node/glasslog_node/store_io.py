@@ -6,7 +6,7 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
-from time import perf_counter
+from time import perf_counter, sleep, thread_time
 from typing import Any, TypeVar
 
 import trio
@@ -17,6 +17,8 @@ from glasslog_store.finalized_log_reader import Ledger
 _T = TypeVar("_T")
 _CLIENTS = trio.CapacityLimiter(4)  # a separate limit, so that archive reads cannot use up the node's other threads
 _BURST_SECONDS = 0.002  # of reading without a pause; shorter sleeps would cost more than the reads
+_LEAF_SECONDS = 0.0001  # of indexing without a pause: several times what an ordinary leaf takes
+_INDEX_PAUSE, _INDEX_PAUSE_SECONDS_MAX = 2, 0.25  # a multiple of the excess; more would let the index fall behind
 
 
 class ReadBudget:
@@ -47,6 +49,25 @@ class ReadBudget:
                 self._owed += self._last_ended - begun
         finally:
             self._turn.release()
+
+
+class IndexPacer:
+    """A limit on the indexing of expensive leaves to about a third of the time, because its thread holds the GIL."""
+
+    def __init__(self) -> None:
+        self._last: float | None = None
+        self._owed = 0.0
+
+    def pace(self, leaves: int) -> None:
+        """Pause the calling trio worker thread if these leaves were expensive. Raises if its task is cancelled."""
+        now = thread_time()
+        spent = 0.0 if self._last is None else now - self._last
+        # Cheap leaves earn a credit, which pays for writing their rows.
+        self._last, self._owed = now, max(self._owed + spent - leaves * _LEAF_SECONDS, -_INDEX_PAUSE_SECONDS_MAX)
+        if self._owed > _BURST_SECONDS:
+            trio.from_thread.check_cancelled()
+            sleep(min(self._owed * _INDEX_PAUSE, _INDEX_PAUSE_SECONDS_MAX))
+            self._owed = 0.0
 
 
 _budget = trio.lowlevel.RunVar[ReadBudget | None]("read budget", None)

@@ -11,7 +11,7 @@ search visits every partition. Versions up to 0.3.0 wrote no partitions, and the
 from __future__ import annotations
 
 import heapq
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from hashlib import sha256
 from itertools import islice
 from pathlib import Path
@@ -33,6 +33,7 @@ from glasslog_store.lmdb_environment import Database, open_lmdb, store_errors
 INDEX_SUFFIX = ".index"  # appended to the store's path to name the index folder
 _ROWS_MAX = 20_000  # sorted together: neighbours share pages
 _TRANSACTION_ROWS_MAX = 1_000  # LMDB keeps the pages of its largest transaction in memory, at worst one for a row
+_PACE_BYTES = 16 << 10
 _SMALL_LEAVES = 1 << 12  # per small partition: about a hundred pages, which a batch rewrites
 _LARGE_LEAVES = 1 << 18  # at least, per large partition
 _SMALL, _LARGE = b"\x81", b"\x80"  # begin the partitions' keys, and no subject's key
@@ -93,10 +94,13 @@ class SearchIndex:
     def _read_number(self, txn: lmdb.Transaction[bytes], name: bytes) -> int:
         return schema.read_u64(txn.get(name, schema.u64(0), db=self._meta))
 
-    def catch_up(self, store: LeafReader, until: int | None = None) -> int:
+    def catch_up(
+        self, store: LeafReader, until: int | None = None, pace: Callable[[int], object] = lambda _leaves: None
+    ) -> int:
         """Index finalized leaves up to ``until`` (default: all); return the index's size. Resumes after a crash.
 
-        An index of a different or longer log is discarded first.
+        An index of a different or longer log is discarded first. ``pace`` is called after every few kilobytes, with
+        their number of leaves, and may sleep or raise.
 
         Raises:
             StoreError: the store cannot be read, or the index cannot be written.
@@ -107,7 +111,7 @@ class SearchIndex:
         rows: list[Row] = []
         reached = self.size
         for span in store.spans(reached, until):
-            rows += _rows_of(span)
+            rows += _rows_of(span, pace)
             reached = span.first_index + span.leaves
             if len(rows) >= _ROWS_MAX:
                 self._write(rows, reached, store)
@@ -247,13 +251,24 @@ def _predicate_key(predicate_type: str) -> bytes:
     return sha256(predicate_type.encode()).digest()[:16]
 
 
-def _rows_of(span: Span) -> Iterator[Row]:
+def _paced(leaves: list[bytes], pace: Callable[[int], object]) -> Iterator[bytes]:
+    count = size = 0
+    for leaf in leaves:
+        yield leaf
+        count, size = count + 1, size + len(leaf)
+        if size >= _PACE_BYTES:
+            pace(count)
+            count = size = 0
+    pace(count)
+
+
+def _rows_of(span: Span, pace: Callable[[int], object]) -> Iterator[Row]:
     """Yield the search index rows for a block's leaves; leaves outside any block have none."""
     if span.ref is None:
         return
     author: Ref = span.ref
     yield _AUTHORS, author.author.encode() + b"\0" + schema.u64(span.first_index + span.leaves - 1)
-    for offset, leaf in enumerate(split_entries(span.bundle)):
+    for offset, leaf in enumerate(_paced(split_entries(span.bundle), pace)):
         at = schema.u64(span.first_index + offset)
         partition = _name_partition(_SMALL, (span.first_index + offset) // _SMALL_LEAVES)
         if leaf[:1] == SIGNED_START:  # a SCITT Signed Statement is indexed by its hash (specs/protocol/scrapi.md, E2)

@@ -7,6 +7,7 @@ from concurrent.futures import Future
 import pytest
 import trio
 
+from glasslog_node import store_io
 from glasslog_node.store_io import await_commit
 
 
@@ -30,3 +31,12 @@ def test_the_node_goes_on_beside_a_commit_that_waits_and_hears_how_it_ended(fail
 
     trio.run(main)
     assert heard == [(5,) if fails else 7]
+
+
+@pytest.mark.parametrize(("leaves", "pauses"), [(1, 3), (500, 0)])
+def test_indexing_pauses_only_after_expensive_leaves(leaves, pauses, monkeypatch):
+    slept, pacer = [], store_io.IndexPacer()
+    monkeypatch.setattr(store_io, "thread_time", iter([0, 0.01, 0.02, 0.03]).__next__)
+    monkeypatch.setattr(store_io, "sleep", slept.append)
+    trio.run(trio.to_thread.run_sync, lambda: [pacer.pace(leaves) for _ in range(4)])
+    assert len(slept) == pauses

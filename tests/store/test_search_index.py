@@ -243,3 +243,12 @@ def test_an_index_without_partitions_is_read_and_continued(tmp_path: Path, store
         index.catch_up(store)
         assert everything(index)[:80] == expected(world)[:80]
         assert index.by_author("lab-a")[0] >= int.from_bytes(size, "big"), "it was not rebuilt"
+
+
+def test_indexing_can_pause_within_a_block(store, world, index, monkeypatch):
+    monkeypatch.setattr(index_module, "_PACE_BYTES", 1)
+    grow(store, world, 2)
+    counts = []
+    index.catch_up(store, pace=counts.append)
+    assert max(counts) == 1
+    assert everything(index) == expected(world)

@@ -1,6 +1,6 @@
 """Measure an author's latency on a local network of four validators, while a lab sends dense blocks without a pause.
 
-    PYTHONPATH=tests python -m system.speed.dense_blocks [KIND] [--python OTHER_INSTALLATION/bin/python]
+PYTHONPATH=tests python -m system.speed.dense_blocks [KIND] [--python OTHER_INSTALLATION/bin/python]
 """
 
 import argparse
@@ -43,7 +43,7 @@ async def measure(label, client, seconds):
 async def flood(lab, body, published):
     while True:
         place = (await lab.ask("/v1/submissions?as_is=true", body)).headers["location"]
-        while (await lab.ask(place)).json()["state"] != "published":  # noqa: ASYNC110 - another process
+        while (await lab.ask(place)).json()["state"] != "published":
             await trio.sleep(0.3)
         published.append(place)
 
