@@ -43,3 +43,15 @@ def decide(*candidates: Candidate, drop: Sequence[str] = (), lost: Sequence[str]
     for member in PRESENT.validators:
         file = file.join(ChangeFile(FOUNDED, PRESENT, 2, closings=(close(member.name, kept=member.name not in lost),)))
     return file.decide((TIP,))
+
+
+def decide_after(heights: int) -> ChangeFile:
+    """Return a change that was decided after this many unfinalized heights."""
+    run = [TIP]
+    while len(run) < heights:
+        last = run[-1]
+        run.append(
+            Proposal(1, last.view + 1, last.height + 1, last.view, last.digest, last.time + 1, (), 40, bytes(32))
+        )
+    closings = tuple(close(member.name, run[-1]) for member in PRESENT.validators)
+    return ChangeFile(FOUNDED, PRESENT, 2, closings=closings).decide(tuple(run))

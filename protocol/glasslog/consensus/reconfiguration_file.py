@@ -25,7 +25,7 @@ from glasslog.encoding.codec import ArrayReader
 from glasslog.errors import AdmissionError, DecodeError
 from glasslog.ledger.entry import Genesis, decode_leaf
 from glasslog.ledger.membership import Membership, read_members
-from glasslog.limits import LEAF_BYTES_MAX, MEMBERS_MAX, RUN_HEIGHTS_MAX, VALIDATORS_MAX
+from glasslog.limits import LEAF_BYTES_MAX, MEMBERS_MAX, VALIDATORS_MAX
 from glasslog.reconfiguration.approvals import Approval, ChangeTerms, read_approvals, read_expiry
 from glasslog.reconfiguration.messages import Candidate, Change, check_order, read_candidate
 from glasslog.reconfiguration.validation import check_keys_rotated, decide_members
@@ -36,6 +36,7 @@ _DOMAIN_2 = (
 )
 FILE_BYTES_MAX = 32 << 20
 _CLOSINGS_MAX = 2 * VALIDATORS_MAX  # a validator that lost its disk after closing may close again (Y10)
+_HEIGHTS_MAX = FILE_BYTES_MAX  # only the file's size limits them, because no rule limits unfinalized heights
 _SUM_BYTES = 8
 _LINE_CHARACTERS = 64
 _BEGIN, _END = "-----BEGIN GLASSLOG CHANGE-----", "-----END GLASSLOG CHANGE-----"
@@ -257,7 +258,7 @@ class ChangeFile:
         candidates = _read_list(r, "candidates", MEMBERS_MAX, lambda c: read_candidate(c.array("candidate")))
         drop = _read_list(r, "dropped members", MEMBERS_MAX, lambda d: d.name("name"))
         closings = _read_list(r, "closings", _CLOSINGS_MAX, lambda c: read_closing(c.array("closing")))
-        run = _read_list(r, "run", RUN_HEIGHTS_MAX, lambda p: read_proposal(p.array("proposal")))
+        run = _read_list(r, "run", _HEIGHTS_MAX, lambda p: read_proposal(p.array("proposal")))
         change = None if r.skip_null() else Change.decode(r.bytes("change", most=LEAF_BYTES_MAX))
         approvals = read_approvals(r)
         expires = None if domain == FILE_DOMAIN or r.skip_null() else read_expiry(r)

@@ -11,9 +11,10 @@ from hypothesis import strategies as st
 
 from glasslog.consensus.reconfiguration_file import AdoptedProposal, ChangeFile
 from glasslog.errors import ProtocolError
+from glasslog.limits import RUN_HEIGHTS_MAX
 from glasslog.reconfiguration.approvals import Approval, Stopped
 from glasslog.reconfiguration.validation import check_change
-from support.change_files import EMPTY, FOUNDED, PRESENT, TIP, close, decide
+from support.change_files import EMPTY, FOUNDED, PRESENT, TIP, close, decide, decide_after
 from support.reconfigurations import candidate_of
 from support.wire_values import names, proposals, uints
 
@@ -171,3 +172,9 @@ def test_closing_on_a_reconfiguration_proposal_can_decide_nothing_else():
             closed.decide((TIP,), wrong)
     with pytest.raises(ProtocolError, match="CHANGE-05"):
         _ = closed.decide((TIP,), replace(adopted, leaves=EMPTY.following.leaves())).following
+
+
+@pytest.mark.parametrize("heights", [RUN_HEIGHTS_MAX + 1, 10_000])
+def test_closing_after_many_unfinalized_heights_is_read_back(heights):
+    file = decide_after(heights)
+    assert ChangeFile.parse(file.print()) == file
