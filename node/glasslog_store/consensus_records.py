@@ -205,11 +205,11 @@ def _begin_epoch(txn: WriteTxn, db: Databases, record: EpochBegun) -> None:
 
 
 def _keep_handover(txn: WriteTxn, db: Databases, record: HandoverNote) -> None:
-    """Permanently store a signed checkpoint of the transition into the current epoch (epochs.md, Y11)."""
+    """Permanently store a signed checkpoint of an epoch transition, by default the latest (epochs.md, Y11)."""
     with txn.cursor(db.epochs) as cursor:
         if not cursor.last():
             raise RuntimeError("an epoch transition proof arrived before the first reconfiguration")
-        ended = cursor.key()[:8]
+        ended = cursor.key()[:8] if record.ended is None else schema.u64(record.ended)
     txn.put(ended + schema.u64(record.by), record.note, db=db.epochs)
 
 
@@ -307,6 +307,11 @@ def load(environment: Environment) -> DurableState:
             closed=0 if closed is None else schema.read_u64(closed),
             epochs=known,
             handover=epoch_history.read_handover(txn, db, len(known) - 1),
+            earlier_handovers={
+                (ended, by): note
+                for ended in range(1, len(known) - 1)
+                for by, note in epoch_history.read_handover(txn, db, ended).items()
+            },
             closing=None if statement is None else decode_closing(statement),
         )
 

@@ -99,7 +99,7 @@ signed = st.one_of(
 )
 
 
-ROOTS = {2: "message", 1: "message-1"}  # by version of the link
+ROOTS = {3: "message", 2: "message-2", 1: "message-1"}  # by version of the link
 LEAVES = {3: "leaf-2", 2: "leaf-2", 1: "leaf-1"}  # by version of the rules
 
 
@@ -221,6 +221,7 @@ _MESSAGES: list[m.Message] = [
     m.RecoveryReply(bytes(16), None, None, 1, None, 1, m.Vote(1, 2, m.VoteKind.NULLIFY, b"", 3, S)),
     m.ChainRequest(1, 2, H), m.Chain((_PROPOSAL,)), m.CheckpointMessage(b"note"), m.Announcement((b"h",)),
     m.EndingRun((_PROPOSAL,), _DECISION), m.NextMembers(2, (b"leaf",)), m.NoteRequest(7),
+    m.StoredTransitions(b"\x0e"), m.TransitionRequest(1), m.TransitionCheckpoint(1, b"note"),
 ]  # fmt: skip
 _TERMS = ChangeTerms.of(_CHANGE, 7)
 _APPROVED = m.ApprovedChange(_TERMS, (Approval("v", None, S),), (b"a",))

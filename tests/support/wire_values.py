@@ -224,6 +224,9 @@ messages: st.SearchStrategy[m.Message] = st.one_of(
     ),
     st.builds(m.ChainRequest, uints, uints, hashes),
     st.builds(m.NoteRequest, uints),
+    st.builds(m.StoredTransitions, st.binary(max_size=4)),
+    st.builds(m.TransitionRequest, uints),
+    st.builds(m.TransitionCheckpoint, uints, st.binary(max_size=40)),
     approved_changes,
     readiness,
     st.builds(m.SignedProposal, st.builds(replace, proposals, change=changes), signatures, supports),
@@ -250,11 +253,13 @@ def as_link_1_has_it(message: m.Message) -> m.Message:
 
 
 _ONLY_LINK_2 = m.ChainRequest | m.Chain | m.EndingRun | m.NextMembers | m.NoteRequest | m.ApprovedChange | m.Readiness
-link_1_messages = messages.filter(
+_ONLY_LINK_3 = m.StoredTransitions | m.TransitionRequest | m.TransitionCheckpoint
+link_2_messages = messages.filter(lambda message: not isinstance(message, _ONLY_LINK_3))
+link_1_messages = link_2_messages.filter(
     lambda message: not isinstance(message, _ONLY_LINK_2) and getattr(message, "support", None) is None
 ).map(as_link_1_has_it)
 said = st.one_of(  # a message and the version of the link that it is said over
-    st.tuples(messages, st.just(2)), st.tuples(link_1_messages, st.just(1))
+    st.tuples(messages, st.just(3)), st.tuples(link_2_messages, st.just(2)), st.tuples(link_1_messages, st.just(1))
 )
 
 

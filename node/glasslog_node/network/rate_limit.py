@@ -44,6 +44,9 @@ _COSTS: dict[int, tuple[int, int]] = {
     20: (20, 256),
     21: (4, 1_024),
     22: (20, 256),
+    23: (4, 1_024),
+    24: (40, 1_024),
+    25: (4, 66),
 }
 _BLOCK_REQUEST, _BLOCK_REQUEST_BYTES_MAX = 6, 128
 _BLOCK_REQUEST_UNITS = 8  # for one block; each further block costs one more

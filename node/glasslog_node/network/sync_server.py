@@ -23,6 +23,7 @@ from glasslog.consensus.messages import (
     Message,
     NextMembers,
     RunRequest,
+    TransitionCheckpoint,
 )
 from glasslog.consensus.wire import encode_message, has_form
 from glasslog_node.network.transport import Lane, Transport
@@ -130,5 +131,5 @@ def send_message(transport: Transport, peers: Collection[str], message: Message)
 
 def lane_of(message: Message) -> Lane:
     """Return a message's priority lane. Block bodies and catch-up data are bulk, so that they never delay a vote."""
-    bulk = BlockBody | FinalizedRun | EndingRun | NextMembers | Chain
+    bulk = BlockBody | FinalizedRun | EndingRun | NextMembers | Chain | TransitionCheckpoint
     return Lane.BULK if isinstance(message, bulk) else Lane.CONTROL

@@ -86,7 +86,7 @@ async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] |
     for finding in _check_ports(config, runs=status is not None):
         yield finding
     yield _run_check("disk", partial(_check_disk, config.data))
-    for finding in _check_archive(config.data):
+    for finding in (*_check_archive(config.data), *_check_transitions(config.data)):
         yield finding
     yield _run_check("clock", partial(_check_clock, status))
     if member is not None:
@@ -184,6 +184,21 @@ def _check_archive(data: Path) -> list[CheckResult]:
     with suppress(StoreError), Store.open(data, readonly=True) as store:
         if store.archive is not None:
             return [_run_check("archive", partial(_read_archive, store.archive, data))]
+    return []
+
+
+def _check_transitions(data: Path) -> list[CheckResult]:
+    """List the ended epochs that lack a transition proof. A gap is no failure, because a repair leaves one for good."""
+    with suppress(StoreError), Store.open(data, readonly=True) as store:
+        ended = range(1, len(store.epochs()))
+        gaps = ", ".join(f"epoch {epoch}" for epoch in ended if len(store.handover(epoch)) < 2)
+        fact = f"{len(ended)} of {len(ended)} are stored"
+        if gaps:
+            fact = (
+                f"missing for the end of {gaps}. The running node fetches a proof from any peer that has it and is "
+                "newer than 0.6. An epoch that a repair ended may have none"
+            )
+        return [CheckResult("transition proofs", fact)] if ended else []
     return []
 
 

@@ -120,6 +120,10 @@ class TransitionCheckpoints:
         side = self._sides.get(cosignature.epoch)
         return side is not None and cosignature.size == self.size and side.add(cosignature)
 
+    def notes(self) -> dict[int, bytes]:
+        """Return the stored checkpoints, by the epoch that cosigned them."""
+        return {by: side.published.note for by, side in self._sides.items() if side.published is not None}
+
     def lines(self) -> list[Cosignature]:
         """Return this validator's and former members' cosignatures, to send to peers that connect later."""
         found: list[Cosignature] = []

@@ -8,10 +8,15 @@ from typing import Protocol
 
 from glasslog.consensus.messages import Cosignature
 from glasslog.crypto.identity import Verify
+from glasslog.ledger.membership import Membership
 
 
 class NoteScheme(Protocol):
     """An interface for verifying cosignatures and assembling signed checkpoints; the simulator has a cheap one."""
+
+    def of_epoch(self, members: Membership) -> NoteScheme:
+        """Return the scheme of the same log for another epoch's validators."""
+        ...
 
     def verify(self, cosignature: Cosignature) -> bool:
         """Return whether all three signatures are the named validator's on the named checkpoint."""

@@ -49,6 +49,10 @@ class Cosigners:
         """Each validator's three verifier keys, by index."""
         return tuple(cosigner_of(member, self.origin, self.network) for member in self.validators)
 
+    def of_epoch(self, members: Membership) -> Cosigners:
+        """Return the keys of another epoch's validators."""
+        return Cosigners(self.origin, self.network, members.validators)
+
     def verify(self, cosignature: Cosignature) -> bool:
         """Return whether all three signatures are this validator's on this checkpoint."""
         text = Checkpoint(self.origin, cosignature.size, cosignature.root).text

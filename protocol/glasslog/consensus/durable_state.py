@@ -67,6 +67,7 @@ class DurableState:
     such votes; nothing more is signed up to it (A10). ``epochs`` lists all epochs, the current one last; a store that
     lists none is in the first (Y15). ``closing`` is this validator's closing statement (Y5). ``handover`` holds the
     signed checkpoints at the start of the current epoch, by the epoch that cosigned them (Y11).
+    ``earlier_handovers`` holds those of all earlier transitions, by the ended epoch and the cosigning one.
     """
 
     genesis: tuple[bytes, ...]
@@ -88,6 +89,7 @@ class DurableState:
     epochs: tuple[Epoch, ...] = ()
     closing: ClosingStatement | None = None
     handover: dict[int, bytes] = field(default_factory=dict[int, bytes])
+    earlier_handovers: dict[tuple[int, int], bytes] = field(default_factory=dict[tuple[int, int], bytes])
 
     def __post_init__(self) -> None:
         """Default ``epochs`` to the first epoch, read from the genesis leaves."""
@@ -144,8 +146,11 @@ class DurableState:
                 self.closing = statement
             case EpochBegun():
                 self._begin_epoch(record)
-            case HandoverNote(by, note):
-                self.handover[by] = note
+            case HandoverNote(by, note, ended):
+                if ended is None:
+                    self.handover[by] = note
+                else:
+                    self.earlier_handovers[ended, by] = note
 
     def _save_certificate(self, certificate: Certificate) -> None:
         if certificate.view > self.last_final.view:
@@ -172,6 +177,7 @@ class DurableState:
         place, change = record.proposal, record.decision.change
         self.last_final = LastFinalized(record.members.epoch, 0, place.height, record.digest, place.time)
         self.edge = record.edge
+        self.earlier_handovers.update({(len(self.epochs) - 1, by): note for by, note in self.handover.items()})
         self.epochs += (Epoch(record.members, change.version, place.size, place.root),)
         self.votes, self.proposals, self.certificates, self.blocks = {}, {}, {}, {}
         self.finalize_certificate = self.closing = None

@@ -279,11 +279,13 @@ class EpochBegun:
 class HandoverNote:
     """The checkpoint at the start of the current epoch, signed by a quorum of epoch ``by`` (Y11).
 
-    ``by`` is the current or the previous epoch. A later record with more signatures replaces this one.
+    ``by`` is the current or the previous epoch. A later record with more signatures replaces this one. For an earlier
+    transition, ``ended`` is the epoch that it ended, and ``by`` is that epoch or the next.
     """
 
     by: int
     note: bytes
+    ended: int | None = None
 
 
 Record: TypeAlias = (

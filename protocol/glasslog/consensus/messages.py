@@ -18,7 +18,7 @@ PROPOSAL_DOMAIN = b"glasslog/proposal/v1\x00"
 READINESS_DOMAIN = "glasslog/readiness/v1"
 SIGNATURE_BYTES = 64
 NO_DIGEST = b""
-LINK_VERSIONS = (2, 1)  # newest first
+LINK_VERSIONS = (3, 2, 1)  # newest first
 LINK_VERSION = LINK_VERSIONS[0]
 
 
@@ -319,6 +319,31 @@ class Announcement:
     headers: tuple[bytes, ...]
 
 
+@dataclass(frozen=True, slots=True)
+class StoredTransitions:
+    """The checkpoints of epoch transition proofs that the sender stores, as a little-endian bitmap (Y11).
+
+    Number ``2e - 2`` closes epoch ``e``, and number ``2e - 1`` opens the next epoch.
+    """
+
+    bits: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class TransitionRequest:
+    """A request for a checkpoint of an epoch transition proof, by its number in ``StoredTransitions``."""
+
+    number: int
+
+
+@dataclass(frozen=True, slots=True)
+class TransitionCheckpoint:
+    """A requested signed checkpoint of an epoch transition proof."""
+
+    number: int
+    note: bytes
+
+
 Message: TypeAlias = (
     SignedProposal
     | Vote
@@ -342,6 +367,9 @@ Message: TypeAlias = (
     | Announcement
     | ApprovedChange
     | Readiness
+    | StoredTransitions
+    | TransitionRequest
+    | TransitionCheckpoint
 )
 
 

@@ -98,6 +98,9 @@ from glasslog.consensus.messages import (
     RunRequest,
     SignedProposal,
     Status,
+    StoredTransitions,
+    TransitionCheckpoint,
+    TransitionRequest,
     Vote,
     VoteKind,
     vote_bytes,
@@ -140,6 +143,7 @@ class Replica(ReplicaState):
             self, max([durable.last_final.view, *[view for view, _ in durable.votes]])
         )
         self.handover = TransitionCheckpoints(self, durable)
+        self.transition_sync = TransitionSync(self, self.handover, durable)
         self.checkpoints = CheckpointPublisher(self, self.handover)
         self.transition = EpochTransition(self, self.checkpoints, durable.closing)
         self.recovery_protocol = Recovery(self, self.checkpoints, self.transition)
@@ -343,6 +347,8 @@ class Replica(ReplicaState):
                 return self.change_pool.take(peer, message)
             case Readiness():
                 return self.change_pool.take_readiness(peer, message)
+            case StoredTransitions() | TransitionRequest() | TransitionCheckpoint():
+                return self.transition_sync.take(peer, message)
         return False
 
     # --- proposals, votes and certificates --------------------------------------------------------
@@ -452,6 +458,7 @@ class Replica(ReplicaState):
                 self.send(peer, vote)  # before the status, which ends the peer's rollback check (A21)
         self.send(peer, self.status())
         self.change_pool.greet(peer)
+        self.transition_sync.greet(peer)
         for cosignature in self.handover.lines():
             self.send(peer, cosignature)
         if self._cosignature is not None:

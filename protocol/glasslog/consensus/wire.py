@@ -40,6 +40,9 @@ from glasslog.consensus.messages import (
     RunRequest,
     SignedProposal,
     Status,
+    StoredTransitions,
+    TransitionCheckpoint,
+    TransitionRequest,
     Vote,
     VoteKind,
 )
@@ -94,9 +97,11 @@ def _readiness_fields(ready: Readiness) -> list[codec.Value]:
 def has_form(message: Message, link: int) -> bool:
     """Return whether this peer protocol version can carry the message.
 
-    Version 1 has no chain (backfill) messages, and supports only epoch 1.
+    Version 1 has no chain (backfill) messages, and supports only epoch 1. Version 3 adds transition proofs.
     """
     match message:
+        case StoredTransitions() | TransitionRequest() | TransitionCheckpoint():
+            return link > 2
         case ChainRequest() | Chain() | EndingRun() | NextMembers() | NoteRequest() | ApprovedChange() | Readiness():
             return link > 1
         case SignedProposal():
@@ -185,6 +190,12 @@ def _message_value(message: Message) -> list[codec.Value]:  # noqa: C901, PLR091
             return [19, size]
         case Announcement(headers):
             return [15, list(headers)]
+        case StoredTransitions(bits):
+            return [23, bits]
+        case TransitionRequest(number):
+            return [24, number]
+        case TransitionCheckpoint(number, note):
+            return [25, number, note]
 
 
 def decode_message(data: bytes, link: int = LINK_VERSION) -> Message:
@@ -250,6 +261,13 @@ def _read_message(type_: int, r: ArrayReader, link: int) -> Message:  # noqa: C9
         case 15:
             headers = r.array("headers", most=ANNOUNCED_MAX)
             return Announcement(tuple(headers.bytes("header", most=HEADER_LEAF_BYTES_MAX) for _ in range(headers.left)))
+        case _:
+            return _read_later_message(type_, r, link)
+
+
+def _read_later_message(type_: int, r: ArrayReader, link: int) -> Message:  # noqa: PLR0911 - one arm for each message type
+    """Read a message of a type that link version 1 lacks."""
+    match type_:
         case 16 if link > 1:
             return ChainRequest(r.uint("epoch"), r.uint("view"), r.bytes("digest", exactly=32))
         case 17 if link > 1:
@@ -265,6 +283,12 @@ def _read_message(type_: int, r: ArrayReader, link: int) -> Message:  # noqa: C9
         case 22 if link > 1:
             proposal = read_proposal(r.array("proposal"), has_change=True)
             return SignedProposal(proposal, r.bytes("signature", exactly=SIGNATURE_BYTES), _read_support(r))
+        case 23 if link > 2:
+            return StoredTransitions(r.bytes("bits", most=LEAF_BYTES_MAX))
+        case 24 if link > 2:
+            return TransitionRequest(r.uint("number"))
+        case 25 if link > 2:
+            return TransitionCheckpoint(r.uint("number"), r.bytes("note", most=MESSAGE_BYTES_MAX))
         case _:
             raise DecodeError("WIRE-02", f"unknown message type {type_}")
 

@@ -157,7 +157,7 @@ def test_decode_hello_refuses_wrong_length(hello: Hello, cut: int) -> None:
 )
 def test_decode_hello_refuses_no_rules_and_what_a_terminal_would_obey(hello: Hello) -> None:
     with pytest.raises(DecodeError, match="LINK-01"):
-        decode_hello(hello.encode(), 2)
+        decode_hello(hello.encode(), hello.link)
 
 
 def test_hello_of_a_released_member_is_read() -> None:

@@ -191,7 +191,7 @@ def test_messages_beyond_a_rule_are_refused(message: m.Message, code: str) -> No
     ("value", "code"),
     [
         ([0], "WIRE-02"),
-        ([23], "WIRE-02"),
+        ([26], "WIRE-02"),
         ([11, 1, 2, 3, 4, 5, 6, 7, 4], "WIRE-08"),
         ([11, 1, 2, 3, 4, 5, 6, None, -1], "WIRE-01"),
         ([13, 1, H[:16], None, None, 5, None, [3, 1, 2, 2, b"", 3, S]], "WIRE-02"),

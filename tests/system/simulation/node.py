@@ -138,6 +138,7 @@ def copy_durable(durable: DurableState) -> DurableState:
         blocks=dict(durable.blocks),
         evidence=list(durable.evidence),
         handover=dict(durable.handover),
+        earlier_handovers=dict(durable.earlier_handovers),
     )
 
 

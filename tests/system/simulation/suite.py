@@ -119,6 +119,9 @@ class CheapNotes:
         self._keys = [public_key(name, "log") for name in validators]
         self._epoch = epoch
 
+    def of_epoch(self, members: Membership) -> CheapNotes:
+        return CheapNotes([validator.name for validator in members.validators], members.epoch)
+
     def cosign(self, voter: int, size: int, root: bytes, time: int) -> Cosignature:
         line = sign(self._keys[voter], codec.encode([size, root, time]))
         return Cosignature(size, root, time, line, line, b"\0" * PQ_BYTES, voter, self._epoch)

@@ -63,6 +63,9 @@ from glasslog.consensus.messages import (
     RunRequest,
     SignedProposal,
     Status,
+    StoredTransitions,
+    TransitionCheckpoint,
+    TransitionRequest,
     Vote,
 )
 from glasslog.ledger.block import Ref, decode_header_leaf, ref_of
@@ -175,6 +178,12 @@ class Transcript:
                 return f"answers: view {view} is certified, size {published} published"
             case CheckpointMessage():
                 return "published checkpoint"
+            case StoredTransitions(bits):
+                return f"stores the transition checkpoints {bits.hex()}"
+            case TransitionRequest(number):
+                return f"request for transition checkpoint {number}"
+            case TransitionCheckpoint(number):
+                return f"transition checkpoint {number}"
             case NoteRequest(size):
                 return f"wants a checkpoint above size {size}"
             case Announcement(headers):

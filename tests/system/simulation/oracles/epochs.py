@@ -152,6 +152,8 @@ class Epochs:
         is_side = start is not None and record.by in (start.epoch, start.epoch - 1)
         if start is None or not is_side or root != root_of(start.worked.subtrees):
             raise Violation(f"Y11 {name} keeps a note of epoch {record.by} over size {size}, where none ended")
+        if record.ended not in (None, start.epoch - 1):
+            raise Violation(f"Y11 {name} keeps the end of epoch {start.epoch - 1} as that of epoch {record.ended}")
         voters = set[int]()
         for line in lines:
             match line:
