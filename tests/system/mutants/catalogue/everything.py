@@ -10,6 +10,7 @@ from system.mutants.catalogue import (
     online,
     publication,
     recovery,
+    transitions,
     validation,
     votes,
 )
@@ -25,5 +26,6 @@ AREAS: dict[str, tuple[Mutant, ...]] = {
     "epochs": epochs.MUTANTS,
     "online": online.MUTANTS,
     "validation": validation.MUTANTS,
+    "transitions": transitions.MUTANTS,
 }
 MUTANTS = tuple(mutant for mutants in AREAS.values() for mutant in mutants)
