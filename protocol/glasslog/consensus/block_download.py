@@ -93,18 +93,20 @@ class BlockDownload:
 
     def want_open(self) -> None:
         """Declare the requested ranges that are still incomplete."""
-        self._open = [range_ for range_ in self._open if self._want(range_)]
+        self._open = [range_ for range_ in self._open if self._unstored(range_) is not None]
+        for range_ in self._open:
+            self._want(range_)
 
     def want_next(self) -> bool:
         """Declare the oldest range that is not yet requested, if a peer has room. Return whether there was one."""
         r = self._r
         for author, waiting in list(self._waiting.items()):
-            del waiting[: len(list(takewhile(lambda range_: self._missing(range_) is None, waiting)))]
+            del waiting[: len(list(takewhile(lambda range_: self._unstored(range_) is None, waiting)))]
             if not waiting:
                 del self._waiting[author]
         oldest = min((waiting[0] for waiting in self._waiting.values()), key=lambda range_: range_.start, default=None)
-        request = None if oldest is None else self._missing(oldest)
-        if oldest is None or request is None:
+        request = None if oldest is None else self._unstored(oldest)
+        if oldest is None or request is None or not r.validation.has_room(request.author, request.first_seq):
             return False
         if (oldest.start - r.branches.state.size) * self._leaf_bytes >= AHEAD_BYTES_MAX:
             return False
@@ -113,10 +115,11 @@ class BlockDownload:
             return False
         merged = self._merge(self._waiting[oldest.last.author], *room)
         self._open.append(merged)
-        return self._want(merged)
+        self._want(merged)
+        return True
 
-    def _missing(self, range_: _Range) -> BlockRequest | None:
-        return self._r.find_missing_blocks(range_.first_seq, range_.last)
+    def _unstored(self, range_: _Range) -> BlockRequest | None:
+        return self._r.find_unstored_blocks(range_.first_seq, range_.last)
 
     def _list_sources(self, range_: _Range) -> list[str]:
         """Return the peers that report this height. Statuses are up to 2 s old, so validators may have a recent one."""
@@ -128,15 +131,13 @@ class BlockDownload:
         near = sorted(peer for peer, status in r.peers.statuses.items() if recent <= status.height < range_.height)
         return ahead + [peer for peer in near if r.membership.index_of(peer) is not None]
 
-    def _want(self, range_: _Range) -> bool:
-        """Declare a range's missing blocks, and return whether there are any."""
-        request = self._missing(range_)
+    def _want(self, range_: _Range) -> None:
+        request = self._r.find_missing_blocks(range_.first_seq, range_.last)
         if request is None:
-            return False
+            return
         size = min(range_.leaves * self._leaf_bytes, (range_.last.seq - range_.first_seq + 1) * BLOCK_BYTES_MAX)
         sources = self._list_sources(range_)
         self._r.requests.want((BLOCKS, range_.last), request, sources, size=size, is_proven=True, is_bulk=True)
-        return True
 
     def _merge(self, waiting: list[_Range], peer: str, window: float) -> _Range:
         """Remove an author's next heights from ``waiting``, as one range that fills a part of the peer's window."""

@@ -7,16 +7,17 @@ from dataclasses import replace
 
 from glasslog.consensus.block_download import BLOCKS
 from glasslog.consensus.block_fetcher import BlockFetcher
+from glasslog.consensus.block_validation import Validated, check_quota
 from glasslog.consensus.catch_up_sync import SyncClient
 from glasslog.consensus.config import Timing
-from glasslog.consensus.effects import DroppedBlocks, Gossip, HeldBlock, Serve
+from glasslog.consensus.effects import DroppedBlocks, Gossip, HeldBlock, PeerMisbehaved, Serve
 from glasslog.consensus.equivocation_evidence import of_headers
 from glasslog.consensus.messages import Announcement, BlockBody, BlockRequest, Have, Proposal, VoteKind
 from glasslog.consensus.replica_state import ReplicaState
 from glasslog.consensus.request_scheduler import Key
 from glasslog.errors import AdmissionError
 from glasslog.ledger.block import Ref, ref_of
-from glasslog.ledger.block_body import Block, verify_body
+from glasslog.ledger.block_body import Block, authenticate_body
 from glasslog.ledger.ledger import BlockSummary
 from glasslog.limits import FORK_SIBLINGS_MAX, HAVES_MAX, PENDING_BLOCKS_PER_AUTHOR_MAX, REQUEST_BLOCKS_MAX
 
@@ -68,30 +69,45 @@ class BlockExchange:
         """Verify and store a peer's block if it is needed, and return whether the rules must run again.
 
         Raises:
-            ProtocolError: The header or the body is invalid.
+            ProtocolError: The header is invalid, or does not sign the body.
         """
         r = self._r
         header = r.read_header(body.header)
         ref = ref_of(header, body.header)
         is_accused = self._accuse_fork(ref, body.header)
-        if not self._is_in_window(ref) or ref in r.block_pool:
+        if not self._is_in_window(ref) or ref in r.block_pool or ref in r.validation:
             return is_accused
         asked = self._find_requests(peer, ref)
-        if r.count_forks(ref) >= FORK_SIBLINGS_MAX and not self._is_named(ref):
+        if r.needs_name(ref) and not self._is_named(ref):
             if asked:
                 self._remember_link(peer, ref, header.prev)
             return is_accused
-        block = verify_body(header, body.header, body.entries, rules=r.membership.term.rules)
-        self._store(block, is_new=not self._sync.download.list_targets(ref))
+        block, leaves = authenticate_body(header, body.header, body.entries)
         self._record_arrival(peer, block, asked)
+        self._finish(r.validation.add(block, leaves, r.now.mono))
         return True
+
+    def validate_slice(self) -> None:
+        """Continue to validate the blocks that were too expensive to validate on arrival."""
+        self._finish(self._r.validation.run_slice(self._r.branches.tip))
+
+    def _finish(self, results: list[Validated]) -> None:
+        r = self._r
+        for result in results:
+            block = result.block
+            self._accuse_fork(block.ref, block.leaf)  # its sibling may have been queued when it arrived
+            if result.error is not None:
+                r.emit(PeerMisbehaved(block.header.author, result.error.code, result.error.fact))
+            elif block.ref not in r.block_pool:
+                self._store(block)
 
     def take_own(self, block: Block) -> bool:
         """Store a local block without verification: its entries were checked on submission."""
         r, ref = self._r, block.ref
         self._accuse_fork(ref, block.leaf)
-        if self._is_in_window(ref) and ref not in r.block_pool and r.count_forks(ref) < FORK_SIBLINGS_MAX:
-            self._store(block, is_new=True)
+        if self._is_in_window(ref) and ref not in r.block_pool and len(r.block_pool.siblings(ref)) < FORK_SIBLINGS_MAX:
+            check_quota(block, r.membership)
+            self._store(block)
         return True
 
     def _is_in_window(self, ref: Ref) -> bool:
@@ -131,6 +147,9 @@ class BlockExchange:
         stored = self._r.block_pool.find(author, block_hash)
         if stored is not None:
             return stored.prev
+        queued = self._r.validation.find(author, block_hash)
+        if queued is not None:
+            return queued.header.prev
         return next((links[block_hash] for links in self._refused.values() if block_hash in links), None)
 
     def _remember_link(self, peer: str, ref: Ref, prev: bytes) -> None:
@@ -158,12 +177,9 @@ class BlockExchange:
         if is_proposed and not self._sync.download.is_active:
             r.block_pool.penalise(author, r.now.mono)  # a view had to wait for this block
 
-    def _store(self, block: Block, *, is_new: bool) -> None:
+    def _store(self, block: Block) -> None:
         r, ref, body = self._r, block.ref, BlockBody(block.leaf, block.entries)
-        member = r.membership.author(ref.author)
-        if block.header.count > member.quota_entries or block.body_bytes > member.quota_bytes:
-            raise AdmissionError("BLOCK-08", f"block {ref.seq} of {ref.author} exceeds the author's quota per height")
-        if is_new and ref.author == r.config.name:
+        if ref.author == r.config.name and not self._sync.download.list_targets(ref):
             self._broadcast(ref, body)  # durable since it was built (storage.md, S11)
         r.persist(HeldBlock(ref, body.header, body.entries))
         r.block_pool.store(BlockSummary.of(block))

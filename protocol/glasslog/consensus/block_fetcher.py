@@ -16,7 +16,7 @@ from glasslog.consensus.replica_state import ReplicaState
 from glasslog.consensus.request_scheduler import Key
 from glasslog.ledger.block import Ref
 from glasslog.ledger.block_body import Block
-from glasslog.limits import BLOCK_BYTES_MAX, FORK_SIBLINGS_MAX, PENDING_BLOCKS_PER_AUTHOR_MAX
+from glasslog.limits import BLOCK_BYTES_MAX, PENDING_BLOCKS_PER_AUTHOR_MAX
 
 
 class _Arrival(NamedTuple):
@@ -146,9 +146,7 @@ class BlockFetcher:
         requests: dict[str, BlockRequest] = {}
         for peer, ref in self._list_offers(author).items():
             request = None if ref.hash in stored or ref in named else self._missing(ref)
-            if request is None:
-                continue
-            if r.count_forks(Ref(author, request.last_seq, request.last_hash)) < FORK_SIBLINGS_MAX:
+            if request is not None and not r.needs_name(Ref(author, request.last_seq, request.last_hash)):
                 requests[peer] = request
         is_overdue = len(requests) > r.membership.faults or author in requests or author not in r.connected
         grace = timing.have_wait if is_overdue else timing.fetch  # one validator may merely be nearer to the author

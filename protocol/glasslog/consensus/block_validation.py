@@ -32,19 +32,15 @@ _BLOCK_WORK = 200  # for storing a block, besides one unit for each entry
 
 @dataclass(frozen=True, slots=True)
 class Validated:
-    """A block whose validation has ended, and how it arrived. An ``error`` is the fault of the block's author."""
+    """A block whose validation has ended. An ``error`` is the fault of the block's author."""
 
     block: Block
-    peer: str
-    is_requested: bool
     error: ProtocolError | None
 
 
 @dataclass(frozen=True, slots=True)
 class _Job:
     block: Block
-    peer: str
-    is_requested: bool
     steps: Iterator[int]
 
     @property
@@ -93,7 +89,21 @@ class ValidationQueue:
         """Return an author's queued blocks, by number."""
         return [job.block.ref for job in self._authors[author].jobs] if author in self._authors else []
 
-    def add(self, block: Block, leaves: list[bytes], peer: str, now: int, *, is_requested: bool) -> list[Validated]:
+    def find(self, author: str, block_hash: bytes) -> Block | None:
+        """Return an author's queued block by its hash."""
+        jobs = self._authors[author].jobs if author in self._authors else []
+        return next((job.block for job in jobs if job.block.hash == block_hash), None)
+
+    def has_invalid(self, author: str) -> bool:
+        """Return whether an author has signed an invalid block."""
+        return author in self._authors and bool(self._authors[author].invalid)
+
+    def has_room(self, author: str, seq: int) -> bool:
+        """Return whether to request blocks from this number on: half of the queue is free, or they would be first."""
+        queue = self._authors.get(author)
+        return queue is None or queue.size <= QUEUED_BYTES_MAX // 2 or seq <= queue.jobs[0].block.header.seq
+
+    def add(self, block: Block, leaves: list[bytes], now: int) -> list[Validated]:
         """Take a new result of ``authenticate_body``, and return its outcome unless it has to wait.
 
         A full queue drops its highest block numbers, which can be requested again.
@@ -103,7 +113,7 @@ class ValidationQueue:
             self._authors[name] = _Author()
         author = self._authors[name]
         is_first = not author.jobs
-        job = _Job(block, peer, is_requested, self._check(block, leaves if is_first else None))
+        job = _Job(block, self._check(block, leaves if is_first else None))
         insort(author.jobs, job, key=lambda queued: queued.block.header.seq)
         author.size += job.size
         self._known.add(block.ref)
@@ -152,7 +162,7 @@ class ValidationQueue:
                 work = next(job.steps, None)
                 if work is None:
                     self._remove(author, 0)
-                    return [Validated(job.block, job.peer, job.is_requested, None)]
+                    return [Validated(job.block, None)]
                 self.work += work
         except ProtocolError as error:
             self.work += _STEP_WORK_MAX  # the step that failed has not reported its work
@@ -161,7 +171,7 @@ class ValidationQueue:
             author.invalid.append(job.block.ref)
             if len(author.invalid) > INVALID_MAX:
                 self._known.discard(author.invalid.pop(0))
-            return [Validated(job.block, job.peer, job.is_requested, error)]
+            return [Validated(job.block, error)]
         return []
 
     def _remove(self, author: _Author, position: int) -> None:

@@ -110,11 +110,12 @@ from glasslog.consensus.proposer import Proposer
 from glasslog.consensus.replica_state import ReplicaState
 from glasslog.consensus.rollback_detection import RollbackDetector
 from glasslog.consensus.state_loss_recovery import Recovery
+from glasslog.consensus.transition_sync import TransitionSync
 from glasslog.consensus.view_timer import ViewTimer
 from glasslog.consensus.vote_tally import Round
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.ledger.block import Ref
-from glasslog.ledger.block_body import verify_body
+from glasslog.ledger.block_body import authenticate_body
 from glasslog.ledger.ledger import BlockSummary, HeightPlan
 from glasslog.limits import CLOCK_SKEW_MS_MAX, WAY_MS_MAX
 
@@ -159,7 +160,7 @@ class Replica(ReplicaState):
         """Rebuild the in-memory state from the durable state, counting own votes again (A8)."""
         for stored in durable.blocks.values():
             header = self.read_header(stored.header)
-            block = verify_body(header, stored.header, stored.entries, rules=self.membership.term.rules)
+            block = authenticate_body(header, stored.header, stored.entries)[0]  # validated before it was stored
             self.block_pool.store(BlockSummary.of(block))
         for digest, signed in durable.proposals.items():
             self.change_proposals.admit(signed)
@@ -290,7 +291,7 @@ class Replica(ReplicaState):
             case CosignatureMade(cosignature):
                 self._on_own_cosignature(cosignature)
             case Tick():
-                self._on_validated(self.validation.run_slice(self.branches.tip))
+                self.blocks.validate_slice()
             case Drain() | Undrain() | CloseNow() | ApplyChange():
                 self.transition.ask(event)
         return True
@@ -550,6 +551,7 @@ class Replica(ReplicaState):
         self.wake_at(self._status_at)
         self.wake_at(self.block_pool.next_pardon(now))
         self.change_pool.send_due()
+        self.transition_sync.announce()
         self.checkpoints.cosign_heartbeat()
         if self.recovery is not None:
             self.recovery_protocol.report_tip()
@@ -608,7 +610,7 @@ class Replica(ReplicaState):
     # --- the rules, in order ----------------------------------------------------------------------
 
     def _drive(self) -> None:
-        self._deadline = None
+        self._deadline = self.now.mono if self.validation.has_work else None
         self.requests.begin(self.now.mono)
         if self.blocks.has_new_blocks:
             self.blocks.announce()
@@ -642,6 +644,7 @@ class Replica(ReplicaState):
         download = self.sync.download
         self.sync.want_missing(self.transition.describe_ending(), self.signatures)
         self.checkpoints.want_missed()
+        self.transition_sync.want_missing()
         if download.is_active:
             download.want_open()
         else:

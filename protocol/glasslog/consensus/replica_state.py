@@ -35,6 +35,7 @@ from glasslog.consensus.vote_tally import Tally
 from glasslog.errors import AdmissionError
 from glasslog.ledger.block import Header, Ref
 from glasslog.ledger.ledger import HeightPlan, LedgerState
+from glasslog.limits import FORK_SIBLINGS_MAX
 
 
 class ReplicaState(ABC):
@@ -118,16 +119,34 @@ class ReplicaState(ABC):
         """Return an admitted author's block header; raises as ``block.verify_header``."""
         return self.membership.read_header(leaf, self.config.verify)
 
-    def find_missing_blocks(self, first_seq: int, last: Ref) -> BlockRequest | None:
-        """Return the request for the unfinalized blocks from *first_seq* to *last* that have not arrived, if any."""
+    def find_unstored_blocks(self, first_seq: int, last: Ref) -> BlockRequest | None:
+        """Return the unfinalized blocks from number *first_seq* to *last* that are not stored, if there are any."""
         try:
             return self.block_pool.missing_from(max(first_seq, self.branches.tip(last.author).seq + 1), last)
         except AdmissionError:
             return None  # the chain can never link, and is rejected where it is used
 
-    def count_forks(self, ref: Ref) -> int:
-        """Return how many blocks that conflict with *ref* are kept."""
-        return len(self.block_pool.siblings(ref))
+    def find_missing_blocks(self, first_seq: int, last: Ref) -> BlockRequest | None:
+        """Return the request for those unstored blocks, except the last ones if they are waiting for validation."""
+        while (request := self.find_unstored_blocks(first_seq, last)) is not None:
+            if Ref(last.author, request.last_seq, request.last_hash) not in self.validation:
+                return request if self.validation.has_room(last.author, request.first_seq) else None
+            queued = self.validation.find(last.author, request.last_hash)
+            if queued is None:
+                return None  # it is invalid
+            last = Ref(last.author, request.last_seq - 1, queued.header.prev)
+        return None
+
+    def needs_name(self, ref: Ref) -> bool:
+        """Return whether a block is accepted only if a proposal needs it (A9).
+
+        That applies to a third fork. It also applies while a provably faulty author has a block waiting for
+        validation, or that author could keep its queue busy with blocks that nobody needs.
+        """
+        queued = self.validation.refs(ref.author)
+        if queued and (ref.author in self.block_pool.forked or self.validation.has_invalid(ref.author)):
+            return True
+        return len(self.block_pool.siblings(ref)) + sum(other.seq == ref.seq for other in queued) >= FORK_SIBLINGS_MAX
 
     def accuse(self, evidence: Evidence) -> bool:
         """Persist and report evidence, once per accused, fault and epoch (A14). Return whether it is new."""

@@ -7,7 +7,6 @@ nowhere, as after a repair, is never requested, and neither is a peer whose link
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import NamedTuple
 
 from glasslog.consensus.checkpoint_publisher import TransitionCheckpoints
 from glasslog.consensus.durable_state import DurableState
@@ -18,15 +17,6 @@ from glasslog.errors import SignatureError
 
 REPEAT_MS = 600_000  # between two announcements of the same checkpoints, because a rate limit can drop one
 _COSIGNATURE_BYTES = 3_700  # in a signed checkpoint
-
-
-class Wanted(NamedTuple):
-    """A request for the scheduler, with the peers that can answer it and the expected bytes of the response."""
-
-    key: tuple[str, int]
-    request: TransitionRequest
-    sources: list[str]
-    size: int
 
 
 def _number_of(ended: int, by: int) -> int:
@@ -76,22 +66,20 @@ class TransitionSync:
             self._announced, self._announced_at = self._stored, now
             self._r.broadcast(self._announcement(), Audience.MEMBERS)
 
-    def wanted(self) -> list[Wanted]:
-        """Return a request for each missing checkpoint that a connected peer claims to store."""
+    def want_missing(self) -> None:
+        """Declare each missing checkpoint that a connected peer claims to store."""
         if not self._offers:
-            return []
+            return
         r = self._r
         self._offers = {
             peer: bits for peer, bits in self._offers.items() if bits & ~self._stored and peer in r.connected
         }
         peers = sorted(self._offers, key=lambda peer: (r.membership.index_of(peer) is None, peer))
-        found: list[Wanted] = []
         for number in range(self._count):
             sources = [] if number in self._notes else [peer for peer in peers if self._offers[peer] >> number & 1]
             if sources:
                 size = _COSIGNATURE_BYTES * len(self._epochs[_epochs_of(number)[1] - 1].members.validators)
-                found.append(Wanted(("transition", number), TransitionRequest(number), sources, size))
-        return found
+                r.requests.want(("transition", number), TransitionRequest(number), sources, size=size)
 
     def take(self, peer: str, message: StoredTransitions | TransitionRequest | TransitionCheckpoint) -> bool:
         """Handle a peer's message, and return whether the rules must run again.

@@ -52,7 +52,7 @@ def test_full_ordinary_blocks_are_validated_on_arrival():
     queue = ValidationQueue(replace(PRESENT, members=tuple(members)))
     items = [statement(number) for number in range(BLOCK_ENTRIES_MAX)]
     for seq in range(1, 9):
-        (result,) = queue.add(block_of(items, seq=seq), numbered("lab", items), "lab", 0, is_requested=False)
+        (result,) = queue.add(block_of(items, seq=seq), numbered("lab", items), 0)
         assert result.error is None
 
 
@@ -128,3 +128,12 @@ def test_queued_block_is_not_requested():
     bench.hear("lab", body(dense), Have((dense.ref,)))
     bench.clock += 5_000
     assert not any(isinstance(message, BlockRequest) for message in sent(bench.step(Tick())))
+
+
+def test_author_cannot_keep_its_needed_block_waiting_behind_invalid_ones():
+    bench, invalid = Bench(), [*LISTS, statement(b"a")]
+    bench.hear("lab", body(block_of(invalid)))
+    bench.wait(0)
+    bench.hear("lab", *(body(block_of(invalid, seq=seq, time=6)) for seq in range(1, 9)))
+    bench.hear("v1", bench.proposal(1, ONE), body(ONE))
+    assert bench.replica.validation.refs("lab")[1:] == [ONE.ref]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from system.mutants.mutant import Edit, Mutant
 
 QUEUE, REPLICA = "consensus/block_validation.py", "consensus/replica.py"
+EXCHANGE = "consensus/block_exchange.py"
 TESTS = "tests/protocol/consensus/test_block_validation.py::test_"
 NEEDS = "expensive entries, and a count of work: a simulated step takes no time"
 
@@ -52,7 +53,13 @@ MUTANTS = (
     Mutant(
         "blames the sender for an author's invalid entry",
         "A9",
-        (Edit(REPLICA, "PeerMisbehaved(block.header.author,", "PeerMisbehaved(result.peer,"),),
+        (
+            Edit(
+                EXCHANGE,
+                "r.emit(PeerMisbehaved(block.header.author, result.error.code, result.error.fact))",
+                "raise result.error",
+            ),
+        ),
         ("failed",),
         test=TESTS + "invalid_block_is_validated_once_and_blamed_on_its_author",
         needs=NEEDS,
@@ -61,7 +68,7 @@ MUTANTS = (
         "validates stored blocks again at every start",
         "A9",
         (
-            Edit(REPLICA, "import Block, authenticate_body", "import Block, authenticate_body, verify_body"),
+            Edit(REPLICA, "import authenticate_body", "import authenticate_body, verify_body"),
             Edit(
                 REPLICA,
                 "authenticate_body(header, stored.header, stored.entries)[0]",
