@@ -8,7 +8,19 @@ from glasslog.consensus.effects import PeerMisbehaved, Send
 from glasslog.consensus.messages import BlockRequest, Have, SignedProposal, VoteKind
 from glasslog.ledger.block import Ref
 from glasslog.limits import PENDING_BLOCKS_PER_AUTHOR_MAX
-from support.replica_harness import GENESIS_HASH, ONE, THREE, TIMING, TWO, Bench, body, certify, own_kinds, vote
+from support.replica_harness import (
+    GENESIS_HASH,
+    ONE,
+    THREE,
+    TIMING,
+    TWO,
+    Bench,
+    body,
+    certify,
+    own_kinds,
+    records,
+    vote,
+)
 from system.simulation.suite import make_block
 
 
@@ -37,7 +49,8 @@ def with_two_forks(length):
 
 def test_blocks_beyond_the_window_and_third_forks_are_not_stored():
     bench = with_two_forks(PENDING_BLOCKS_PER_AUTHOR_MAX + 1)
-    bench.hear("lab", body(ONE))
+    bench.hear("v1", propose(bench, 1, advance=(THREE.ref,)))
+    assert records(bench.hear("lab", body(ONE))) == []
     assert len(bench.durable.blocks) == 2 * PENDING_BLOCKS_PER_AUTHOR_MAX
 
 

@@ -6,9 +6,7 @@ from system.mutants import liars
 from system.mutants.mutant import Edit, Mutant
 from system.mutants.worlds import FORKED, LOSSY, WITHHELD, lying
 
-REPLICA, BLOCK_POOL, LEADER, FETCHER = (
-    f"consensus/{name}.py" for name in ("replica", "block_pool", "proposal_builder", "block_fetcher")
-)
+BLOCK_POOL, LEADER = "consensus/block_pool.py", "consensus/proposal_builder.py"
 
 NEEDS_TEST = "it costs memory or time, never order: the simulation bounds neither"
 
@@ -17,11 +15,11 @@ MUTANTS = (
         "says that it holds a block before that is durable",
         "A9",
         (
+            Edit("consensus/block_exchange.py", "        r.persist(HeldBlock(ref, body.header, body.entries))\n", ""),
             Edit(
-                REPLICA,
-                "        self.persist(HeldBlock(block.ref, body.header, body.entries))\n        self.store(block)\n",
-                "        self.store(block)\n        self._note_haves()\n"
-                "        self.persist(HeldBlock(block.ref, body.header, body.entries))\n",
+                "consensus/block_exchange.py",
+                "        self.has_new_blocks = True\n",
+                "        self.announce()\n        r.persist(HeldBlock(ref, body.header, body.entries))\n",
             ),
         ),
         ("A9 ",),
@@ -29,7 +27,7 @@ MUTANTS = (
     Mutant(
         "holds blocks in memory only",
         "A8",
-        (Edit(REPLICA, "        self.persist(HeldBlock(block.ref, body.header, body.entries))\n", ""),),
+        (Edit("consensus/block_exchange.py", "        r.persist(HeldBlock(ref, body.header, body.entries))\n", ""),),
         ("A8 ", "A9 "),
     ),
     Mutant(
@@ -38,9 +36,8 @@ MUTANTS = (
         (
             Edit(
                 BLOCK_POOL,
-                "        while tip in children:\n            chain.append(children[tip])\n"
-                "            tip = chain[-1].tip\n        return chain",
-                "        return sorted(children.values(), key=lambda block: block.ref.seq)",
+                "return state.chains[tip]",
+                "return [blocks[0] for seq, blocks in sorted(state.by_seq.items()) if seq > tip.seq]",
             ),
         ),
         ("A9 ",),
@@ -50,9 +47,9 @@ MUTANTS = (
         "A9",
         (
             Edit(
-                BLOCK_POOL,
-                "return named or len(self.siblings(ref)) < FORK_SIBLINGS_MAX",
-                "return not self.siblings(ref)",
+                "consensus/block_exchange.py",
+                "r.needs_name(ref) and not self._is_named(ref)",
+                "r.block_pool.siblings(ref)",
             ),
         ),
         ("LIVENESS",),
@@ -61,30 +58,30 @@ MUTANTS = (
     Mutant(
         "refuses a third side of a fork even when it is named",
         "A9",
-        (Edit(BLOCK_POOL, "return named or len(self.siblings(ref))", "return len(self.siblings(ref))"),),
+        (Edit("consensus/block_exchange.py", "r.needs_name(ref) and not self._is_named(ref)", "r.needs_name(ref)"),),
         ("LIVENESS",),
         FORKED,
     ),
     Mutant(
         "holds every side of a fork",
         "A9",
-        (Edit(BLOCK_POOL, "return named or len(self.siblings(ref)) < FORK_SIBLINGS_MAX", "return True"),),
+        (Edit("consensus/block_exchange.py", "r.needs_name(ref) and not self._is_named(ref)", "False"),),
         ("failed",),
-        test="tests/protocol/consensus/test_block_pool.py::test_window_and_fork_limits_hold_but_not_for_what_is_named",
+        test="tests/protocol/consensus/test_block_exchange.py::test_blocks_beyond_the_window_and_third_forks_are_not_stored",
         needs=NEEDS_TEST,
     ),
     Mutant(
-        "never puts an author to the back",
+        "proposes a penalised author's small blocks without Haves",
         "A9",
-        (Edit(LEADER, "self._until[author] = view + 2 ** self._count[author]", "pass"),),
+        (Edit(LEADER, " and not block_pool.is_penalised(name, now)", ""),),
         ("failed",),
-        test="tests/protocol/consensus/test_proposal_builder.py::test_penalty_doubles_and_is_forgiven",
+        test="tests/protocol/consensus/test_proposal_builder.py::test_small_block_of_a_penalised_author_needs_haves",
         needs=NEEDS_TEST,
     ),
     Mutant(
         "fetches nothing",
         "A9",
-        (Edit(FETCHER, "requests.append((sources[want.asked % len(sources)], want.request))", "pass"),),
+        (Edit("consensus/replica.py", "self.block_fetcher.want_missing()", "pass"),),
         ("LIVENESS",),
         LOSSY,
         needs="only what is lost has to be fetched",
@@ -92,7 +89,13 @@ MUTANTS = (
     Mutant(
         "asks one source for ever",
         "A9",
-        (Edit(FETCHER, "sources[want.asked % len(sources)]", "sources[0]"),),
+        (
+            Edit(
+                "consensus/request_scheduler.py",
+                "peers = self._list_most_reliable(need)",
+                "peers = [] if need.awaited else list(need.sources)[:1]",
+            ),
+        ),
         ("LIVENESS",),
         WITHHELD,
         needs="a source that gives nothing",
@@ -103,8 +106,8 @@ MUTANTS = (
         (
             Edit(
                 BLOCK_POOL,
-                "by_some = reach[self.support.some - 1] if len(reach) >= self.support.some else -1",
-                "by_some = reach[0] if reach else -1",
+                "self._count_supported(author, chain, self.support.some)",
+                "self._count_supported(author, chain, 1)",
             ),
         ),
         ("failed",),

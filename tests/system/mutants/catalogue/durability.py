@@ -166,16 +166,22 @@ MUTANTS = (
     Mutant(
         "sees no work in blocks that f+1 hold",
         "A12",
-        (Edit(REPLICA, "self.block_pool.has_work(self.branches.state.frontier)", "False"),),
+        (Edit("consensus/replica.py", "self.block_pool.has_work(self.branches.tip, self.now.mono)", "False"),),
         ("LIVENESS",),
         SILENT,
     ),
     Mutant(
         "remembers for ever who held what",
         "A12",
-        (Edit(REPLICA, "self.block_pool.forget_unrepeated(now - HAVES_KEPT)", "pass"),),
+        (
+            Edit(
+                "consensus/block_exchange.py",
+                "self._r.block_pool.forget_unrepeated(self._r.now.mono - HAVES_KEPT)",
+                "pass",
+            ),
+        ),
         ("failed",),
-        test="tests/protocol/consensus/test_replica.py::test_branch_that_lost_to_another_side_of_a_fork_is_no_work_for_long",
+        test="tests/protocol/consensus/test_replica.py::test_haves_that_are_not_repeated_are_no_work_for_long",
         needs="a fork whose losing side f+1 held, and then a disk lost on a log that rests: one seed in hundreds",
     ),
     Mutant(
@@ -189,14 +195,7 @@ MUTANTS = (
     Mutant(
         "says once what it holds",
         "A12",
-        (
-            Edit(
-                REPLICA,
-                "            if haves:\n                self.broadcast(Have(haves))\n"
-                "            if self.index is not None:",
-                "            if self.index is not None:",
-            ),
-        ),
+        (Edit("consensus/block_exchange.py", "self._send_haves(list(self.list_haves()))", "pass"),),
         ("LIVENESS",),
         LOSSY,
         needs=NEEDS_LOSS,

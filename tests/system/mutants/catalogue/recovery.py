@@ -16,7 +16,13 @@ MUTANTS = (
     Mutant(
         "lets later answers move the goal",
         "A10",
-        (Edit(REPLIES, "if reply.nonce == self.nonce and not self.is_answered:", "if reply.nonce == self.nonce:"),),
+        (
+            Edit(
+                "consensus/peer_state.py",
+                "        if not self.is_answered:\n            self.replies",
+                "        if True:\n            self.replies",
+            ),
+        ),
         ("failed",),
         test="tests/protocol/consensus/test_state_loss_recovery.py::test_later_answers_do_not_move_the_goal",
         needs="an answer that comes after enough have answered, from a later view",
@@ -84,9 +90,10 @@ MUTANTS = (
         "A10",
         (
             Edit(
-                REPLIES, "            self.replies[voter] = reply\n", "            self.replies.setdefault(0, reply)\n"
+                "consensus/peer_state.py",
+                "self.replies[voter], self.tips[voter] = reply, tip",
+                "self.replies.setdefault(0, reply)",
             ),
-            Edit(REPLIES, "return len(self.replies) >= self.needed", "return len(self.replies) >= 1"),
         ),
         ("failed",),
         test="tests/protocol/consensus/test_state_loss_recovery.py::test_silent_until_all_of_n_minus_f_have_answered",
@@ -137,7 +144,7 @@ MUTANTS = (
     Mutant(
         "believes answers to an earlier boot",
         "A10",
-        (Edit(REPLIES, "if reply.nonce == self.nonce and not self.is_answered:", "if not self.is_answered:"),),
+        (Edit("consensus/peer_state.py", "if reply.nonce != self.nonce:", "if False:"),),
         ("failed",),
         test="tests/protocol/consensus/test_state_loss_recovery.py::test_answers_to_an_earlier_boot_count_for_nothing",
         needs="answers that are older than the loss",

@@ -221,7 +221,7 @@ MUTANTS = (
     Mutant(
         "starts the timer of a view again and again",
         "A6",
-        (Edit(REPLICA, "        if self._timer is None:\n", "        if True:\n"),),
+        (Edit("consensus/view_timer.py", "        if self.expires_at is None:\n", "        if True:\n"),),
         ("LIVENESS",),
     ),
     Mutant(
@@ -323,13 +323,7 @@ MUTANTS = (
     Mutant(
         "does not check who signed a certificate",
         "A15",
-        (
-            Edit(
-                "consensus/replica.py",
-                "        self.tally.verify_certificate(certificate)\n        self.learn_certificate(certificate)\n",
-                "        self.learn_certificate(certificate)\n",
-            ),
-        ),
+        (Edit("consensus/replica.py", "            self.tally.verify_certificate(certificate)\n", ""),),
         ("A8 ", "A15 ", "A14 "),
         lying(liars.ForgedCertificates),
         needs="only forgeries try this rule",
