@@ -17,6 +17,22 @@ from support.paths import ROOT
 from support.released_sources import unpack_sources
 from support.waiting import PATIENCE
 
+# Internal names that were deleted or moved with the retry policies of 0.6.0. No release has promised them.
+REMOVED = {
+    "glasslog.consensus.block_download": {
+        "FORGIVEN_MS",
+        "INITIAL_RATE",
+        "IN_FLIGHT_MS",
+        "PATIENCE_MS_MAX",
+        "PEERS_MAX",
+        "RATE_MIN",
+        "REQUESTS_MAX",
+        "SLACK",
+    },
+    "glasslog.consensus.block_fetcher": {"HINTS_PER_AUTHOR_MAX", "RequestQueue", "SentBlocks"},
+    "glasslog.consensus.proposal_builder": {"Penalties"},
+    "glasslog.consensus.replica": {"HAVES_KEPT"},
+}
 # Prints each module's public names. It leaves out what a module merely imports, unless `__all__` exports it.
 LIST_NAMES = """
 import ast, importlib, json, pathlib
@@ -61,7 +77,7 @@ def test_every_module_of_0_6_0_imports_with_the_same_names(tmp_path):
     assert "hash_leaf" in released["glasslog.merkle"]
     for path, names in released.items():
         module = import_module(path)
-        assert [name for name in names if not hasattr(module, name)] == [], path
+        assert {name for name in names if not hasattr(module, name)} == REMOVED.get(path, set()), path
 
 
 @pytest.mark.parametrize(

@@ -223,6 +223,16 @@ def test_author_that_lost_state_goes_on_after_the_last_block_that_anybody_shows(
     assert [effect.tip for effect in effects if isinstance(effect, AuthorRecovered)] == [Tip(2, TWO.hash, 2)]
 
 
+def test_validator_that_shows_a_block_and_withholds_it_cannot_stop_an_authors_recovery() -> None:
+    bench = Bench("lab", lost=True)
+    for voter in (3, 2, 1):
+        bench.hear(f"v{voter}", RecoveryReply(b"n" * 16, None, None, 0, ONE.leaf if voter == 3 else None))
+    bench.wait(120_000)
+    assert bench.durable.lost, "only two replies are usable"
+    bench.hear("v0", RecoveryReply(b"n" * 16, None, None, 0, None))
+    assert not bench.durable.lost
+
+
 @pytest.mark.parametrize("is_author", [True, False])
 def test_who_does_not_vote_recovers_on_a_quiet_log(is_author: bool) -> None:
     """A10: no view passes for its sake."""

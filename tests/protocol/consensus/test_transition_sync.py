@@ -105,3 +105,10 @@ def test_older_links_carry_none_of_the_messages(link):
         assert not has_form(message, link)
         with pytest.raises(DecodeError, match="WIRE-02"):
             decode_message(encode_message(message), link)
+
+
+def test_cosignatures_of_other_roots_at_the_start_of_the_epoch_do_not_accumulate():
+    bench = in_epoch_4("lab")
+    for number in range(1, 20):
+        bench.hear("v1", bench.notes_before.cosign(1, 30, bytes([number]) * 32, 1))
+    assert not any(side.contradictions for side in bench.replica.handover._sides.values())
