@@ -8,7 +8,16 @@ from functools import partial
 from random import Random
 
 from glasslog.consensus.effects import OwnBlock
-from glasslog.consensus.messages import BlockBody, BlockRequest, Message, SignedProposal, Vote, VoteKind
+from glasslog.consensus.messages import (
+    BlockBody,
+    BlockRequest,
+    Message,
+    RunRequest,
+    SignedProposal,
+    Status,
+    Vote,
+    VoteKind,
+)
 from glasslog.ledger.block_body import Block
 from system.simulation.persistent.generator import Generator, body_of
 from system.simulation.persistent.mutation import inflate, mutate, truncate
@@ -44,7 +53,6 @@ class FaultyMember:
         self._queues: dict[tuple[type, str], deque[Message]] = {}
         self._undelivered: list[tuple[list[str], deque[Block]]] = []  # each chain, with the validators that lack it
         self._signed_blocks = 0
-        self._dealt_header: bytes | None = None  # of a block that the replica must not broadcast
         network.send_filters[name] = self._filter_outgoing
         network.receive_filters[name] = self._filter_incoming
 
@@ -96,24 +104,37 @@ class FaultyMember:
 
     def _filter_incoming(self, peer: str, message: Message) -> bool:
         self.generator.record(message)
+        if isinstance(message, Status) and message.height < self._network.height(self.name):
+            self._respond_early(peer, RunRequest(message.height + 1))
         fault = self._responses.get(type(message))
-        if fault is None and isinstance(message, BlockRequest):  # the replica assumes that it has sent its blocks
+        if fault is None and isinstance(message, BlockRequest):
             for body in self._network.serve(self.name, message):
-                self._network.emit(self.name, [peer], body)
+                self._send_block([peer], body)
             return False
         if fault is None or peer in self._network.faulty:
             return True
-        self.generate([peer], fault.kind, fault.content)
+        for _ in range(fault.pieces):
+            self.generate([peer], fault.kind, fault.content)
         return False
+
+    def _respond_early(self, peer: str, request: Message) -> None:
+        """Answer a request that the peer is about to send to somebody."""
+        fault = self._responses.get(type(request))
+        if fault is not None and fault.is_early:
+            self._filter_incoming(peer, request)
 
     def _filter_outgoing(self, peer: str, message: Message) -> bool:
         self.generator.record(message)
-        if isinstance(message, BlockBody) and message.header == self._dealt_header:
-            return False
+        if isinstance(message, BlockBody):
+            return False  # this class deals out and serves blocks, or the replica would broadcast every fork
         if isinstance(message, Vote) and message.kind in self._withheld_votes:
             return False
         if isinstance(message, SignedProposal) and VoteKind.NOTARIZE in self._withheld_votes:
             return False
+        return self._tamper(peer, message)
+
+    def _tamper(self, peer: str, message: Message) -> bool:
+        """Apply the fault for this type and peer. Return True if there is none, so that the caller sends as usual."""
         fault = self._tampering.get(type(message))
         if fault is None or peer not in fault.peers:
             return True
@@ -153,13 +174,15 @@ class FaultyMember:
             holders = [name for name in validators[number :: fault.forks] if name == leader or not fault.leader_only]
             ordered = chain[::-1] if fault.newest_first else chain
             for block in ordered:
-                network.emit(self.name, holders, body_of(block))
+                self._send_block(holders, body_of(block))
             self._undelivered.append(([name for name in validators if name not in holders], deque(ordered)))
         if replica.membership.author_key(self.name) is not None:
             for block in chains[-1]:
-                self._dealt_header = block.leaf
                 network.step(self.name, OwnBlock(block))
-            self._dealt_header = None
+
+    def _send_block(self, peers: Sequence[str], body: Message) -> None:
+        self.generator.record(body)
+        self._network.send(self.name, [peer for peer in peers if self._tamper(peer, body)], body)
 
     def _repeat_block(self) -> None:
         block = self._network.blocks.get(self.generator.replica.branches.tip(self.name).hash)
@@ -170,3 +193,5 @@ class FaultyMember:
         for peers, blocks in self._undelivered:
             if blocks:
                 self._send(peers, body_of(blocks.popleft()), Content.UNCHANGED)
+        if self._authoring is not None and self._authoring.repeat is not None:
+            self._repeat_block()

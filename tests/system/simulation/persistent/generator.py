@@ -22,6 +22,7 @@ from system.simulation.online.operators import DAY, approve
 from system.simulation.persistent.mutation import draw_distance
 from system.simulation.persistent.network import RULES_VERSION, SimulatedNetwork
 
+PIECE_CHOICES = 6  # a run ends at one of the next few certificates, so that a long log comes in pieces
 RECORDED_MAX = 64  # messages of each type
 
 
@@ -42,7 +43,7 @@ class Generator:
         self.name = name
         self.random = random
         self.disk = network.disks[name]
-        self.requested_height = 1  # in the last request for a run
+        self.requested_height = 1  # where the next run begins: as last requested, or after the previous run
         self.nonce = bytes(16)  # of the last recovery request
         self._recorded = defaultdict[type, deque[m.Message]](lambda: deque(maxlen=RECORDED_MAX))
         self._proposals: dict[bytes, m.Proposal] = {}
@@ -164,10 +165,13 @@ class Generator:
         certificates = [each for each in self._certificates.values() if each.digest in later]
         if not certificates:
             return m.FinalizedRun(self.heights(), self.certificate())
-        certificate = self.random.choice(certificates)
+        nearest = certificates[:PIECE_CHOICES]
+        rare = [each for each in nearest if each.digest not in self.disk.finals]  # skipped, or finalized indirectly
+        certificate = self.random.choice(nearest + 3 * rare)
         run = [later[certificate.digest]]
         while run[-1].parent_digest in later and len(run) < RUN_HEIGHTS_MAX:
             run.append(later[run[-1].parent_digest])
+        self.requested_height = run[0].height + 1
         return m.FinalizedRun(tuple(reversed(run)), certificate)
 
     def heights(self) -> tuple[m.Proposal, ...]:

@@ -12,13 +12,13 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from random import Random
 
-from glasslog.consensus.messages import BlockBody, SignedProposal, VoteKind
+from glasslog.consensus.messages import BlockBody, RunRequest, SignedProposal, VoteKind
 from glasslog.limits import PENDING_BLOCKS_PER_AUTHOR_MAX
 from system.simulation.persistent.generator import BUILDERS, RESPONSES
 from system.simulation.persistent.network import NODE_TIMING
 
 PERIODS = (150, 400, 400, 600, 900, 2_500)  # ms, on both sides of a node's timers
-WEIGHTS: dict[type, int] = {BlockBody: 8, SignedProposal: 2}  # replicas wait for these types, and store them
+WEIGHTS: dict[type, int] = {BlockBody: 6, SignedProposal: 2}  # replicas wait for these types, and store them
 
 
 class Content(Enum):
@@ -69,10 +69,13 @@ class WrongResponse:
     request: type
     kind: type
     content: Content
+    pieces: int = 1
+    is_early: bool = False  # also as soon as a peer's status shows that it is behind
 
     def __str__(self) -> str:
-        what = f"a generated {self.kind.__name__}, {self.content.value}"
-        return f"{self.member} answers each {self.request.__name__} with {what}"
+        what = f"{self.pieces} generated {self.kind.__name__}, {self.content.value}"
+        early = ", even before it is asked" if self.is_early else ""
+        return f"{self.member} answers each {self.request.__name__} with {what}{early}"
 
 
 @dataclass(frozen=True)
@@ -204,7 +207,7 @@ def draw_plan(validators: int, seed: int) -> Plan:
     )
     if random.random() < 0.5:
         absent = random.choice(("watch", names[-2]))
-        lost_votes = random.choice((None, VoteKind.NOTARIZE if absent == "watch" else None, VoteKind.FINALIZE))
+        lost_votes = random.choice((None, VoteKind.FINALIZE, *[VoteKind.NOTARIZE if absent == "watch" else None] * 2))
         has_quorum = absent == "watch" or len(byzantine) < tolerated
         removable = [*labs, *(byzantine[:1] if validators > 4 else [])]
         plan = replace(
@@ -234,10 +237,10 @@ def _draw_faults(plan: Plan, member: str) -> Iterator[Fault]:
             length=random.choice((1, 1, 1, 2, 6, PENDING_BLOCKS_PER_AUTHOR_MAX)),
             forks=random.choice((1, 2, plan.validators, 2 if member in plan.labs else 1)),
             leader_only=random.random() < 0.3,
-            newest_first=random.random() < 0.5,
+            newest_first=random.random() < 0.7,
             in_own_view=member not in plan.labs and random.random() < 0.6,
-            drip=random.choice(PERIODS) if random.random() < 0.5 else None,
-            repeat=random.choice((None, None, *PERIODS[:2])),
+            drip=random.choice(PERIODS) if random.random() < 0.7 else None,
+            repeat=random.choice((None, None, 150, 150, 400)),
         )
     if member not in plan.labs and random.random() < 0.5:
         kinds = random.choice((tuple(VoteKind), (random.choice(list(VoteKind)),)))
@@ -258,4 +261,6 @@ def _draw_faults(plan: Plan, member: str) -> Iterator[Fault]:
             yield Unsolicited(member, peers, kind, content, period)
         if kind in RESPONSES and random.random() < 0.4:
             content = random.choice((Content.UNCHANGED, Content.UNCHANGED, Content.MUTATED, Content.TRUNCATED))
-            yield WrongResponse(member, kind, random.choice((RESPONSES[kind][0], *RESPONSES[kind])), content)
+            response = random.choice((RESPONSES[kind][0], random.choice(RESPONSES[kind])))
+            is_early = kind is RunRequest and random.random() < 0.6
+            yield WrongResponse(member, kind, response, content, random.choice((1, 3, 6)), is_early)
