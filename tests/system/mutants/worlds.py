@@ -62,7 +62,7 @@ class World:
 class PersistentWorld(World):
     """The seeds in which faults last until the end. ``selects`` skips the plans that cannot reveal a mutant.
 
-    Findings begin with PUBLICATION, CATCH-UP, RECONFIGURATION, MEMORY, DISK, FORK, HALT, ACCUSATION or CRASH.
+    Findings begin with PUBLICATION, CATCH-UP, RECONFIGURATION, MEMORY, DISK, TRAFFIC, FORK, HALT, ACCUSATION or CRASH.
     """
 
     about: str = persistent.ABOUT

@@ -231,10 +231,13 @@ def _draw_faults(plan: Plan, member: str) -> Iterator[Fault]:
     some = tuple(name for name in plan.honest if name == victim or random.random() < 0.5)
     audiences = ((victim,), (victim,), some, plan.honest)
     tampering, unsolicited = random.choice((0.1, 0.1, 0.3)), random.choice((0.0, 0.0, 0.04, 0.1))
-    if random.random() < (0.3 if plan.absent else 0.85):
+    # Other faults get a member's blocks rejected or fetched elsewhere, so some labs misbehave only as authors.
+    only_authors = member in plan.labs and plan.absent is None and random.random() < 0.3
+    lengths = (6,) if only_authors else (1, 1, 1, 1, 2, 6)
+    if only_authors or random.random() < (0.3 if plan.absent else 0.85):
         yield Authoring(
             member,
-            length=random.choice((1, 1, 1, 2, 6, PENDING_BLOCKS_PER_AUTHOR_MAX)),
+            length=random.choice((*lengths, PENDING_BLOCKS_PER_AUTHOR_MAX)),
             forks=random.choice((1, 2, plan.validators, 2 if member in plan.labs else 1)),
             leader_only=random.random() < 0.3,
             newest_first=random.random() < 0.7,
@@ -242,6 +245,8 @@ def _draw_faults(plan: Plan, member: str) -> Iterator[Fault]:
             drip=random.choice(PERIODS) if random.random() < 0.7 else None,
             repeat=random.choice((None, None, 150, 150, 400)),
         )
+    if only_authors:
+        return
     if member not in plan.labs and random.random() < 0.5:
         kinds = random.choice((tuple(VoteKind), (random.choice(list(VoteKind)),)))
         yield Abstention(member, kinds, random.choice((0, random.randrange(5_000))))

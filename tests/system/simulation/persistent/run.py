@@ -7,7 +7,9 @@ node that falls further behind starts to fetch in another way.
 from __future__ import annotations
 
 import traceback
+from collections import Counter
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from random import Random
 
@@ -18,6 +20,7 @@ from system.simulation.node import Disk
 from system.simulation.oracles.violation import Violation
 from system.simulation.persistent.faulty_member import FaultyMember
 from system.simulation.persistent.footprint import Footprint
+from system.simulation.persistent.generator import RESPONSES
 from system.simulation.persistent.network import NODE_TIMING, SimulatedNetwork, Submission
 from system.simulation.persistent.plan import Plan
 
@@ -28,6 +31,7 @@ CATCH_UP_BASE_MS_MAX = 60_000
 # A bounded table grows too until it is full. So a run continues while anything grows, and fails after the last period.
 GROWTH_PERIODS = (3_000, 6_000, 12_000, 24_000, 48_000, 96_000, 192_000, 384_000)
 GROWTH_BYTES_PER_SECOND_MAX = 512
+REPEATED_REQUESTS_MAX = 60  # in a second; more means that no timer separates a useless response from the next request
 VOTE_LOSS_MS = 500
 
 
@@ -42,6 +46,8 @@ class Run:
         self.network = self._make_network()
         self.members = [FaultyMember(self.network, plan, name) for name in plan.faulty]
         self._footprint = Footprint(self.network)
+        self._requests: Counter[tuple[int, str, str, Message]] = Counter()
+        self.network.send_filters.update({name: partial(self._count_request, name) for name in plan.honest})
 
     def _make_network(self) -> SimulatedNetwork:
         plan = self.plan
@@ -147,6 +153,16 @@ class Run:
             self._footprint.check_blocks(name)
 
     # --- the oracles ------------------------------------------------------------------------------
+
+    def _count_request(self, sender: str, peer: str, message: Message) -> bool:
+        """End a run in which requests and responses trigger each other, which would take minutes to simulate."""
+        if type(message) in RESPONSES:
+            key = self.network.now // 1_000, sender, peer, message
+            self._requests[key] += 1
+            if self._requests[key] > REPEATED_REQUESTS_MAX:
+                what = f"the same {type(message).__name__} over {REPEATED_REQUESTS_MAX} times"
+                raise Violation(f"TRAFFIC {sender} sends {peer} {what} in a second")
+        return True
 
     def _await_publication(self, submission: Submission) -> None:
         block = f"block {submission.block.header.seq} of {submission.block.header.author}"
