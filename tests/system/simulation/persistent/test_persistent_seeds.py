@@ -1,0 +1,16 @@
+"""A sample of the seeds in which faults last until the end."""
+
+from __future__ import annotations
+
+import pytest
+
+from system.simulation.persistent.command import check
+from system.simulation.replay import Tally
+
+SAMPLE = {4: range(1, 20), 5: (1, 2), 6: (1,), 7: (1, 2)}
+
+
+@pytest.mark.parametrize(("validators", "seed"), [(size, seed) for size, seeds in SAMPLE.items() for seed in seeds])
+def test_honest_members_publish_catch_up_and_stay_small(validators: int, seed: int) -> None:
+    failure = check(validators, seed, Tally())
+    assert failure is None, failure
