@@ -219,6 +219,14 @@ class Generator:
         assert isinstance(own, m.Cosignature)
         return m.CheckpointMessage(suite.CheapNotes([], self.epoch).make_note(own.size, own.root, [own]))
 
+    def transition_number(self) -> int:
+        return self.random.randrange(2 * self.epoch)
+
+    def transition_checkpoint(self) -> m.TransitionCheckpoint:
+        """Return a checkpoint of the last transition, or another checkpoint, under any number."""
+        notes = [*self.disk.durable.handover.values(), self.checkpoint().note]
+        return m.TransitionCheckpoint(self.transition_number(), self.random.choice(notes))
+
     def approved_change(self) -> m.ApprovedChange:
         """Return new terms, with this member's signature in every approval."""
         present = self.replica.membership
@@ -257,6 +265,11 @@ BUILDERS: dict[type, Callable[[Generator], m.Message]] = {
     m.Announcement: lambda source: m.Announcement((source.fork().leaf,)),
     m.ApprovedChange: Generator.approved_change,
     m.Readiness: Generator.readiness,
+    m.StoredTransitions: lambda source: m.StoredTransitions(
+        source.random.choice((b"\xff", source.random.randbytes(2)))
+    ),
+    m.TransitionRequest: lambda source: m.TransitionRequest(source.transition_number()),
+    m.TransitionCheckpoint: Generator.transition_checkpoint,
 }
 
 # The types with which a faulty member may answer each request. A test checks that every request has an entry.
@@ -267,4 +280,5 @@ RESPONSES: dict[type, tuple[type, ...]] = {
     m.ChainRequest: (m.Chain, m.FinalizedRun),
     m.RecoveryRequest: (m.RecoveryReply,),
     m.NoteRequest: (m.CheckpointMessage, m.Cosignature),
+    m.TransitionRequest: (m.TransitionCheckpoint, m.StoredTransitions),
 }
