@@ -7,7 +7,8 @@ import pytest
 from system.simulation.persistent.command import check
 from system.simulation.replay import Tally
 
-SAMPLE = {4: range(1, 20), 5: (1, 2), 6: (1,), 7: (1, 2)}
+FAILED_BEFORE = (108, 174, 180, 382, 562, 982, 2430)  # each found another defect; a change to the generator moves them
+SAMPLE = {4: (*range(1, 13), *FAILED_BEFORE), 5: (1, 2), 6: (1,), 7: (1, 2)}
 
 
 @pytest.mark.parametrize(("validators", "seed"), [(size, seed) for size, seeds in SAMPLE.items() for seed in seeds])
