@@ -1,0 +1,143 @@
+"""Members that stay faulty, and slow links, do not keep an honest node behind (T1, T3, A23). Times are simulated."""
+
+from collections import Counter
+
+import pytest
+
+from glasslog.consensus.cosigning import Cosigners
+from glasslog.consensus.messages import (
+    BlockBody,
+    CheckpointMessage,
+    Cosignature,
+    Have,
+    RunRequest,
+)
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.ledger.block import Ref
+from support.audit_ledger import NETWORK, ORIGIN, make_keys, make_validator
+from system.simulation.persistent.network import SimulatedNetwork
+from system.simulation.suite import make_statement_entry
+
+
+def test_labs_that_trickle_blocks_do_not_delay_catching_up():
+    """The labs are nearer than the validators, so they get the first requests."""
+    labs = ("lab0", "lab1", "lab2", "lab3")
+    network = SimulatedNetwork(labs=labs, observers=("late",), faulty=labs, down=("late",))
+    for _ in range(20):
+        submissions = [network.submit(name) for name in network.validators]
+        assert all(network.await_publication(each, 5_000) for each in submissions)
+    height = network.height("v0")
+    network.delay = lambda *ends: 5 if set(ends) & set(labs) else 20
+    sent = Counter()
+    for lab in labs:
+
+        def trickle(peer, message, lab=lab):
+            if isinstance(message, BlockBody):
+                sent[lab] += 1
+                network.later(sent[lab] * 4_500, lambda: network.send(lab, peer, message))
+            return not isinstance(message, BlockBody)
+
+        network.send_filters[lab] = trickle
+    network.start("late")
+    assert network.run(20_000, lambda: network.height("late") >= height)
+
+
+def test_lab_that_serves_single_heights_does_not_delay_catching_up():
+    """The validators serve no runs for the first three seconds, as under overload. After that, they serve at once."""
+    network = SimulatedNetwork(observers=("late",), faulty=("lab",), down=("late",))
+    assert network.publish(100, "v0")
+
+    def send_one_height():
+        for run in network.disks["lab"].serve_run(network.height("late") + 1, 1):
+            network.send("lab", "late", run)
+
+    network.receive_filters["lab"] = lambda peer, message: not isinstance(message, RunRequest)
+    network.every(600, send_one_height)
+    for name in network.validators:
+        network.receive_filters[name] = lambda peer, message: not isinstance(message, RunRequest)
+        network.later(3_000, lambda name=name: network.receive_filters.pop(name))
+    network.start("late")
+    assert network.run(20_000, lambda: network.height("late") >= 100)
+
+
+def test_lab_that_replays_old_checkpoints_does_not_delay_publication():
+    """The honest lab reaches only two validators, so it has to request its checkpoints."""
+    network = SimulatedNetwork(labs=("lab", "replayer"), faulty=("replayer",))
+    network.disconnect("lab", "v2")
+    network.disconnect("lab", "v3")
+    notes = {}
+
+    def record():
+        if published := network.disks["v0"].durable.published:
+            notes[published.size] = published.note
+
+    def replay():
+        if sizes := [size for size in notes if size > network.published_size("lab")]:
+            network.send("replayer", "lab", CheckpointMessage(notes[min(sizes)]))
+
+    network.every(100, lambda: network.submit("v0"))
+    network.every(50, record)
+    network.every(280, replay)
+    network.run(10_000)
+    assert network.publish(within=6_000)
+
+
+def entries_of_50_kb(count):
+    def make(author, first):
+        return [make_statement_entry(author, first + n, bytes(37_000), "author-fork", "v0") for n in range(count)]
+
+    return make
+
+
+def record_blocks(network, receiver):
+    """Return a list that grows by the sender of each block that reaches this node."""
+    senders = []
+
+    def record(peer, message):
+        if isinstance(message, BlockBody):
+            senders.append(peer)
+        return True
+
+    network.receive_filters[receiver] = record
+    return senders
+
+
+@pytest.mark.parametrize("slow", ["v3", "observer"])
+def test_node_with_slow_links_downloads_few_duplicates(slow):
+    """Nobody is faulty. Six blocks of 1 MB reach one node over links of 1 Mbit/s."""
+    network = SimulatedNetwork(observers=("observer",))
+    network.bandwidth = lambda *ends: 125 if slow in ends else None
+    network.run(500)
+    copies = record_blocks(network, slow)
+    for _ in range(6):
+        network.submit(entries=entries_of_50_kb(20))
+    network.run(150_000)
+    assert network.height(slow) == network.height("v0") > 0
+    assert len(copies) <= 3 * 6
+
+
+def test_invented_have_does_not_cause_duplicate_downloads():
+    network = SimulatedNetwork(faulty=("v3",))
+    network.delay = lambda *ends: 100 if set(ends) == {"lab", "v0"} else 20
+    network.send_filters["v3"] = lambda peer, message: not isinstance(message, Have)
+    network.every(1_000, lambda: network.send("v3", "v0", Have((Ref("lab", 60, bytes(32)),))))
+    network.run(3_000)
+    copies = record_blocks(network, "v0")
+    for _ in range(15):
+        network.submit(entries=entries_of_50_kb(2))
+        network.run(1_200)
+    assert len(copies) <= 15 + 3
+
+
+@pytest.mark.parametrize("count", [49, 50])
+def test_peer_can_verify_the_checkpoint_of_a_large_network(count):
+    """Otherwise it cannot fetch checkpoints, and reports the honest member that serves a transition proof."""
+    validators = tuple(map(make_validator, range(count)))
+    quorum, time = count - (count - 1) // 3, 1_900_000_000
+    checkpoint, scheme = Checkpoint(ORIGIN, 100, bytes(32)), Cosigners(ORIGIN, NETWORK, validators)
+    lines = [
+        Cosignature(checkpoint.size, checkpoint.root, time, *make_keys(member.name).cosign.sign(checkpoint, time), n)
+        for n, member in enumerate(validators[:quorum])
+    ]
+    note = scheme.make_note(checkpoint.size, checkpoint.root, lines)
+    assert sum(map(scheme.verify, scheme.read_note(note))) >= quorum
