@@ -2,8 +2,8 @@
 
 from glasslog.consensus.effects import HandoverNote
 from glasslog_node.operations.preflight import _check_transitions
+from glasslog_store import Store, create_guard, default_guard_path
 from glasslog_store.published_log_reader import make_transition_proof
-from glasslog_store.store import Store
 from node.store_world import World
 
 
