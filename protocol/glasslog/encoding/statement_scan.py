@@ -46,6 +46,7 @@ def _scan(data: bytes, built: Map | list[Value] | None) -> Iterator[int]:  # noq
     """Check every item, and append the statement to ``built``. Containers that no rule reads stay empty."""
     outer: list[_Container] = []
     last: bytes | None = None
+    inner: Map | list[Value] | None = None
     value: Value
     left, in_digest, key, at, work = 1, False, "", 0, 20 + len(data) // 64
     while left or outer:
@@ -77,7 +78,7 @@ def _scan(data: bytes, built: Map | list[Value] | None) -> Iterator[int]:  # noq
         if major in {4, 5}:
             if len(outer) >= STATEMENT_DEPTH_MAX:
                 raise DecodeError("CBOR-12", f"nested deeper than {STATEMENT_DEPTH_MAX} before byte {at}")
-            value = None if built is None else [] if major == 4 else {}
+            value = inner = None if built is None else [] if major == 4 else {}
         elif major == 3 or (major == 2 and in_digest):
             value = data[at : at + size].decode() if major == 3 else data[at : at + size]
             at, work = at + size, work + 1
@@ -89,14 +90,14 @@ def _scan(data: bytes, built: Map | list[Value] | None) -> Iterator[int]:  # noq
             raise DecodeError(code, f"{fact} before byte {at}")
         if built is not None:
             work += 1
-            if isinstance(built, dict):
-                built[key] = value
-            else:
+            if isinstance(built, list):
                 built.append(value)
+            else:
+                built[key] = value
         if size and major in {4, 5}:
             outer.append((left, last, in_digest, built))
             in_digest = major == 5 and last is not None and key == "digest"
-            built = value if isinstance(value, (dict, list)) and _is_read(len(outer), major, key) else None
+            built = inner if inner is not None and _is_read(len(outer), major, key) else None
             left, last, work = size, b"" if major == 5 else None, work + 2
     if at != len(data):
         raise DecodeError("CBOR-05" if at < len(data) else "CBOR-02", f"an item of {at} bytes in {len(data)} bytes")
