@@ -49,14 +49,17 @@ async def flood(lab, body, published):
 
 
 async def main(folder, options):
-    network = new_testnet(folder, validators=4, labs=1, time_ms=time.time_ns() // 10**6)
+    network = new_testnet(folder, validators=4, labs=1 + options.from_lab, time_ms=time.time_ns() // 10**6)
     body, published = b"".join(DENSE[options.kind]()) * 17, []
     async with open_fleet(network, start=False) as fleet:
         for node in network.nodes:
-            program = ("-c", FAULTY) if node in network.labs else ("-m", "glasslog_node")
+            program = ("-c", FAULTY) if node == network.labs[0] else ("-m", "glasslog_node")
             await fleet.start(node, Installation((options.python, "-P", *program)))
         await fleet.wait_until_connected(240)
-        lab, other = LoadClient.of(network.labs[0]), LoadClient.of(network.validators[0])
+        lab, other = (
+            LoadClient.of(network.labs[0]),
+            LoadClient.of(network.labs[1] if options.from_lab else network.validators[0]),
+        )
         await measure("alone", other, options.seconds / 2)
         async with trio.open_nursery() as nursery:
             for _ in range(BLOCKS_IN_FLIGHT):
@@ -71,6 +74,7 @@ if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("kind", nargs="?", default="lists", choices=sorted(DENSE.keys() - {"signed"}))
     parser.add_argument("--python", default=sys.executable)
+    parser.add_argument("--from-lab", action="store_true", help="submit at a second lab, not at a validator")
     parser.add_argument("--seconds", type=float, default=20)
     with tempfile.TemporaryDirectory() as name:
         trio.run(main, Path(name, "net"), parser.parse_args())
