@@ -1,6 +1,7 @@
 """A consortium of real node processes, whose institutes reconfigure it with the command line while a lab submits."""
 
 import json
+import secrets
 import signal
 import subprocess
 import threading
@@ -31,6 +32,11 @@ def succeed(*words):
     done = run_cli(*words)
     assert done.returncode == 0, done
     return done
+
+
+def make_statement(name, number):
+    subject = {"name": f"{name} {number}", "digest": {"sha256": f"{number:064x}"}}
+    return {"_type": "https://in-toto.io/Statement/v1", "subject": [subject], "predicateType": LOAD_TYPE}
 
 
 class Consortium:
@@ -71,6 +77,36 @@ class Consortium:
         with suppress(httpx.HTTPError):
             return httpx.get(f"{self.url(name)}/v1/status", verify=NO_TLS).json()
         return {}
+
+    def separate(self, one, other):
+        """Remove two stopped members from each other's addresses, so that neither dials the other."""
+        for name, peer in ((one, other), (other, one)):
+            lines = self.config(name).read_text().splitlines(keepends=True)
+            self.config(name).write_text("".join(line for line in lines if not line.startswith(f'"{peer}" =')))
+
+    def list_connected(self, name):
+        return [peer["name"] for peer in self.status(name)["peers"] if peer["connected"]]
+
+    def submit(self, name, size=0):
+        """Submit one statement, or as many as fill `size` bytes, and return the names of their subjects."""
+        wait_until(lambda: self.status(name))
+        padding = {"predicate": {"padding": "." * 1_000}}
+        statements = [make_statement(name, secrets.randbits(64)) | padding for _ in range(1 + size // 1_000)]
+        headers = {"authorization": f"Bearer {read_token(load_config(self.config(name)).token_path)}"}
+        url = f"{self.url(name)}/v1/submissions"
+        response = httpx.post(url, json=statements, headers=headers, verify=NO_TLS, timeout=PATIENCE)
+        assert response.is_success, response.text
+        return {statement["subject"][0]["name"] for statement in statements}
+
+    def publish(self, name, size=0):
+        """Submit to a member, and wait until its own node has published the statements."""
+        subjects = self.submit(name, size)
+        wait_until(lambda: subjects <= set(self.count_logged(name)), self._describe_progress)
+
+    def _describe_progress(self):
+        fields = "name", "view", "height", "size", "published", "causes"
+        statuses = map(self.status, self.processes)
+        return "\n".join(str({field: status.get(field) for field in fields}) for status in statuses)
 
     def wait_for_epoch(self, epoch, names=None):
         """Wait until these members, by default the running validators and the lab, are ready in an epoch."""
@@ -171,15 +207,10 @@ class SteadyLoad:
             for number in count():
                 if self._stopped.wait(0.2):
                     return
-                subject = {"name": f"{self._name} {number}", "digest": {"sha256": f"{number:064x}"}}
-                statement = {
-                    "_type": "https://in-toto.io/Statement/v1",
-                    "subject": [subject],
-                    "predicateType": LOAD_TYPE,
-                }
+                statement = make_statement(self._name, number)
                 with suppress(httpx.HTTPError):  # the node is down, or between two epochs
                     client.post("/v1/submissions", json=statement).raise_for_status()
-                    self.acknowledged.append(subject["name"])
+                    self.acknowledged.append(statement["subject"][0]["name"])
                     published = int(client.get("/checkpoint").raise_for_status().text.splitlines()[1])
                     if published > size:
                         size = published

@@ -263,9 +263,54 @@ def test_closing_completes_a_notarized_change_instead_of_its_own(network):
     check_nothing_lost(network, load)
 
 
+def make_released_command(release, folder):
+    sources = unpack_sources(release, folder)
+    return ["env", f"PYTHONPATH={sources}/protocol:{sources}/node", sys.executable, "-m", "glasslog_cli"]
+
+
+def test_two_validators_of_release_0_6_and_two_new_ones_publish_catch_up_and_change_members(network, tmp_path):
+    released = make_released_command("b969210c", tmp_path / "released")
+    old, new = network.validators[:2], network.validators[2:]
+
+    def start(*names):
+        for name in names:
+            network.start(name, released if name in old else COMMAND)
+
+    def miss_change(absent, servers, *proposal):
+        """Let a validator miss blocks and a reconfiguration, and then catch up from the other release alone."""
+        network.stop(absent)
+        present, file = [name for name in network.validators if name != absent], f"without-{absent}"
+        epoch = network.status(servers[0])["epoch"] + 1
+        for name in present * 4:
+            network.publish(name, 100_000)
+        network.change(servers[0], "propose", *proposal, "-o", file)
+        network.change(servers[0], "apply", file, *network.approve(file, present))
+        network.wait_for_epoch(epoch)
+        network.publish(servers[0])
+        others = [name for name in network.processes if name not in servers]
+        for name in others:
+            network.stop(name)
+        start(absent)
+        network.wait_for_epoch(epoch, [absent])
+        network.publish(absent)  # the quorum needs its votes
+        start(*others)
+        network.wait_for_epoch(epoch)
+
+    for name in old:
+        network.stop(name)
+        start(name)
+    network.wait_for_epoch(2)
+    miss_change(old[0], new, network.prepare_newcomer(LAB, "--jurisdiction", "SE", "--role", "author"))
+    network.change(new[1], "propose", "--self", "-o", "keys")
+    miss_change(new[0], old, "keys")
+    start(LAB)
+    with SteadyLoad(network, LAB).running() as load:
+        load.wait_for_growth()
+    check_nothing_lost(network, load)
+
+
 def test_network_of_release_0_5_upgrades_and_then_changes_without_closing(tmp_path, monkeypatch):
-    sources = unpack_sources("1ad9c754", tmp_path / "released")
-    released = ["env", f"PYTHONPATH={sources}/protocol:{sources}/node", sys.executable, "-m", "glasslog_cli"]
+    released = make_released_command("1ad9c754", tmp_path / "released")
 
     def run_released(*words):
         return subprocess.run([*released, *words], capture_output=True, text=True, timeout=PATIENCE, check=False)
