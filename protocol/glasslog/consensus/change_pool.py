@@ -75,11 +75,16 @@ class ChangePool:
         if digest in self._pending:
             self._pending[digest].holders.add(peer)
             return False
+        expiries = [(pending.approved.terms.expires, key) for key, pending in self._pending.items()]
+        # All nodes drop the same one, so they do not send it back and forth.
+        dropped = min(*expiries, (approved.terms.expires, digest))[1] if len(expiries) >= CHANGES_MAX else None
+        if peer != r.config.name and (dropped == digest or approved.terms.expires <= self._time):
+            return False
         following = check_approved(approved, r.membership, r.config.verify)
         self._pending[digest] = PendingChange(approved, following, holders={peer})
         r.emit(KeepChange(approved))
-        if len(self._pending) > CHANGES_MAX:  # all nodes drop the same one, so they do not send it back and forth
-            del self._pending[min(self._pending, key=lambda key: (self._pending[key].approved.terms.expires, key))]
+        if dropped is not None:
+            del self._pending[dropped]
         return True
 
     def take_readiness(self, peer: str, statement: Readiness) -> bool:

@@ -9,7 +9,7 @@ import pytest
 from glasslog.consensus.change_validation import is_recent
 from glasslog.consensus.config import ReplicaConfig
 from glasslog.consensus.durable_state import DurableState, Epoch
-from glasslog.consensus.effects import EpochBegun, PeerMisbehaved, PeerUp, SignReadiness
+from glasslog.consensus.effects import EpochBegun, KeepChange, PeerMisbehaved, PeerUp, SignReadiness
 from glasslog.consensus.messages import (
     ApprovedChange,
     Chain,
@@ -60,6 +60,16 @@ def test_node_acts_on_the_16_reconfigurations_that_expire_last(order: int) -> No
     changes = [make_change(bench, DAY + number) for number in range(18)]
     bench.hear("v1", *changes[::order])
     assert {pending.approved for pending in bench.replica.change_pool.list_unexpired()} == set(changes[2:])
+
+
+def test_replay_of_an_expired_or_evicted_reconfiguration_is_not_stored() -> None:
+    """RC2: each one would cost a synced write and a log line."""
+    bench = start()
+    effects = bench.hear("v1", make_change(bench, -1))
+    changes = [make_change(bench, DAY + number) for number in range(17)]
+    bench.hear("v1", *changes)
+    effects += bench.hear("v1", changes[0])
+    assert not [effect for effect in effects if isinstance(effect, KeepChange)]
 
 
 def test_older_rules_refuse_an_approved_reconfiguration() -> None:
