@@ -15,6 +15,7 @@ from hashlib import sha256
 import structlog
 import trio
 
+from glasslog.consensus.change_validation import check_approved
 from glasslog.consensus.closing_statement import ClosingStatement
 from glasslog.consensus.config import ReplicaConfig, Timing
 from glasslog.consensus.cosigning import Cosigners
@@ -65,6 +66,7 @@ from glasslog_node.network.transport import (
     DuplicateReported,
     GossipReceived,
     MessageReceived,
+    NextKey,
     PeerConnected,
     PeerLost,
     Transport,
@@ -214,7 +216,7 @@ class Runtime:
             self._note_listened()
             if self.last_line is not None:
                 self.step(self.last_line)
-            for approved in self.approved_changes:
+            for approved in sorted(self.approved_changes, key=lambda approved: approved.terms.expires):
                 self.offer_change(approved)
             nursery.start_soon(self._keep_time)
             nursery.start_soon(self._read_transport)
@@ -291,15 +293,25 @@ class Runtime:
             self.step(PeerMessage(self.name, BlockBody(block.header, block.entries)))
 
     def offer_change(self, approved: ApprovedChange) -> None:
-        """Give the replica a stored reconfiguration. One of a later epoch only lets this node reach its peers."""
+        """Give the replica a stored reconfiguration. One of a later epoch only lets this node dial its peers."""
+        if approved.terms.ends == self.replica.membership.epoch:
+            try:
+                check_approved(approved, self.replica.membership)  # it may have been stored before this epoch
+            except ProtocolError as error:
+                event, fingerprint = "a stored reconfiguration is invalid", approved.terms.digest.hex()
+                self._log.warning(event, fingerprint=fingerprint, code=error.code, fact=error.fact)
+                return
         self._admit_members(approved)
         self.step(PeerMessage(self.name, approved))
 
     def _admit_members(self, approved: ApprovedChange) -> None:
+        present = self.replica.membership
         for member in read_members(approved.leaves, approved.terms.ends + 1):
+            kind = NextKey.ROTATED if present.member(member.name) else NextKey.NEWCOMER
+            if approved.terms.ends != present.epoch:
+                kind = NextKey.UNVERIFIED
             if member.network_key is not None:
-                self.transport.admit(member.name, member.network_key)
-        self._audiences[Audience.MEMBERS] = tuple(sorted({*self._audiences[Audience.MEMBERS], *self.transport.peers()}))
+                self.transport.admit(member.name, member.network_key, kind)
 
     async def _keep_time(self) -> None:
         pacer = ValidationPacer(self.replica)
@@ -339,6 +351,7 @@ class Runtime:
         match event:
             case PeerConnected(peer):
                 self._log.info("peer connected", peer=peer)
+                self._audiences[Audience.MEMBERS] = tuple(sorted({*self._audiences[Audience.MEMBERS], peer}))
                 self.step(PeerUp(peer))
             case PeerLost(peer, reason, code):
                 self._log.info("peer lost", peer=peer, reason=reason)

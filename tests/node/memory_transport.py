@@ -19,6 +19,7 @@ from glasslog_node.network.transport import (
     GossipReceived,
     Lane,
     MessageReceived,
+    NextKey,
     PeerConnected,
     PeerLost,
     PeerState,
@@ -185,7 +186,7 @@ class MemoryTransport(Transport):
             self._attached.clear()
             self._hub.leave(self)
 
-    def admit(self, name: str, key: bytes) -> None:
+    def admit(self, name: str, key: bytes, kind: NextKey) -> None:
         """The hub connects its transports by name, so there are no keys to accept."""
 
     def attach(self, link: _Link) -> None:

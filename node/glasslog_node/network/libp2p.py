@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
+from hashlib import sha256
 from typing import TYPE_CHECKING
 
 import trio
@@ -34,6 +35,7 @@ from glasslog_node.network.transport import (
     DuplicateReported,
     GossipReceived,
     Lane,
+    NextKey,
     PeerAddress,
     PeerConnected,
     PeerLost,
@@ -76,7 +78,7 @@ class _Session:
 
 @dataclass(eq=False)
 class _Peer:
-    """The connection state of one other member, whether or not it is connected."""
+    """The connection state of one other member or of an alias, whether or not it is connected."""
 
     name: str
     address: PeerAddress
@@ -89,6 +91,13 @@ class _Peer:
     last_error: str | None = None
     last_hello: Hello | None = None
     twin_refused_at: float | None = None
+    alias_of: _Peer | None = None
+    may_dial_us: bool = True
+
+    @property
+    def member(self) -> _Peer:
+        """The peer whose name this one gives in its hello, and at whose address it is dialled."""
+        return self.alias_of or self
 
     def wake(self) -> None:
         self.changed.set()
@@ -146,12 +155,14 @@ class Libp2pTransport(Transport):
         self._hello = Hello(genesis_hash, name, secrets.token_bytes(RUN_BYTES), software=software)
         self._links: dict[str, int] = {}
         self._send_event, self._events = trio.open_memory_channel[TransportEvent](events_max)
-        self._peers = {
-            member: _Peer(member, address, tuple(map(peer_id_of, (address.public_key, *address.other_keys))))
-            for member, address in members.items()
-            if member != name
-        }
-        self._by_id = {peer_id: peer for peer in self._peers.values() for peer_id in peer.peer_ids}
+        self._peers = {member: _Peer(member, address, ()) for member, address in members.items() if member != name}
+        self._by_id: dict[ID, _Peer] = {}
+        for peer in list(self._peers.values()):
+            keys, former = (peer.address.public_key, *peer.address.other_keys), peer.address.former_key
+            peer.peer_ids = tuple(peer_id_of(key) for key in keys if key != former)
+            self._by_id |= dict.fromkeys(peer.peer_ids, peer)
+            if former is not None:
+                self.admit(peer.name, former, NextKey.ROTATED)
         self._unflushed: set[Link] = set()
         self._host: MemberHost | None = None
         self._gossip: Gossip | None = None
@@ -170,11 +181,11 @@ class Libp2pTransport(Transport):
         logging.getLogger("libp2p").setLevel(
             logging.CRITICAL
         )  # it logs every peer fault as an error, and we log those already
-        self._host = host = MemberHost(self._seed, self._by_id.__contains__, self._waits)
+        self._host = host = MemberHost(self._seed, self._accepts, self._waits)
         self._gossip = gossip = Gossip(
             host,
             f"glasslog/{self._hello.genesis_hash.hex()[:32]}/blocks",
-            admits=lambda peer_id: peer_id == host.peer_id or peer_id in self._by_id,
+            admits=lambda peer_id: peer_id == host.peer_id or self._accepts(peer_id),
             waits=self._waits,
             per_second=GOSSIP_PER_SECOND,
         )
@@ -200,15 +211,26 @@ class Libp2pTransport(Transport):
         while self._unflushed:
             self._unflushed.pop().flush()
 
-    def admit(self, name: str, key: bytes) -> None:
+    def admit(self, name: str, key: bytes, kind: NextKey) -> None:
         """See ``Transport.admit``."""
         from glasslog_node.network.noise import peer_id_of
 
-        peer_id = peer_id_of(key)
-        if name == self.name or peer_id in self._by_id:
+        peer_id, is_verified = peer_id_of(key), kind is not NextKey.UNVERIFIED
+        if name == self.name or (not is_verified and (name not in self._peers or peer_id in self._by_id)):
             return
-        peer = self._by_id[peer_id] = self._peers.setdefault(name, _Peer(name, PeerAddress(key), ()))
-        peer.peer_ids += (peer_id,)
+        if self._accepts(peer_id) and (kind is not NextKey.NEWCOMER or self._by_id[peer_id].name != name):
+            return
+        peer = self._peers.setdefault(name, _Peer(name, PeerAddress(key), ()))
+        if kind is not NextKey.NEWCOMER:
+            alias = f"{name}#{sha256(key).hexdigest()[:16]}"
+            peer = self._peers.setdefault(alias, _Peer(alias, PeerAddress(key), (), alias_of=peer))
+            peer.may_dial_us = is_verified
+        peer.peer_ids = tuple(dict.fromkeys((peer_id, *peer.peer_ids)))
+        self._by_id[peer_id] = peer
+
+    def _accepts(self, peer_id: ID) -> bool:
+        """Return whether this key may connect to this node and sign gossip."""
+        return peer_id in self._by_id and self._by_id[peer_id].may_dial_us
 
     def gossip(self, data: bytes) -> None:
         """See ``Transport.gossip``. Payloads sent before ``run`` are dropped."""
@@ -222,7 +244,7 @@ class Libp2pTransport(Transport):
 
     def peers(self) -> Mapping[str, PeerState]:
         """See ``Transport.peers``."""
-        return {name: peer.state() for name, peer in self._peers.items()}
+        return {name: peer.state() for name, peer in self._peers.items() if peer.alias_of is None or peer.session}
 
     # --- connections ------------------------------------------------------------------------------
 
@@ -241,9 +263,11 @@ class Libp2pTransport(Transport):
                     await peer.changed.wait()
                     continue
             before = peer.established
+            idle = [key for key, known in self._by_id.items() if known.alias_of is peer and known.session is None]
+            keys = [*peer.peer_ids, *idle]
             try:
                 assert self._host is not None
-                await self._host.dial(endpoint, peer.peer_ids[refused % len(peer.peer_ids)], self._serve)
+                await self._host.dial(endpoint, keys[refused % len(keys)], self._serve)
             except RefusedError as error:
                 refused += 1
                 peer.last_error = str(error)
@@ -267,14 +291,14 @@ class Libp2pTransport(Transport):
             with trio.fail_after(self._waits.hello):
                 stream, version = await connection.link_stream()
                 await stream.widen(LINK_WINDOW)
-                hello = await exchange_hello(stream, replace(self._hello, link=version), peer=peer.name)
+                hello = await exchange_hello(stream, replace(self._hello, link=version), peer=peer.member.name)
         except trio.TooSlowError:
             self._note(peer, "connected, but opened no link in time")
             return
         except (RefusedError, StreamEnded, ProtocolError) as error:
             self._note(peer, str(error))
             return
-        link = Link(stream, self._waits, self._send_event, hello)
+        link = Link(stream, self._waits, self._send_event, replace(hello, name=peer.name))
         await self._run_session(peer, _Session(connection, stream, link, hello))
 
     async def _retire(self, peer: _Peer) -> None:
@@ -282,9 +306,10 @@ class Libp2pTransport(Transport):
         from glasslog_node.network.noise import peer_id_of
 
         key = peer.address.former_key
-        if key is not None and self._by_id.get(former := peer_id_of(key)) is peer:
+        if key is not None and (alias := self._by_id.get(former := peer_id_of(key))) and alias.alias_of is peer:
             del self._by_id[former]
-            peer.peer_ids = tuple(peer_id for peer_id in peer.peer_ids if peer_id != former)
+            if alias.session is not None:
+                alias.session.end("its key was replaced")
             await trio.to_thread.run_sync(self._keep_retired, key, abandon_on_cancel=True)
 
     async def _run_session(self, peer: _Peer, session: _Session) -> None:
@@ -301,7 +326,7 @@ class Libp2pTransport(Transport):
                 return
             other.end("replaced by a newer connection")
             await other.over.wait()
-        if session.connection.peer_id not in peer.peer_ids:  # retired while it waited
+        if self._by_id.get(session.connection.peer_id) is not peer:  # retired while it waited
             return
         peer.session, peer.last_hello = session, session.hello
         try:
@@ -310,10 +335,10 @@ class Libp2pTransport(Transport):
         finally:
             session.connection.yamux.close("closed by us")
             peer.session = None
-            peer.sent_bytes += session.connection.yamux.sent_bytes
-            peer.received_bytes += session.connection.yamux.received_bytes
+            peer.member.sent_bytes += session.connection.yamux.sent_bytes
+            peer.member.received_bytes += session.connection.yamux.received_bytes
             session.over.set()
-            peer.wake()
+            peer.member.wake()
 
     async def _is_link_accepted(self, peer: _Peer, session: _Session) -> bool:
         """Tell a peer whether we accept the link, and return whether the peer accepts it."""
@@ -333,7 +358,7 @@ class Libp2pTransport(Transport):
     async def _run_link(self, peer: _Peer, session: _Session) -> None:
         assert self._host is not None
         peer.last_error = None
-        peer.established += 1
+        peer.member.established += 1
         session.carries = True
         self._links[peer.name] = session.hello.link
         try:
@@ -380,7 +405,7 @@ class Libp2pTransport(Transport):
         """
         if new.connection.dialled == old.connection.dialled:
             return True
-        return new.connection.dialled == (self.name < peer.name)
+        return new.connection.dialled == (self.name < peer.member.name)
 
     async def _deliver_gossip(self, origin: ID, data: bytes) -> None:
         peer = self._by_id.get(origin)

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from enum import IntEnum
+from enum import Enum, IntEnum, auto
 from typing import Protocol, TypeAlias
 
 import trio
@@ -39,7 +39,7 @@ class PeerAddress:
     """A member's raw Ed25519 network key and its address, which is None if only the member dials.
 
     ``other_keys`` are also accepted, because the member may be in another epoch (Y13). ``former_key``
-    is the one among them that was rotated out; it is valid until the member connects with its new key.
+    is the one among them that was rotated out; it is accepted under an alias until the member uses its new key.
     """
 
     public_key: bytes
@@ -51,6 +51,17 @@ class PeerAddress:
         for key in (self.public_key, *self.other_keys):
             if len(key) != PUBLIC_KEY_BYTES:
                 raise ValueError(f"the network key has {len(key)} bytes, but must have {PUBLIC_KEY_BYTES}")
+
+
+class NextKey(Enum):
+    """The kind of a network key from a reconfiguration, which decides what its holder may do (RC2).
+
+    An alias is a peer name that no member can have, so the replica takes from it only hints and data that it verifies.
+    """
+
+    NEWCOMER = auto()  # approved, for a name that is not a member yet: accepted under that name
+    ROTATED = auto()  # approved, for a current member: accepted under an alias
+    UNVERIFIED = auto()  # only dialled, at the name's configured address, and under an alias
 
 
 class Lane(IntEnum):
@@ -155,8 +166,8 @@ class Transport(Protocol):
         self.queue(peers, data, lane)
         self.flush()
 
-    def admit(self, name: str, key: bytes) -> None:
-        """Also accept this network key for a peer, which may be a new one."""
+    def admit(self, name: str, key: bytes, kind: NextKey) -> None:
+        """Also use this network key for a peer. Among a newcomer's keys, the one admitted last has priority."""
         ...
 
     def gossip(self, data: bytes) -> None:
@@ -169,5 +180,5 @@ class Transport(Protocol):
         ...
 
     def peers(self) -> Mapping[str, PeerState]:
-        """Return the connection state of every other member, by name."""
+        """Return the connection state of every other member and of each connected alias, by name."""
         ...
