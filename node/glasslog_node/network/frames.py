@@ -36,6 +36,7 @@ class FrameReader:
         self._needed = FRAME_HEADER_BYTES
         self._parts: tuple[list[bytes], list[bytes]] = ([], [])
         self._sizes = [0, 0]
+        self.count = 0  # of complete frames
 
     def feed(self, chunk: bytes) -> Iterator[bytes]:
         """Yield every message that ``chunk`` completes, in order of completion.
@@ -60,6 +61,7 @@ class FrameReader:
                 break
             message = self._add(flags, data[at + FRAME_HEADER_BYTES : end])
             at = end
+            self.count += 1
             if message is not None:
                 yield message
         self._buffered_bytes = len(data) - at

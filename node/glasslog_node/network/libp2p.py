@@ -31,6 +31,7 @@ from glasslog_node.network.link import (
     exchange_hello,
     exchange_verdicts,
 )
+from glasslog_node.network.token_bucket import TokenBucket
 from glasslog_node.network.transport import (
     DuplicateReported,
     GossipReceived,
@@ -56,6 +57,7 @@ log = logging.getLogger(__name__)
 
 EVENTS_MAX = 64  # each may be a block body, so this limits the memory queued for the runtime
 GOSSIP_PER_SECOND = 8.0
+LINKS_PER_SECOND, LINKS_BURST = 1, 16  # new ones per peer: each costs a greeting and two log lines
 TWIN_PAUSE = 60.0  # a duplicate node retries every few seconds; log it again only after this long a pause
 
 
@@ -93,6 +95,7 @@ class _Peer:
     twin_refused_at: float | None = None
     alias_of: _Peer | None = None
     may_dial_us: bool = True
+    new_links: TokenBucket = field(default_factory=partial(TokenBucket, LINKS_PER_SECOND, LINKS_BURST))
 
     @property
     def member(self) -> _Peer:
@@ -287,6 +290,7 @@ class Libp2pTransport(Transport):
             return
         if connection.peer_id == peer.peer_ids[0]:
             await self._retire(peer)
+        await peer.new_links.spend(1)
         try:
             with trio.fail_after(self._waits.hello):
                 stream, version = await connection.link_stream()

@@ -57,6 +57,7 @@ class MemberConnection:
         self.established = trio.Event()  # both hellos were accepted, so other protocols may start
         self._nursery: trio.Nursery | None = None
         self._link_offered = False
+        self.has_failed_stream = False  # only the first failure is logged, since the peer can repeat it
         self._offer_link, self._offered_link = trio.open_memory_channel[tuple[YamuxStream, int]](1)
 
     async def run(self, serve: Callable[[MemberConnection], Awaitable[None]]) -> None:
@@ -140,6 +141,7 @@ class LibraryStream:
 
     async def read(self, n: int | None = None) -> bytes:
         """Read at most ``n`` bytes."""
+        await self.plain.connection.budget.spend(1)  # the library negotiates a few bytes at a time
         try:
             data = await self.plain.receive_some()
         except StreamEnded as end:
@@ -312,7 +314,9 @@ class MemberHost:
             log.info("a stream of %s ended: %s", connection.address, _text(error))
             await adapted.reset()
         except Exception:  # neither a peer's input nor a bug that it triggers may crash the process
-            log.exception("a stream handler failed on what %s sent", connection.address)
+            if not connection.has_failed_stream:
+                log.exception("a stream handler failed on what %s sent", connection.address)
+            connection.has_failed_stream = True
             await adapted.reset()
 
     async def _on_link_stream(self, version: int, stream: LibraryStream) -> None:

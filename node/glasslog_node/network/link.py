@@ -336,6 +336,7 @@ class Link:
         while await self._stream.pour(self._take):
             while self._arrived:
                 await self._events.send(self._arrived.popleft())  # while our side is behind, the peer's window closes
+            await self._stream.connection.budget.spend()
         raise LinkEnded("finished by the peer")
 
     def _take(self, chunk: bytes) -> bool:
@@ -345,12 +346,14 @@ class Link:
         ping_at = min(self._measure_at, trio.current_time() + self._waits.silence)
         if ping_at > self._ping_at + self._waits.silence / _SILENCE_PARTS:  # moving a timer costs as much as a vote
             self._silence.deadline = self._ping_at = ping_at
+        counted = self._frames.count
         try:
             for data in self._frames.feed(chunk):
                 self._pass_on(MessageReceived(self._hello.name, data, self._hello.link))
         except ProtocolError as error:
             self.fault = error.code
             self.end(f"violated the protocol: {error}")
+        self._stream.connection.budget.units -= self._frames.count - counted
         return not self._arrived
 
     def _pass_on(self, message: MessageReceived) -> None:

@@ -28,7 +28,9 @@ from libp2p.stream_muxer.yamux.yamux import PROTOCOL_ID as YAMUX_PROTOCOL
 from libp2p.stream_muxer.yamux.yamux import Yamux
 
 from glasslog_node.network.socket_io import read_into, write_all, write_some
+from glasslog_node.network.token_bucket import TokenBucket
 from glasslog_node.network.transport import UNKNOWN_KEY
+from glasslog_node.network.yamux import FRAMES_PER_SECOND
 
 if TYPE_CHECKING:
     from libp2p.abc import IRawConnection, ISecureConn
@@ -169,6 +171,7 @@ class NoiseWire:
         self._opened = b""  # decrypted but unread; used only during protocol negotiation
         self.is_initiator = initiator
         self.unsent = b""
+        self._empty_messages = TokenBucket(FRAMES_PER_SECOND / 2, FRAMES_PER_SECOND)  # which Yamux never sees
 
     def send_nowait(self, data: bytes) -> None:
         """Encrypt and send one message without blocking; the remainder goes to ``unsent``, which must be empty."""
@@ -204,12 +207,16 @@ class NoiseWire:
                     break
                 if opened := self._open(view[at + 2 : end]):  # empty messages are valid, and skipped
                     pieces.append(opened)
+                else:
+                    self._empty_messages.units -= 1
                 at = end
             if at:
                 self._buffer[: filled - at] = self._buffer[at:filled]
                 self._filled = filled - at
             if pieces:
                 return pieces
+            if self._empty_messages.units < 0:
+                await self._empty_messages.spend()
             size = await read_into(self._stream, view[self._filled :])
             if size == 0:
                 return []

@@ -17,6 +17,7 @@ from typing import Final, Protocol
 import trio
 
 from glasslog_node.network.socket_io import acquire
+from glasslog_node.network.token_bucket import TokenBucket
 
 HEADER = struct.Struct("!BBHII")
 DATA, WINDOW_UPDATE, PING, GO_AWAY = range(4)
@@ -25,6 +26,8 @@ INITIAL_WINDOW: Final = 256 << 10  # fixed by the specification
 FRAME_DATA_MAX: Final = 65_519 - HEADER.size  # a frame fills one Noise message
 STREAMS_MAX: Final = 32  # that a peer may have open; a member needs three
 SEND_WINDOW_MAX: Final = 1 << 31
+FRAMES_PER_SECOND: Final = 20_000  # read from one connection, in all layers together: 400 MB/s of full frames (W3)
+_STREAM_FRAMES: Final = 500  # what a new stream counts for: it starts a task and a negotiation
 
 
 class Wire(Protocol):
@@ -241,6 +244,7 @@ class YamuxConnection:
         self._next_ping = 0
         self._ended: str | None = None
         self.ended = trio.Event()
+        self.budget = TokenBucket(FRAMES_PER_SECOND, FRAMES_PER_SECOND)  # the readers of its streams charge it too
         self.received_bytes = 0
         self.sent_bytes = 0
 
@@ -265,6 +269,7 @@ class YamuxConnection:
                     self.close("closed by the peer")
                 for piece in pieces:
                     self.received_bytes += len(piece)
+                    await self.budget.spend(1)
                     self._on_bytes(piece)
         except ConnectionEnded as end:
             self.close(str(end))
@@ -386,6 +391,7 @@ class YamuxConnection:
         self._buffer = data[at:]
 
     def _on_header(self, version: int, kind: int, flags: int, stream_id: int, length: int) -> None:
+        self.budget.units -= 1
         if version != 0 or kind > GO_AWAY:
             raise ConnectionEnded(f"unknown frame: version {version}, type {kind}")
         if kind == GO_AWAY:
@@ -412,6 +418,9 @@ class YamuxConnection:
             raise ConnectionEnded("opened a stream with an invalid ID")
         if sum(1 for number in self._streams if number % 2 == self._peer_parity) >= STREAMS_MAX:
             raise ConnectionEnded(f"opened more than {STREAMS_MAX} streams")
+        if self.budget.units < -FRAMES_PER_SECOND:  # one read can open and reset thousands
+            raise ConnectionEnded("opened streams too quickly")
+        self.budget.units -= _STREAM_FRAMES
         self._peer_last_id = stream_id
         stream = self._streams[stream_id] = YamuxStream(self, stream_id, accepted=True)
         self._accept(stream)
