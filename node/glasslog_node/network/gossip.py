@@ -10,7 +10,7 @@ from __future__ import annotations
 import logging
 import secrets
 from collections import defaultdict, deque
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import AsyncExitStack
 from typing import TYPE_CHECKING, Any, TypeAlias, cast
 
@@ -25,10 +25,12 @@ from libp2p.pubsub.gossipsub import GossipSub
 from libp2p.pubsub.pb import rpc_pb2
 from libp2p.pubsub.pubsub import Pubsub, get_peer_and_seqno_msg_id
 from libp2p.pubsub.rpc_queue import RpcQueue
+from libp2p.pubsub.utils import safe_bytes_from_hex
 from libp2p.tools.anyio_service import background_trio_service
 
 from glasslog.errors import DecodeError
 from glasslog_node.network.frames import BATCH_BYTES_MAX, join_payloads, split_payloads
+from glasslog_node.network.token_bucket import TokenBucket
 
 if TYPE_CHECKING:
     from libp2p.abc import IHost, INetStream, ISubscriptionAPI
@@ -44,7 +46,15 @@ PROTOCOLS = ("/meshsub/1.1.0",)  # 1.2 only adds IDONTWANT, of no use for small 
 RPC_BYTES_MAX = 1 << 20
 QUEUE_MESSAGES = 1_024
 WAITING_PAYLOADS_MAX = 4_096
-RPCS_PER_SECOND = 200
+QUEUE_BYTES = 4 << 20  # for a peer that does not read
+# Rate and burst (W6). An honest origin sends at most 8 messages a second, each with a few headers.
+FORWARDER_BUDGET = (600, 600)  # a unit is an RPC, a message or 1 KiB
+ORIGIN_BUDGET = (32, 256)  # a unit is a message, 4 KiB or 8 payloads
+_CONTROL_UNITS = 20  # for a subscription or an RPC's control part: either may resend all recent messages
+_IDS_MAX = 1_024  # offered or requested in one RPC
+_STREAMS_MAX = 4  # read per peer; older ones may have ended, but still wait for its budget
+_SEQNO_BYTES = 8
+_MESSAGE_BYTES_MAX = BATCH_BYTES_MAX + 1_024  # with its origin, topic, key and signature
 _MESH = (6, 4, 12)  # degree, low, high
 _HEARTBEAT_SECONDS = 1
 _HISTORY_HEARTBEATS = 5  # for which a message is kept, so that a peer can ask for it
@@ -121,13 +131,6 @@ class SafeGossipSub(GossipSub):
         super().remove_peer(peer_id)
         self.stir()
 
-    async def handle_rpc(self, rpc: rpc_pb2.RPC, sender_peer_id: ID) -> None:
-        """Handle an RPC, ignoring address records and peer exchange: addresses come from the membership."""
-        rpc.ClearField("senderRecord")
-        for prune in rpc.control.prune:
-            prune.ClearField("peers")
-        await super().handle_rpc(rpc, sender_peer_id)
-
     def _check_equivocation(self, msg: rpc_pb2.Message) -> bool:  # noqa: ARG002 - the library's signature
         """Skip libp2p's equivocation check, which retains whole messages; consensus detects equivocation itself."""
         return True
@@ -151,6 +154,9 @@ class SafePubsub(Pubsub):
         # The library counts from the clock's seconds. After a restart it would repeat numbers that peers still
         # remember, and they would drop the new messages. A random start does not depend on the clock at all.
         self.counter = secrets.randbits(63)  # which leaves room in its 64 bits
+        self._topic = topic
+        self._budgets = defaultdict[ID, TokenBucket](lambda: TokenBucket(*FORWARDER_BUDGET))
+        self._readers: dict[ID, list[trio.CancelScope]] = {}
 
     async def run(self) -> None:
         """Run the service, and then stop the thread that the library would leave running for each instance."""
@@ -167,8 +173,19 @@ class SafePubsub(Pubsub):
     async def continuously_read_stream(self, stream: INetStream) -> None:
         """Process a peer's RPCs sequentially, so that a flooding peer delays only itself."""
         peer_id = stream.muxed_conn.peer_id
+        readers = self._readers.setdefault(peer_id, [])
+        if len(readers) == _STREAMS_MAX:
+            readers.pop(0).cancel()
+        with trio.CancelScope() as reader:
+            readers.append(reader)
+            await self._read_stream(peer_id, stream)
+
+    async def _read_stream(self, peer_id: ID, stream: INetStream) -> None:
+        buffer = bytearray()
         try:
-            async for data in self._rpcs(stream):
+            while self.manager.is_running:
+                data = await self._read_rpc(stream, buffer)
+                await self._budgets[peer_id].spend(1 + len(data) // 1_024)
                 rpc = rpc_pb2.RPC()
                 rpc.ParseFromString(data)
                 await self._on_rpc(peer_id, rpc)
@@ -178,10 +195,8 @@ class SafePubsub(Pubsub):
             log.warning("gossip of %s broke the protocol: %r", peer_id, error)
             cast("MemberConnection", stream.muxed_conn).yamux.close("sent gossip that breaks the protocol")
 
-    async def _rpcs(self, stream: INetStream) -> AsyncIterator[bytes]:
-        buffer = bytearray()
-        second, count = trio.current_time(), 0
-        while self.manager.is_running:
+    async def _read_rpc(self, stream: INetStream, buffer: bytearray) -> bytes:
+        while True:
             prefix = read_varint(buffer)
             if prefix is not None and prefix[0] > self.max_inbound_rpc_size:
                 raise DecodeError(
@@ -192,24 +207,63 @@ class SafePubsub(Pubsub):
                 continue
             data = bytes(buffer[prefix[1] : sum(prefix)])
             del buffer[: sum(prefix)]
-            count += 1
-            if count > RPCS_PER_SECOND:
-                await trio.sleep_until(second + 1)
-            if trio.current_time() >= second + 1:
-                second, count = trio.current_time(), 0
-            yield data
+            return data
 
     async def _on_rpc(self, peer_id: ID, rpc: rpc_pb2.RPC) -> None:
         cast("SafeGossipSub", self.router).stir()
         for message in rpc.publish:
-            if self._is_subscribed_to_msg(message):
+            await self._budgets[peer_id].spend(1)
+            # The library remembers the sequence number, and keeps and forwards unknown fields.
+            is_bounded = len(message.seqno) <= _SEQNO_BYTES and message.ByteSize() <= _MESSAGE_BYTES_MAX
+            if is_bounded and self._is_subscribed_to_msg(message):
                 await self.push_msg(peer_id, message)
         if len(rpc.subscriptions) > self.max_subscriptions_per_rpc:
             raise DecodeError("GOSSIP-03", f"{len(rpc.subscriptions)} subscriptions in one message")
         for subscription in rpc.subscriptions:
+            await self._budgets[peer_id].spend(_CONTROL_UNITS)
             self.handle_subscription(peer_id, subscription)
         if rpc.HasField("control"):
-            await self.router.handle_rpc(rpc, peer_id)
+            await self._budgets[peer_id].spend(_CONTROL_UNITS)
+            await self.router.handle_rpc(rpc_pb2.RPC(control=_trim_control(rpc.control, self._topic)), peer_id)
+
+
+def _trim_control(control: rpc_pb2.ControlMessage, topic: str) -> rpc_pb2.ControlMessage:
+    """Return the first control message of each kind, if it is about the topic, without repeated IDs or addresses.
+
+    The library would keep state for every topic that a peer names, and send a message as often as its ID is listed.
+    """
+    kept = rpc_pb2.ControlMessage()
+    if control.ihave and control.ihave[0].topicID == topic:
+        kept.ihave.add(topicID=topic, messageIDs=control.ihave[0].messageIDs[:_IDS_MAX])
+    if control.iwant:
+        ids = map(safe_bytes_from_hex, control.iwant[0].messageIDs[:_IDS_MAX])  # the library accepts several spellings
+        kept.iwant.add(messageIDs=[each.hex().encode() for each in dict.fromkeys(ids) if each])
+    if control.graft and control.graft[0].topicID == topic:
+        kept.graft.add(topicID=topic)
+    if control.prune and control.prune[0].topicID == topic:
+        kept.prune.add(topicID=topic, backoff=control.prune[0].backoff)
+    return kept
+
+
+class _BoundedQueue(RpcQueue):
+    """The RPCs that wait for one peer, limited in bytes as well as in number."""
+
+    def __init__(self) -> None:
+        super().__init__(QUEUE_MESSAGES, RPC_BYTES_MAX)
+        self._bytes = 0
+
+    def push(self, rpc: rpc_pb2.RPC, priority: bool = False) -> bool:
+        """Queue an RPC, and return whether it fitted."""
+        if self._bytes + rpc.ByteSize() > QUEUE_BYTES or not super().push(rpc, priority):
+            return False
+        self._bytes += rpc.ByteSize()
+        return True
+
+    async def pop(self) -> rpc_pb2.RPC | None:
+        """Wait for the next RPC; return None once the queue is closed."""
+        rpc = await super().pop()
+        self._bytes -= 0 if rpc is None else rpc.ByteSize()
+        return rpc
 
 
 def patch_library() -> None:
@@ -219,7 +273,7 @@ def patch_library() -> None:
     """
     pubsub_any, gossipsub_any = cast("Any", pubsub_module), cast("Any", gossipsub_module)
     pubsub_any.SUBSCRIPTION_CHANNEL_SIZE = QUEUE_MESSAGES
-    pubsub_any.RpcQueue = lambda: RpcQueue(QUEUE_MESSAGES, RPC_BYTES_MAX)
+    pubsub_any.RpcQueue = _BoundedQueue
     records: dict[ID, bytes] = {}
 
     def sender_record(host: Any) -> tuple[bytes, bool]:  # noqa: ANN401 - the library's IHost, of which we are a part
@@ -247,6 +301,7 @@ class Gossip:
         self._host = host
         self._topic = topic
         self._admits = admits
+        self._budgets = defaultdict[ID, TokenBucket](lambda: TokenBucket(*ORIGIN_BUDGET))
         self._waits = waits
         self._per_second = per_second
         self._waiting = deque[bytes](maxlen=WAITING_PAYLOADS_MAX)
@@ -287,7 +342,15 @@ class Gossip:
                     nursery.start_soon(pubsub.ensure_peer_stream, connection.peer_id)
 
     def _validate(self, _forwarder: ID, message: rpc_pb2.Message) -> bool:
-        return len(message.data) <= BATCH_BYTES_MAX and len(message.topicIDs) == 1 and self._admits(ID(message.from_id))
+        """Return whether to deliver, remember and forward a message whose signature is valid."""
+        origin, data = ID(message.from_id), message.data
+        if len(data) > BATCH_BYTES_MAX or len(message.topicIDs) != 1 or not self._admits(origin):
+            return False
+        try:
+            payloads = sum(1 for _ in split_payloads(data))
+        except DecodeError:
+            return False
+        return self._budgets[origin].take(1 + message.ByteSize() // 4_096 + payloads / 8, trio.current_time())
 
     async def _listen(self, subscription: ISubscriptionAPI, deliver: Deliver) -> None:
         while True:
@@ -295,12 +358,7 @@ class Gossip:
             origin = ID(message.from_id)
             if origin == self._host.get_id():
                 continue
-            try:
-                payloads = list(split_payloads(message.data))
-            except DecodeError as error:
-                log.warning("announcement of %s dropped: %s", origin, error)
-                continue
-            for payload in payloads:
+            for payload in split_payloads(message.data):
                 await deliver(origin, payload)
 
     async def _publish(self, pubsub: Pubsub) -> None:
