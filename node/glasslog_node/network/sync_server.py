@@ -6,6 +6,7 @@ and sent in the appropriate lane (W2).
 
 from __future__ import annotations
 
+import time
 from collections.abc import Collection, Iterator
 
 import structlog
@@ -26,6 +27,7 @@ from glasslog.consensus.messages import (
     TransitionCheckpoint,
 )
 from glasslog.consensus.wire import encode_message, has_form
+from glasslog_node.network.token_bucket import TokenBucket
 from glasslog_node.network.transport import Lane, Transport
 from glasslog_store.archive_reader import ArchiveError
 from glasslog_store.store import Store
@@ -33,6 +35,8 @@ from glasslog_store.store import Store
 QUEUED_BYTES_MAX = 4 << 20  # read ahead per peer
 REQUESTS_MAX = 64  # queued per peer; further requests are dropped
 BATCH_BYTES = 16 << 10  # of small blocks, read between two turns of the other tasks
+CPU_SHARE, CPU_BURST_SECONDS = 0.25, 2.0  # per peer; the requester needs far longer to verify and store an answer
+SEND_SECONDS_PER_BYTE = 2e-9  # for encrypting and writing, which another task does
 POLL_SECONDS = 0.02
 ARCHIVE_SECONDS = 60.0  # between two log lines about an archive that cannot be read
 
@@ -69,24 +73,30 @@ class SyncServer:
 
     async def _serve_peer(self, requests: trio.MemoryReceiveChannel[Serve]) -> None:
         thread = trio.CapacityLimiter(1)  # one per peer, so that archive reads do not delay other peers
+        budget = TokenBucket(CPU_SHARE, CPU_BURST_SECONDS)  # a request's size does not show what its answer costs
         async for request in requests:
-            answer = self._answer(request)  # lazily: a long answer is read as fast as the peer takes it
+            answer = _charge_reads(self._answer(request), budget)  # lazily: it is read as fast as the peer takes it
             unflushed = 0
             while (message := await self._read_next(answer, request, thread)) is not None:
+                begun = time.thread_time()
                 send_message(self._transport, (request.peer,), message)
-                unflushed += len(message.header) + len(message.entries) if isinstance(message, BlockBody) else 0
+                size = len(message.header) + len(message.entries) if isinstance(message, BlockBody) else 0
+                budget.units -= time.thread_time() - begun + size * SEND_SECONDS_PER_BYTE
+                unflushed += size
                 if unflushed >= BATCH_BYTES:
                     unflushed = 0
-                    await self._flush(request.peer)
-            await self._flush(request.peer)
+                    await self._flush(request.peer, budget)
+            await self._flush(request.peer, budget)
 
     async def _read_next(
         self, answer: Iterator[Message], request: Serve, thread: trio.CapacityLimiter
     ) -> Message | None:
-        """Return the next message for a peer's request.
+        """Return the next message for a peer's request, unless the peer has disconnected.
 
         If the archive is unreadable, the peer must ask elsewhere (S16).
         """
+        if request.peer not in self._transport.links:
+            return None
         if self._store.archived is None or not isinstance(request.request, BlockRequest):
             return next(answer, None)
         try:
@@ -109,15 +119,27 @@ class SyncServer:
                 if chain := self._store.chain(epoch, view, digest):
                     yield chain
 
-    async def _flush(self, peer: str) -> None:
-        """Send what is queued, let other tasks run, and wait while a connected peer's send queue is full."""
+    async def _flush(self, peer: str, budget: TokenBucket) -> None:
+        """Send what is queued, let other tasks run, and wait for the peer's budget and for room in its queue."""
         self._transport.flush()
         await trio.lowlevel.checkpoint()
+        await budget.spend()
         while True:
             state = self._transport.peers().get(peer)
             if state is None or not state.connected or state.queued_bytes < QUEUED_BYTES_MAX:
                 return
             await trio.sleep(POLL_SECONDS)
+
+
+def _charge_reads(answer: Iterator[Message], budget: TokenBucket) -> Iterator[Message]:
+    """Yield an answer's messages, and subtract the CPU time of reading them from the budget."""
+    while True:
+        begun = time.thread_time()
+        message = next(answer, None)
+        budget.units -= time.thread_time() - begun
+        if message is None:
+            return
+        yield message
 
 
 def send_message(transport: Transport, peers: Collection[str], message: Message) -> None:
