@@ -47,6 +47,7 @@ from glasslog_node.store_io import await_commit
 from glasslog_store.spool import AdoptTip, SpoolRecord
 from glasslog_store.store import Store
 
+VIOLATION_SECONDS = 60.0  # between two log lines with the same peer and code
 DEPTH_MAX = 4_096  # queued effects above which the node stops reading from peers until the disk catches up
 
 
@@ -129,6 +130,7 @@ class Outbox:
         metrics.outbox.set_function(lambda: len(self._waiting))
         self._filled = trio.Event()
         self._emptied = trio.Event()
+        self._silent_until: dict[tuple[str, str], float] = {}  # by peer and code
         self._log: structlog.typing.FilteringBoundLogger = structlog.get_logger("outbox")
 
     def put(self, effects: Iterable[Effect]) -> None:
@@ -202,7 +204,9 @@ class Outbox:
                 self._handler.author_recovered()
             case PeerMisbehaved(peer, code, fact):
                 self._metrics.misbehaved.labels(peer=peer, code=code).inc()
-                self._log.warning("peer violated the protocol", peer=peer, code=code, fact=fact)
+                if trio.current_time() >= self._silent_until.get((peer, code), 0):
+                    self._silent_until[peer, code] = trio.current_time() + VIOLATION_SECONDS
+                    self._log.warning("peer violated the protocol", peer=peer, code=code, fact=fact)
             case Halt():
                 self._handler.halted(effect)
             case RollbackDetected():

@@ -46,7 +46,7 @@ from glasslog.consensus.effects import (
     find_transition_cosign,
 )
 from glasslog.consensus.equivocation_evidence import decode_evidence
-from glasslog.consensus.messages import LINK_VERSION, ApprovedChange, BlockBody, Cosignature, Message
+from glasslog.consensus.messages import LINK_VERSION, Announcement, ApprovedChange, BlockBody, Cosignature, Message
 from glasslog.consensus.replica import Replica
 from glasslog.consensus.wire import decode_message
 from glasslog.crypto.checkpoint import Checkpoint, CosignerKeys
@@ -192,6 +192,7 @@ class Runtime:
         self.outbox = Outbox(store, transport, self, self._audiences, metrics)
         self._sync_server = SyncServer(store, transport)
         self._rate_limiter = PeerRateLimiter()
+        self._gossip_limiter = PeerRateLimiter()  # separate, because any member can replay another's gossip
         metrics.sent_bytes.set_function(lambda: sum(peer.sent_bytes for peer in transport.peers().values()))
         metrics.received_bytes.set_function(lambda: sum(peer.received_bytes for peer in transport.peers().values()))
         # The durable published size; the replica's own value may be ahead of the disk.
@@ -340,7 +341,7 @@ class Runtime:
                     case MessageReceived(peer, data, link):
                         received += self._receive(peer, data, link)
                     case GossipReceived(peer, data):
-                        received += self._receive(peer, data)
+                        received += self._receive(peer, data, is_gossip=True)
                     case _:
                         self._step_all(received)
                         received.clear()
@@ -369,16 +370,22 @@ class Runtime:
         if len(self.replica.duplicate_reporters) > known:  # the peer repeats its report every few seconds
             self._log.error("TWIN-01 a peer refused this node: another process runs with its keys", peer=peer)
 
-    def _receive(self, peer: str, data: bytes, link: int = LINK_VERSION) -> list[PeerMessage]:
+    def _receive(
+        self, peer: str, data: bytes, link: int = LINK_VERSION, *, is_gossip: bool = False
+    ) -> list[PeerMessage]:
         """Rate-limit and decode a peer's message. All decoding errors are handled here."""
-        if not self._rate_limiter.take(peer, data, trio.current_time()):
+        limiter = self._gossip_limiter if is_gossip else self._rate_limiter
+        if not limiter.take(peer, data, trio.current_time()):
             self.metrics.dropped.labels(peer=peer).inc()
             return []
         try:
             message: Message = decode_message(data, link)
             if peer == self.name:
                 raise DecodeError("WIRE-07", "a peer sent a message under this node's own name")
+            if is_gossip and not isinstance(message, Announcement):
+                raise DecodeError("WIRE-02", "a gossip message is not an announcement")
         except ProtocolError as error:
+            limiter.charge_invalid(peer, data)
             self.outbox.put([PeerMisbehaved(peer, error.code, error.fact)])
             return []
         return [PeerMessage(peer, message)]

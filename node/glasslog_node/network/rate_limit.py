@@ -16,6 +16,7 @@ from glasslog.consensus.messages import BlockRequest, ChainRequest, RunRequest
 from glasslog.consensus.wire import decode_message
 from glasslog.errors import ProtocolError
 from glasslog.limits import REQUEST_BLOCKS_MAX
+from glasslog_node.network.token_bucket import TokenBucket
 
 UNITS_PER_SECOND = 3_000
 BURST_UNITS = 30_000
@@ -53,6 +54,10 @@ _BLOCK_REQUEST_UNITS = 8  # for one block; each further block costs one more
 _UNKNOWN = (20, 1_024)
 _ANSWERS = (5, 9, 17)  # responses: block bodies, runs and chains
 ASKED_MAX = 1_024  # outstanding responses per peer that are free of charge: sixteen block requests
+RUNS_ASKED_MAX = 8  # the same for responses other than blocks, which cost far more to decode
+_BLOCK_BODY = 5
+_DECODED_BYTES, _SHORT_BYTES = 256, 4_096  # per unit, beyond the length that the table's costs cover
+_INVALID = (20, 256)  # extra: a message outside its type's grammar may be all nested arrays
 _ARRAY = 4  # CBOR's major type
 
 
@@ -64,7 +69,8 @@ def cost_of(data: bytes) -> int:
             assert isinstance(request, BlockRequest)
             return min(_BLOCK_REQUEST_UNITS + max(request.last_seq - request.first_seq, 0), REQUEST_BLOCKS_MAX)
     base, step = _COSTS.get(_type_of(data), _UNKNOWN)
-    return base + len(data) // step
+    decoding = 0 if _type_of(data) == _BLOCK_BODY else (len(data) - _SHORT_BYTES) // _DECODED_BYTES
+    return base + max(len(data) // step, decoding)
 
 
 def _type_of(data: bytes) -> int:
@@ -73,9 +79,9 @@ def _type_of(data: bytes) -> int:
 
 @dataclass(slots=True)
 class _Bucket:
-    units: float = BURST_UNITS
-    at: float = 0.0
-    asked: int = 0  # responses that this node is waiting for, which are free
+    tokens: TokenBucket = field(default_factory=lambda: TokenBucket(UNITS_PER_SECOND, BURST_UNITS))
+    asked_blocks: int = 0  # responses that this node is waiting for, which are free
+    asked_runs: int = 0
     dropped: int = 0
 
 
@@ -87,18 +93,23 @@ class PeerRateLimiter:
 
     def take(self, peer: str, data: bytes, now: float) -> bool:
         """Charge a peer for a message; return False, without charging, if its bucket has too few units."""
-        bucket = self._buckets[peer]
-        bucket.units = min(BURST_UNITS, bucket.units + (now - bucket.at) * UNITS_PER_SECOND)
-        bucket.at = now
-        if bucket.asked and _type_of(data) in _ANSWERS:
-            bucket.asked -= 1
-            return True
-        cost = cost_of(data)
-        if cost > bucket.units:
+        bucket, type_ = self._buckets[peer], _type_of(data)
+        cost = 0
+        if type_ == _BLOCK_BODY and bucket.asked_blocks:
+            bucket.asked_blocks -= 1
+        elif type_ != _BLOCK_BODY and type_ in _ANSWERS and bucket.asked_runs:
+            bucket.asked_runs -= 1
+        else:
+            cost = cost_of(data)
+        if not bucket.tokens.take(cost, now):
             bucket.dropped += 1
             return False
-        bucket.units -= cost
         return True
+
+    def charge_invalid(self, peer: str, data: bytes) -> None:
+        """Charge for a message that did not decode. While that leaves a debt, free responses are dropped too."""
+        base, step = _INVALID
+        self._buckets[peer].tokens.units -= base + len(data) // step
 
     def record_request(self, effect: Effect) -> None:
         """Record a request sent to a peer, so that the rate limit never drops the peer's response."""
@@ -107,14 +118,13 @@ class PeerRateLimiter:
         request = effect.message
         bucket = self._buckets[effect.peer]
         if isinstance(request, RunRequest | ChainRequest):
-            bucket.asked += 1
-        elif isinstance(request, BlockRequest):
-            bucket.asked += request.last_seq - request.first_seq + 1
-        bucket.asked = min(bucket.asked, ASKED_MAX)  # or a silent peer could save up credit for a flood
+            bucket.asked_runs = min(bucket.asked_runs + 1, RUNS_ASKED_MAX)
+        elif isinstance(request, BlockRequest):  # without the limits, a silent peer could save up credit for a flood
+            bucket.asked_blocks = min(bucket.asked_blocks + request.last_seq - request.first_seq + 1, ASKED_MAX)
 
     def forget_requests(self, peer: str) -> None:
         """Stop expecting responses from a disconnected peer, without refilling its token bucket."""
-        self._buckets[peer].asked = 0
+        self._buckets[peer].asked_blocks = self._buckets[peer].asked_runs = 0
 
     def take_dropped(self) -> dict[str, int]:
         """Return and reset the number of dropped messages per peer."""

@@ -103,11 +103,11 @@ def test_approved_next_key_neither_speaks_as_the_member_nor_displaces_it(scene, 
     async def test():
         name = scene.other.name
         seed = read_seed(scene.other.config, Purpose.NETWORK, scene.present.member(name).network_key)
-        async with scene.start(scene.make_change(1, name, "next", expires)) as runtime:
-            async with running(holder := scene.make_peer(name, seed_of("next"))):
-                assert await scene.identify(runtime, holder, 7) != name
-                async with running(member := scene.make_peer(name, seed)):
-                    assert await scene.identify(runtime, member, 8) == name
+        holder = scene.make_peer(name, seed_of("next"))
+        async with scene.start(scene.make_change(1, name, "next", expires)) as runtime, running(holder):
+            assert await scene.identify(runtime, holder, 7) != name
+            async with running(member := scene.make_peer(name, seed)):
+                assert await scene.identify(runtime, member, 8) == name
 
     run(test)
 

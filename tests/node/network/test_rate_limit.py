@@ -115,6 +115,18 @@ def test_peer_that_answers_nothing_saves_up_no_right_to_flood() -> None:
     assert say(allowances, [body] * (ASKED_MAX + paid + 9), 0.0) == 9
 
 
+def test_requested_blocks_do_not_pay_for_runs_and_chains() -> None:
+    allowances = PeerRateLimiter()
+    allowances.record_request(Send("peer", BlockRequest("lab.example", 1, REQUEST_BLOCKS_MAX, bytes(32))))
+    assert say(allowances, [CHAIN] * 20, 0.0) == 20 - BURST_UNITS // cost_of(encode_message(CHAIN))
+
+
+def test_long_list_of_references_costs_its_decoding() -> None:
+    """Decoding a reference takes about a tenth of a unit."""
+    refs = tuple(Ref(f"l{number:04}", 1, bytes(32)) for number in range(1_024))
+    assert cost_of(encode_message(Have(refs))) > len(refs) / 10
+
+
 FLOODS: list[Message] = [
     RunRequest(1),
     NoteRequest(1),
