@@ -28,7 +28,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.accused }} violated the protocol: {{ $labels.fault }}"
-          next: "Call that institute: its key may be stolen. This alert never clears, so silence it afterwards."
+          next: "Call that institute: its key may be stolen, but an author-fork can also follow a lost disk. This alert never clears, so silence it afterwards."
       - alert: GlasslogNotReady
         expr: glasslog_ready == 0
         for: 5m

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from glasslog.audit import Comparison
 from glasslog.audit.log_fork_detection import collect_culprits, compare, find_earlier
+from glasslog.consensus.equivocation_evidence import FORK_CAVEAT
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_write, write_atomically
 from glasslog_host.unchecked_witnesses import skip_witnesses
@@ -21,7 +22,7 @@ _CHECK = (
     "proof is an RFC 9162 consistency proof from prefix_root, at the smaller size, to the root of the larger "
     "checkpoint; prefix_root differs from the root in the smaller checkpoint. Each culprit's first and second line "
     "are its signatures on the smaller and the larger checkpoint. Each *.evidence file has two conflicting votes, or "
-    "two blocks with the same number, signed by one key."
+    f"two blocks with the same number, signed by one key; {FORK_CAVEAT}."
 )
 EVIDENCE_LIMIT = "These keys signed both. This does not show who held them: they may have been stolen."
 

@@ -45,7 +45,7 @@ from glasslog.consensus.effects import (
     Tick,
     find_transition_cosign,
 )
-from glasslog.consensus.equivocation_evidence import decode_evidence
+from glasslog.consensus.equivocation_evidence import FORK_CAVEAT, Fault, decode_evidence
 from glasslog.consensus.messages import LINK_VERSION, Announcement, ApprovedChange, BlockBody, Cosignature, Message
 from glasslog.consensus.replica import Replica
 from glasslog.consensus.wire import decode_message
@@ -478,7 +478,8 @@ class Runtime:
         if evidence not in self._old_evidence:
             found = decode_evidence(evidence)
             event = "a member signed conflicting messages"
-            self._log.error(event, accused=found.accused, fault=found.fault.value, epoch=found.epoch)
+            note = {"note": FORK_CAVEAT} if found.fault is Fault.AUTHOR_FORK else {}
+            self._log.error(event, accused=found.accused, fault=found.fault.value, epoch=found.epoch, **note)
         if self.author is not None and self._nursery is not None:
             self._nursery.start_soon(self._submit_evidence, evidence)
 

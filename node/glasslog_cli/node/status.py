@@ -9,6 +9,7 @@ from typing import Annotated, Any
 
 import typer
 
+from glasslog.consensus.equivocation_evidence import add_caveat
 from glasslog_cli.node.client import NodeClient, ask_status, connect
 from glasslog_cli.options import ConfigOption, JsonFlag, OptionalConfig, UrlOption
 from glasslog_cli.output import print_json, print_line, print_lines
@@ -226,7 +227,10 @@ def describe_status(status: dict[str, Any]) -> list[str]:
         f"root {status['root']}",
         *_describe_disk(status),
         *(
-            f"{evidence['accused']} broke the rules: {evidence['fault']}, proved by its own signatures"
+            add_caveat(
+                f"{evidence['accused']} broke the rules: {evidence['fault']}, proved by its own signatures",
+                evidence["fault"],
+            )
             for evidence in status.get("evidence", ())
         ),
         f"{connected} of {len(peers)} peers connected" if peers else "no peers",

@@ -27,7 +27,7 @@ from glasslog.audit.published_checkpoint import CheckpointCheck
 from glasslog.audit.reconfigurations import ProposalChain, check_epochs
 from glasslog.audit.report import FindingKind, ProvenEquivocation, Report
 from glasslog.audit.tile_check import Tree
-from glasslog.consensus.equivocation_evidence import decode_evidence
+from glasslog.consensus.equivocation_evidence import add_caveat, decode_evidence
 from glasslog.crypto.tiles import join_entries
 from glasslog.encoding.statement import decode_statement
 from glasslog.errors import ProtocolError
@@ -245,7 +245,8 @@ def _check_entered_evidence(report: Report, walk: LeafScan) -> None:
             report.notices.append(f"leaf {index}: logged as evidence, but proves no misbehaviour: {error}")
         else:
             report.convicted.append(ProvenEquivocation(index, evidence.accused, evidence.fault.value))
-            report.notices.append(f"leaf {index}: evidence proves {evidence.fault.value} by {evidence.accused}")
+            notice = f"leaf {index}: evidence proves {evidence.fault.value} by {evidence.accused}"
+            report.notices.append(add_caveat(notice, evidence.fault.value))
     if walk.evidence_left:
         fact = f"{walk.evidence_left} more evidence entries were not checked: the limit is {EVIDENCE_MAX} per author"
         report.notices.append(fact)

@@ -19,6 +19,7 @@ from glasslog.ledger.membership import Membership
 from glasslog.limits import HEADER_LEAF_BYTES_MAX, LEAF_BYTES_MAX
 
 EVIDENCE_DOMAIN = "glasslog/evidence/v1"
+FORK_CAVEAT = "an honest author that lost its disk can also reuse a block number"  # I7
 
 
 class Fault(Enum):
@@ -43,6 +44,11 @@ class Evidence:
     def encode(self) -> bytes:
         """Return the canonical bytes that enter the ledger."""
         return codec.encode([EVIDENCE_DOMAIN, self.fault.value, self.epoch, self.accused, self.first, self.second])
+
+
+def add_caveat(accusation: str, fault: str) -> str:
+    """Return an accusation for display, with the fault's innocent explanation if it has one."""
+    return f"{accusation}; {FORK_CAVEAT}" if fault == Fault.AUTHOR_FORK.value else accusation
 
 
 def decode_evidence(data: bytes) -> Evidence:

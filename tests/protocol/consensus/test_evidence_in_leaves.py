@@ -128,7 +128,9 @@ def test_leaves_alone_convict_the_guilty_and_nobody_else(case: Case) -> None:
     assert not report.findings.kept  # a false accusation is a statement like any other
     (notice,) = (notice for notice in report.notices if notice.startswith(f"leaf {leaf}: "))
     if case.convicts:
-        assert notice == f"leaf {leaf}: evidence proves {case.fault.value} by {case.accused}"
+        accusation, _, caveat = notice.partition("; ")
+        assert accusation == f"leaf {leaf}: evidence proves {case.fault.value} by {case.accused}"
+        assert ("lost its disk" in caveat) == (case.fault.value == "author-fork")
     else:
         assert "proves no misbehaviour" in notice
 

@@ -15,6 +15,7 @@ from glasslog.audit import Comparison, Relation
 from glasslog.audit.author_forks import AUTHOR_FORK
 from glasslog.audit.fork_proof import TWO_ROOTS, Culprit
 from glasslog.audit.log_fork_detection import collect_culprits
+from glasslog.consensus.equivocation_evidence import FORK_CAVEAT
 from glasslog.ledger.independence import name_jurisdiction
 from glasslog.text.plurals import count_of
 from glasslog_api.fork_detection import EVIDENCE_LIMIT, run_comparison, write_evidence
@@ -117,6 +118,8 @@ def describe_comparisons(comparisons: Sequence[Comparison]) -> list[str]:
         least = max(comparison.least for comparison in comparisons)
         share = f"; two quorums share at least {least} (f + 1)" if least > 1 else ""
         lines.append(f"  shown        {count} signed both{share}. {EVIDENCE_LIMIT}")
+    if any(culprit.offence == AUTHOR_FORK for culprit in culprits):
+        lines.append(f"  note         {FORK_CAVEAT}")
     return lines
 
 

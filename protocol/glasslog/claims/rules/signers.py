@@ -26,6 +26,7 @@ from glasslog.claims.rules.rule_engine import (
     rule,
     undetermined,
 )
+from glasslog.consensus.equivocation_evidence import FORK_CAVEAT
 from glasslog.ledger.timestamps import format_timestamp
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.reconfiguration.epoch_history import EpochHistory
@@ -58,7 +59,7 @@ def author_fork(case: Case) -> Iterator[RuleInstance]:
         if culprit.offence == AUTHOR_FORK:
             forks.setdefault(culprit.name, ())
     for name, indices in forks.items():
-        yield failed(f"{name} signed two blocks with the same number", *indices)
+        yield failed(f"{name} signed two blocks with the same number; {FORK_CAVEAT}", *indices)
     if not forks and case.report.blocks:
         yield passed()
 
