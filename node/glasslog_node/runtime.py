@@ -55,18 +55,17 @@ from glasslog.encoding.statement import encode_statement
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.ledger.block_body import Block
 from glasslog.ledger.entry import Member
-from glasslog.ledger.membership import read_members
 from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog_host.errors import OperatingError, RequestError, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_node.effect_executor import Outbox
+from glasslog_node.network.next_keys import NextKeys
 from glasslog_node.network.rate_limit import PeerRateLimiter
 from glasslog_node.network.sync_server import ARCHIVE_SECONDS, SyncServer
 from glasslog_node.network.transport import (
     DuplicateReported,
     GossipReceived,
     MessageReceived,
-    NextKey,
     PeerConnected,
     PeerLost,
     Transport,
@@ -89,6 +88,7 @@ INDEX_LEAVES = 20_000  # per batch when idle: about a quarter of a second
 INDEX_LEAVES_BUSY = 1_000  # per batch under load, besides the new leaves
 BURST_LEAVES_PER_SECOND = 5_000  # well below a slow machine's burst, whose start must not count as steady load
 IDLE_MS = 3_000
+EXPIRY_SECONDS = 60.0  # between checks for the keys of expired reconfigurations
 RELEASE_SECONDS = 20.0
 DROPPED_SECONDS = 60.0  # between log lines about dropped messages
 
@@ -190,6 +190,7 @@ class Runtime:
         others = {member.name for member in membership.members} | {*transport.peers()}
         self._audiences = {Audience.MEMBERS: tuple(sorted(others - {name})), Audience.VALIDATORS: validators}
         self.outbox = Outbox(store, transport, self, self._audiences, metrics)
+        self._next_keys = NextKeys(transport, membership)
         self._sync_server = SyncServer(store, transport)
         self._rate_limiter = PeerRateLimiter()
         self._gossip_limiter = PeerRateLimiter()  # separate, because any member can replay another's gossip
@@ -224,6 +225,7 @@ class Runtime:
             nursery.start_soon(self._check_readers)
             nursery.start_soon(self._release_memory)
             nursery.start_soon(self._log_dropped)
+            nursery.start_soon(self._expire_keys)
             if self.index is not None:
                 nursery.start_soon(self._keep_index, self.index)
             if self.author is not None:
@@ -302,17 +304,13 @@ class Runtime:
                 event, fingerprint = "a stored reconfiguration is invalid", approved.terms.digest.hex()
                 self._log.warning(event, fingerprint=fingerprint, code=error.code, fact=error.fact)
                 return
-        self._admit_members(approved)
+        self._next_keys.add(approved, self.replica.clocks.common(now()))
         self.step(PeerMessage(self.name, approved))
 
-    def _admit_members(self, approved: ApprovedChange) -> None:
-        present = self.replica.membership
-        for member in read_members(approved.leaves, approved.terms.ends + 1):
-            kind = NextKey.ROTATED if present.member(member.name) else NextKey.NEWCOMER
-            if approved.terms.ends != present.epoch:
-                kind = NextKey.UNVERIFIED
-            if member.network_key is not None:
-                self.transport.admit(member.name, member.network_key, kind)
+    async def _expire_keys(self) -> None:
+        while True:
+            await trio.sleep(EXPIRY_SECONDS)
+            self._next_keys.expire(self.replica.clocks.common(now()))
 
     async def _keep_time(self) -> None:
         pacer = ValidationPacer(self.replica)
@@ -530,7 +528,7 @@ class Runtime:
         """Store an approved reconfiguration, and accept links from its members (RC2)."""
         self._log.info("a reconfiguration is approved", fingerprint=approved.terms.digest.hex())
         self.save_change(approved)
-        self._admit_members(approved)
+        self._next_keys.add(approved, self.replica.clocks.common(now()))
 
     def sign_readiness(self, request: SignReadiness) -> None:
         """Sign a readiness statement if this node has all of its next keys. Otherwise log the reason, once (RC3)."""

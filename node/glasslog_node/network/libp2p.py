@@ -160,12 +160,14 @@ class Libp2pTransport(Transport):
         self._send_event, self._events = trio.open_memory_channel[TransportEvent](events_max)
         self._peers = {member: _Peer(member, address, ()) for member, address in members.items() if member != name}
         self._by_id: dict[ID, _Peer] = {}
+        self._fixed: set[ID] = set()  # from the log or the configuration, so ``admit`` cannot give them another name
         for peer in list(self._peers.values()):
             keys, former = (peer.address.public_key, *peer.address.other_keys), peer.address.former_key
             peer.peer_ids = tuple(peer_id_of(key) for key in keys if key != former)
             self._by_id |= dict.fromkeys(peer.peer_ids, peer)
             if former is not None:
-                self.admit(peer.name, former, NextKey.ROTATED)
+                self.admit(peer.name, former, NextKey.EXPIRED)
+        self._fixed.update(self._by_id)
         self._unflushed: set[Link] = set()
         self._host: MemberHost | None = None
         self._gossip: Gossip | None = None
@@ -221,15 +223,25 @@ class Libp2pTransport(Transport):
         peer_id, is_verified = peer_id_of(key), kind is not NextKey.UNVERIFIED
         if name == self.name or (not is_verified and (name not in self._peers or peer_id in self._by_id)):
             return
-        if self._accepts(peer_id) and (kind is not NextKey.NEWCOMER or self._by_id[peer_id].name != name):
+        before = self._by_id.get(peer_id)
+        if peer_id in self._fixed and (kind is not NextKey.NEWCOMER or before is None or before.name != name):
             return
         peer = self._peers.setdefault(name, _Peer(name, PeerAddress(key), ()))
-        if kind is not NextKey.NEWCOMER:
+        if kind in (NextKey.EXPIRED, NextKey.UNVERIFIED):
             alias = f"{name}#{sha256(key).hexdigest()[:16]}"
             peer = self._peers.setdefault(alias, _Peer(alias, PeerAddress(key), (), alias_of=peer))
             peer.may_dial_us = is_verified
-        peer.peer_ids = tuple(dict.fromkeys((peer_id, *peer.peer_ids)))
-        self._by_id[peer_id] = peer
+        if before is not None and before is not peer:
+            self._withdraw(peer_id, "its key now has another name")
+        ids = (peer_id, *peer.peer_ids) if kind is NextKey.NEWCOMER else (*peer.peer_ids, peer_id)
+        peer.peer_ids, self._by_id[peer_id] = tuple(dict.fromkeys(ids)), peer
+
+    def _withdraw(self, peer_id: ID, reason: str) -> None:
+        """Take a key from its peer, and close the link that uses it."""
+        peer = self._by_id.pop(peer_id)
+        peer.peer_ids = tuple(other for other in peer.peer_ids if other != peer_id)
+        if peer.session is not None and peer.session.connection.peer_id == peer_id:
+            peer.session.end(reason)
 
     def _accepts(self, peer_id: ID) -> bool:
         """Return whether this key may connect to this node and sign gossip."""
@@ -311,14 +323,12 @@ class Libp2pTransport(Transport):
 
         key = peer.address.former_key
         if key is not None and (alias := self._by_id.get(former := peer_id_of(key))) and alias.alias_of is peer:
-            del self._by_id[former]
-            if alias.session is not None:
-                alias.session.end("its key was replaced")
+            self._withdraw(former, "its key was replaced")
             await trio.to_thread.run_sync(self._keep_retired, key, abandon_on_cancel=True)
 
     async def _run_session(self, peer: _Peer, session: _Session) -> None:
         """Run a new session with a member until it ends, replacing an existing session unless that has priority."""
-        while (other := peer.session) is not None:
+        while (other := peer.session) is not None and session.connection.peer_id in peer.peer_ids:
             if session.hello.run != other.hello.run:
                 is_renewed = session.connection.peer_id == peer.peer_ids[0] != other.connection.peer_id
                 if not is_renewed and await self._is_alive(
@@ -330,7 +340,7 @@ class Libp2pTransport(Transport):
                 return
             other.end("replaced by a newer connection")
             await other.over.wait()
-        if self._by_id.get(session.connection.peer_id) is not peer:  # retired while it waited
+        if session.connection.peer_id not in peer.peer_ids:  # retired while it waited
             return
         peer.session, peer.last_hello = session, session.hello
         try:

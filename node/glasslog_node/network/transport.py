@@ -60,7 +60,8 @@ class NextKey(Enum):
     """
 
     NEWCOMER = auto()  # approved, for a name that is not a member yet: accepted under that name
-    ROTATED = auto()  # approved, for a current member: accepted under an alias
+    ROTATED = auto()  # approved, for a current member: accepted under its name, but the current key has priority
+    EXPIRED = auto()  # approved, but expired or replaced since: accepted under an alias
     UNVERIFIED = auto()  # only dialled, at the name's configured address, and under an alias
 
 

@@ -1,4 +1,4 @@
-"""A network key from a reconfiguration, or one that was replaced, never speaks as a current member (Y13, RC2)."""
+"""An unverified, expired or replaced network key never speaks as a member (Y13, RC2)."""
 
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -11,7 +11,7 @@ from glasslog.reconfiguration.approvals import ChangeTerms
 from glasslog_host.keys.key_files import Purpose
 from glasslog_host.node_address import split_address
 from glasslog_node.network.libp2p import Libp2pTransport
-from glasslog_node.network.transport import Endpoint, MessageReceived, PeerAddress, PeerConnected
+from glasslog_node.network.transport import Endpoint, MessageReceived, PeerAddress, PeerConnected, PeerLost
 from glasslog_node.operations.telemetry import Metrics
 from glasslog_node.startup import assemble, make_transport, read_seed
 from glasslog_store.store import Store
@@ -71,7 +71,7 @@ def scene(tmp_path):
 
 @pytest.fixture
 def approved(monkeypatch):
-    monkeypatch.setattr("glasslog_node.runtime.check_approved", lambda *_: None, raising=False)
+    monkeypatch.setattr("glasslog_node.runtime.check_approved", lambda *_: None)
 
 
 @pytest.mark.parametrize("ends", [1, 99], ids=["its epoch has come", "later epoch"])
@@ -99,13 +99,13 @@ def test_node_that_is_epochs_behind_reaches_a_rotated_key_under_an_alias(scene):
 
 @pytest.mark.usefixtures("approved")
 @pytest.mark.parametrize("expires", [1, 1 << 50], ids=["expired", "pending"])
-def test_approved_next_key_neither_speaks_as_the_member_nor_displaces_it(scene, expires):
+def test_approved_next_key_speaks_as_the_member_only_while_pending_and_never_keeps_it_out(scene, expires):
     async def test():
         name = scene.other.name
         seed = read_seed(scene.other.config, Purpose.NETWORK, scene.present.member(name).network_key)
         holder = scene.make_peer(name, seed_of("next"))
         async with scene.start(scene.make_change(1, name, "next", expires)) as runtime, running(holder):
-            assert await scene.identify(runtime, holder, 7) != name
+            assert (await scene.identify(runtime, holder, 7) == name) == (expires > 1)
             async with running(member := scene.make_peer(name, seed)):
                 assert await scene.identify(runtime, member, 8) == name
 
@@ -113,16 +113,31 @@ def test_approved_next_key_neither_speaks_as_the_member_nor_displaces_it(scene, 
 
 
 @pytest.mark.usefixtures("approved")
-def test_key_of_an_expired_reconfiguration_does_not_keep_a_newcomer_out(scene):
+def test_key_of_an_abandoned_reconfiguration_does_not_keep_a_newcomer_out(scene):
     async def test():
         name = "institute-df.example"
-        changes = scene.make_change(1, name, "abandoned", expires=1), scene.make_change(1, name, "next")
+        changes = scene.make_change(1, name, "abandoned", expires=1 << 49), scene.make_change(1, name, "next")
         async with scene.start(*changes) as runtime, running(old := scene.make_peer(name, seed_of("abandoned"))):
             await next_event(old, PeerConnected)
             async with running(new := scene.make_peer(name, seed_of("next"))):
                 await until(lambda: new.links or new.peers()[scene.node.name].last_error, "it has dialled")
                 assert new.links
                 assert await scene.identify(runtime, new, 7) == name
+
+    run(test)
+
+
+@pytest.mark.usefixtures("approved")
+def test_link_loses_the_members_name_when_its_reconfiguration_expires(scene, monkeypatch):
+    monkeypatch.setattr("glasslog_node.runtime.EXPIRY_SECONDS", 0.05)
+
+    async def test():
+        holder = scene.make_peer(scene.other.name, seed_of("next"))
+        async with scene.start(scene.make_change(1, holder.name, "next")) as runtime, running(holder):
+            assert await scene.identify(runtime, holder, 7) == holder.name
+            monkeypatch.setattr("glasslog.consensus.peer_state.Clocks.common", lambda *_: 1 << 50)
+            await next_event(holder, PeerLost)
+            assert await scene.identify(runtime, holder, 8) != holder.name
 
     run(test)
 
