@@ -335,22 +335,25 @@ class Gossip:
             await stack.enter_async_context(background_trio_service(pubsub))
             await stack.enter_async_context(background_trio_service(router))
             async with trio.open_nursery() as nursery:
-                pubsub.set_topic_validator(self._topic, self._validate, False)
+                pubsub.set_topic_validator(self._topic, self._admit, False)
                 nursery.start_soon(self._listen, await pubsub.subscribe(self._topic), deliver)
                 nursery.start_soon(self._publish, pubsub)
                 for connection in self._host.established():
                     nursery.start_soon(pubsub.ensure_peer_stream, connection.peer_id)
 
     def _validate(self, _forwarder: ID, message: rpc_pb2.Message) -> bool:
-        """Return whether to deliver, remember and forward a message whose signature is valid."""
-        origin, data = ID(message.from_id), message.data
-        if len(data) > BATCH_BYTES_MAX or len(message.topicIDs) != 1 or not self._admits(origin):
+        return len(message.data) <= BATCH_BYTES_MAX and len(message.topicIDs) == 1 and self._admits(ID(message.from_id))
+
+    def _admit(self, forwarder: ID, message: rpc_pb2.Message) -> bool:
+        """Charge the origin of a correctly signed message; return whether to deliver, remember and forward it."""
+        if not self._validate(forwarder, message):
             return False
         try:
-            payloads = sum(1 for _ in split_payloads(data))
+            payloads = sum(1 for _ in split_payloads(message.data))
         except DecodeError:
             return False
-        return self._budgets[origin].take(1 + message.ByteSize() // 4_096 + payloads / 8, trio.current_time())
+        cost = 1 + message.ByteSize() // 4_096 + payloads / 8
+        return self._budgets[ID(message.from_id)].take(cost, trio.current_time())
 
     async def _listen(self, subscription: ISubscriptionAPI, deliver: Deliver) -> None:
         while True:
