@@ -16,9 +16,9 @@ from glasslog_node.network.sync_server import send_message
 VICTIM, views = Path("victim"), []
 
 
-async def repeat(transport, header):
+async def repeat(transport, peer, header):
     while True:
-        send_message(transport, [VICTIM.read_text()], m.BlockBody(header, b""))
+        send_message(transport, [peer], m.BlockBody(header, b""))
         transport.flush()
         await trio.sleep(0.1)
 
@@ -31,7 +31,7 @@ def send_selectively(transport, peers, message):
                 return
         if isinstance(message, m.BlockBody):
             if not views:
-                trio.lowlevel.spawn_system_task(repeat, transport, message.header)
+                trio.lowlevel.spawn_system_task(repeat, transport, VICTIM.read_text(), message.header)
             peers = [peer for peer in peers if peer != VICTIM.read_text()]
     send_message(transport, peers, message)
 
