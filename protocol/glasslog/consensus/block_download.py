@@ -136,8 +136,10 @@ class BlockDownload:
         if request is None:
             return
         size = min(range_.leaves * self._leaf_bytes, (range_.last.seq - range_.first_seq + 1) * BLOCK_BYTES_MAX)
-        sources = self._list_sources(range_)
-        self._r.requests.want((BLOCKS, range_.last), request, sources, size=size, is_proven=True, is_bulk=True)
+        sources, piece = self._list_sources(range_), self._r.block_bytes_max(request.author)
+        self._r.requests.want(
+            (BLOCKS, range_.last), request, sources, size=size, piece=piece, is_proven=True, is_bulk=True
+        )
 
     def _merge(self, waiting: list[_Range], peer: str, window: float) -> _Range:
         """Remove an author's next heights from ``waiting``, as one range that fills a part of the peer's window."""

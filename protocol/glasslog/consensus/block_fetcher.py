@@ -16,7 +16,7 @@ from glasslog.consensus.replica_state import ReplicaState
 from glasslog.consensus.request_scheduler import Key
 from glasslog.ledger.block import Ref
 from glasslog.ledger.block_body import Block
-from glasslog.limits import BLOCK_BYTES_MAX, PENDING_BLOCKS_PER_AUTHOR_MAX
+from glasslog.limits import PENDING_BLOCKS_PER_AUTHOR_MAX
 
 
 class _Arrival(NamedTuple):
@@ -35,6 +35,7 @@ class BlockFetcher:
         self._announced: dict[str, Ref] = {}  # by author: the last block that the author itself offered
         self._arrivals: dict[str, _Arrival] = {}  # by author
         self._block_bytes: dict[str, int] = {}  # by author: the size of its last block
+        self._offered_at: dict[str, dict[str, int]] = {}  # by author and peer: since when its offer is missing
         self._covered: dict[str, int] = {}  # by author: blocks up to this number are declared as proven
 
     def announced(self, ref: Ref) -> bool:
@@ -72,11 +73,11 @@ class BlockFetcher:
                 for ref in proposal.advance:
                     self._want_proposed(ref, proposal, is_certified=is_certified)
         if r.index is not None:
-            for author in sorted({*r.block_pool.authors(), *self._announced}):
-                self._want_offered(author, named)
+            authors = sorted({*r.block_pool.authors(), *self._announced})
+            self._offered_at = {author: self._want_offered(author, named) for author in authors}
         for index, own in () if r.recovery is None else r.recovery.tips.items():
             if own is not None and (request := self._missing(own)) is not None:  # needed before it continues (A10)
-                r.requests.want((BLOCKS, own), request, [r.validator_name(index)], is_proven=True)
+                self._want((BLOCKS, own), request, [r.validator_name(index), *self._list_offers(own.author)])
 
     def _list_needed_proposals(self) -> list[tuple[Proposal, bool]]:
         """Return the final, notarized and current proposals, oldest first, and whether a quorum stands behind each."""
@@ -107,9 +108,10 @@ class BlockFetcher:
             return
         delay = timing.fetch_grace
         if not r.block_pool.is_penalised(ref.author, r.now.mono):
-            delay = max(delay, min(self._wait_for_author(key, request, timing.flow), timing.fetch))
+            flowing = self._find_end_of_flow(request, timing.flow) - r.requests.missing_since(key)
+            delay = max(delay, min(flowing, timing.fetch))
         holders = self._list_holders(ref, proposal, is_certified=is_certified)
-        r.requests.want(key, request, holders, size=self._estimate(request), delay=delay, is_proven=is_certified)
+        self._want(key, request, holders, delay=delay, is_proven=is_certified)
         if is_certified:
             self._covered[ref.author] = ref.seq
 
@@ -137,8 +139,11 @@ class BlockFetcher:
             offers.setdefault(author, self._announced[author])
         return offers
 
-    def _want_offered(self, author: str, named: set[Ref]) -> None:
-        """Declare an author's offered blocks as one request, which each peer gets for the chain that it offers."""
+    def _want_offered(self, author: str, named: set[Ref]) -> dict[str, int]:
+        """Declare an author's offered blocks as one request, which each peer gets for the chain that it offers.
+
+        Return, by peer, since when its offer is missing.
+        """
         r, timing, key = self._r, self._r.config.timing, (BLOCKS, author)
         if author in self._announced and self._announced[author].seq <= r.branches.tip(author).seq:
             del self._announced[author]
@@ -150,21 +155,27 @@ class BlockFetcher:
                 requests[peer] = request
         is_overdue = len(requests) > r.membership.faults or author in requests or author not in r.connected
         grace = timing.have_wait if is_overdue else timing.fetch  # one validator may merely be nearer to the author
+        since = {peer: self._offered_at.get(author, {}).get(peer, r.now.mono) for peer in requests}
         for peer, request in requests.items():
-            delay = max(grace, self._wait_for_author(key, request, timing.have_flow))
-            r.requests.want(key, request, [peer], size=self._estimate(request), delay=delay)
+            due = max(since[peer] + grace, self._find_end_of_flow(request, timing.have_flow))
+            if r.now.mono < due:
+                r.wake_at(due)
+            else:
+                self._want(key, request, [peer])
+        return since
 
-    def _wait_for_author(self, key: Key, request: BlockRequest, flow: int) -> int:
-        """Return how long to delay a request while the author's earlier blocks arrive, at most *flow* ms apart.
+    def _find_end_of_flow(self, request: BlockRequest, flow: int) -> int:
+        """Return until when the blocks count as in flight, because the author's earlier ones came within *flow* ms.
 
         Bodies are large, so under load a duplicate costs more than waiting.
         """
         last = self._arrivals.get(request.author)
-        if last is None or last.seq >= request.first_seq:
-            return 0
-        return last.at + flow - self._r.requests.missing_since(key)
+        return 0 if last is None or last.seq >= request.first_seq else last.at + flow
 
-    def _estimate(self, request: BlockRequest) -> int:
-        """Return a response's expected bytes. The cap keeps a faulty author or leader from buying a long deadline."""
-        blocks = request.last_seq - request.first_seq + 1
-        return min(blocks * self._block_bytes.get(request.author, 0), BLOCK_BYTES_MAX)
+    def _want(
+        self, key: Key, request: BlockRequest, sources: list[str], *, delay: int = 0, is_proven: bool = False
+    ) -> None:
+        """Declare missing blocks. Their estimated size is capped, so that no faulty member can buy a long deadline."""
+        blocks, piece = request.last_seq - request.first_seq + 1, self._r.block_bytes_max(request.author)
+        size = min(blocks * self._block_bytes.get(request.author, 0), piece)
+        self._r.requests.want(key, request, sources, size=size, piece=piece, delay=delay, is_proven=is_proven)

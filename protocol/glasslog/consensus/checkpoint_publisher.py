@@ -130,7 +130,7 @@ class TransitionCheckpoints:
         for by, side in self._sides.items():
             for voter, line in side.pool.get(self.size, {}).items():
                 name = side.membership.validators[voter].name
-                if name == self._r.config.name or self._r.membership.member(name) is None:
+                if line.log and (name == self._r.config.name or self._r.membership.member(name) is None):
                     found.append(replace(line, epoch=by))  # one parsed from a signed checkpoint has no epoch
         return found
 
@@ -157,7 +157,7 @@ class CheckpointPublisher:
         self._cosigned_at: int | None = None
         self._opens = handover.size > 0  # the epoch's starting size is yet to be cosigned
         self._is_held_back = False  # a larger size waits for the opening checkpoint
-        self._reported: dict[str, int] = {}  # by peer: its first published size beyond the local one
+        self._reported: dict[str, tuple[int, int]] = {}  # by peer: its first larger published size, and when it came
         self._republish_at: int | None = None  # when batched late cosignatures are due
         self._spare: dict[int, Cosignature] = {}  # by validator: unverified cosignatures beyond a quorum
         self.deferred = DeferredCosignatures(replica.config.timing)
@@ -292,10 +292,10 @@ class CheckpointPublisher:
         if status.clock is None:
             self.answer(peer, status.published)
             return False
-        own, known = r.publication.published_size, self._reported.get(peer, 0)
+        own, (known, _) = r.publication.published_size, self._reported.get(peer, (0, 0))
         if status.published <= own or own < known <= status.published:
             return False
-        self._reported[peer] = status.published
+        self._reported[peer] = status.published, r.now.mono
         return True
 
     def answer(self, peer: str, size: int) -> None:
@@ -307,14 +307,13 @@ class CheckpointPublisher:
     def want_missed(self) -> None:
         """Declare a checkpoint of an executed size as missing, if peers have it and its cosignatures are late (W6)."""
         r, own = self._r, self._r.publication.published_size
-        self._reported = {peer: size for peer, size in self._reported.items() if size > own}
-        sources = sorted(peer for peer, size in self._reported.items() if size <= r.branches.state.size)
-        if not sources:
-            return
-        key, delay = ("checkpoint", own), r.config.timing.delay
-        if self._defers:
-            delay += self.deferred.until - r.requests.missing_since(key)
-        r.requests.want(key, NoteRequest(own), sources, delay=delay)
+        self._reported = {peer: (size, at) for peer, (size, at) in self._reported.items() if size > own}
+        for peer, (size, at) in sorted(self._reported.items()):
+            due = at + r.config.timing.delay + (r.config.timing.gather if self._defers else 0)
+            if r.now.mono < due:
+                r.wake_at(due)
+            elif size <= r.branches.state.size:
+                r.requests.want(("checkpoint",), NoteRequest(own), [peer])
 
     def publish(self) -> None:
         """Publish the largest size that a quorum has cosigned, and add late cosignatures after a short delay."""

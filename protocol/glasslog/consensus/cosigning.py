@@ -13,7 +13,7 @@ from glasslog.crypto.checkpoint import Checkpoint, Cosigner, check_line, cosigna
 from glasslog.crypto.signed_note import NOTE_LINES_MAX, TIME_BYTES, Note, NoteLine
 from glasslog.errors import ProofError, SignatureError
 from glasslog.ledger.entry import Member
-from glasslog.ledger.membership import Membership
+from glasslog.ledger.membership import Membership, quorum_size
 from glasslog.limits import CLOCK_SKEW_MS_MAX
 
 HELD_SIZES_MAX = 4_096  # recent sizes whose roots are kept, to check slower or faster peers' cosignatures
@@ -56,8 +56,15 @@ class Cosigners:
     def verify(self, cosignature: Cosignature) -> bool:
         """Return whether all three signatures are this validator's on this checkpoint."""
         text = Checkpoint(self.origin, cosignature.size, cosignature.root).text
-        lines = zip(self.keys[cosignature.voter], self._lines(cosignature), strict=True)
-        return all(check_line(key, text, line.signature) for key, line in lines)
+        pairs = list(zip(self.keys[cosignature.voter], self._lines(cosignature), strict=True))
+        if self._omits_log_signatures and not cosignature.log:
+            del pairs[0]
+        return all(check_line(key, text, line.signature) for key, line in pairs)
+
+    @property
+    def _omits_log_signatures(self) -> bool:
+        """Whether a quorum is so large that a checkpoint has room for only one validator's log signature."""
+        return quorum_size(len(self.validators)) > WHOLE_MAX
 
     def _lines(self, cosignature: Cosignature) -> tuple[NoteLine, ...]:
         return cosignature_lines(
@@ -70,12 +77,15 @@ class Cosigners:
 
     def make_note(self, size: int, root: bytes, cosignatures: Sequence[Cosignature]) -> bytes:
         """Return the signed checkpoint with these cosignatures, in the order given."""
-        voters = [cosignature.voter for cosignature in cosignatures]
-        own = voters.index(self.own) if self.own in voters else 0
-        return format_checkpoint(Checkpoint(self.origin, size, root), list(map(self._lines, cosignatures)), own=own)
+        places = {cosignature.voter: place for place, cosignature in enumerate(cosignatures) if cosignature.log}
+        own = min(places.values(), default=0) if self.own is None or self.own not in places else places[self.own]
+        groups = [[line for line in self._lines(cosignature) if line.signature] for cosignature in cosignatures]
+        return format_checkpoint(Checkpoint(self.origin, size, root), groups, own=own)
 
     def read_note(self, data: bytes) -> list[Cosignature]:
         """Return a signed checkpoint's cosignatures that have all three of a validator's signatures, unverified.
+
+        In a network whose checkpoints omit log signatures, ``log`` can be empty.
 
         Raises:
             DecodeError: The data is not a signed checkpoint.
@@ -91,6 +101,8 @@ class Cosigners:
         found: list[Cosignature] = []
         for voter, keys in enumerate(self.keys):
             log, ed25519, mldsa44 = (by_key.get((key.name, key.key_id)) for key in keys)
+            if log is None and self._omits_log_signatures:
+                log = b""
             if log is None or ed25519 is None or mldsa44 is None or ed25519[:TIME_BYTES] != mldsa44[:TIME_BYTES]:
                 continue
             time = int.from_bytes(ed25519[:TIME_BYTES], "big")
@@ -190,7 +202,7 @@ class CosignaturePool:
             return False
         known = self.pool.get(size, {}).get(voter)
         if known is not None and known.time >= cosignature.time and known.root == cosignature.root:
-            return False
+            return bool(cosignature.log) and not known.log
         ahead = sum(voter in by_voter for at, by_voter in self.pool.items() if at not in self.roots)
         return size in self.roots or ahead < AHEAD_MAX
 
@@ -204,6 +216,8 @@ class CosignaturePool:
             lines = self._choose(self.pool[size])
             if len(lines) < quorum or size not in self.roots or self._is_own_due(size, lines):
                 continue
+            if not any(line.log for line in lines.values()):
+                continue  # a peer has removed the only log signature from a large checkpoint
             if not self._is_better(size, lines) and not self._is_fuller(size, now, gather):
                 continue
             note = self.cosigners.make_note(size, self.roots[size], [lines[voter] for voter in sorted(lines)])
@@ -218,6 +232,8 @@ class CosignaturePool:
         """Return when late cosignatures will be added to the published checkpoint, or None if there are none (L15)."""
         size = self.published_size
         lines = self._choose(self.pool.get(size, {}))
+        if not any(line.log for line in lines.values()):
+            return None
         if size not in self.roots or len(lines) < self.membership.quorum or lines.keys() <= self._noted.keys():
             return None
         return self.republish_from(gather)

@@ -141,7 +141,7 @@ class PeerTracker:
         self.statuses.pop(peer, None)
 
     def may_answer_stale(self, peer: str, now: int) -> bool:
-        """Return whether to answer a peer's stale vote with the latest finalize certificate, which is rate-limited."""
+        """Return whether to answer a peer's stale vote or status with certificates, which is rate-limited."""
         if now < self._answered_stale.get(peer, 0):
             return False
         self._answered_stale[peer] = now + self.timing.fetch

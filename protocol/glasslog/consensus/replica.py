@@ -137,6 +137,7 @@ class Replica(ReplicaState):
         self._saved: set[bytes] = set(durable.proposals)
         self._resent_at = 0
         self._status_at = 0
+        self._greeted_in_epoch: set[str] = set()  # the peers whose present link has had a status of this epoch
         self._cosignature: Cosignature | None = None
         self.relay = Relay(self, durable.last_final.view)
         self.sync = SyncClient(self)
@@ -476,6 +477,7 @@ class Replica(ReplicaState):
 
     def _on_peer_down(self, peer: str) -> None:
         self.connected.discard(peer)
+        self._greeted_in_epoch.discard(peer)
         self.peers.lost(peer)
         self.requests.fail(peer, self.now.mono)
         index = self.membership.index_of(peer)
@@ -504,12 +506,17 @@ class Replica(ReplicaState):
             return is_news
         if index is not None:
             is_news |= self.rollback_detector.heard(index)
-        if epoch > 1 and (before is None or before.epoch != epoch):
+        if epoch > 1 and peer not in self._greeted_in_epoch:
+            self._greeted_in_epoch.add(peer)
             self._greet(peer)  # it ignored the earlier greeting, which was for another epoch (epochs.md, Y13)
         if status.finalized_view < self.relay.settled_view and self.finalize_certificate is not None:
             self.send(peer, self.finalize_certificate)
         is_news |= self.checkpoints.heard(peer, status)
-        if status.finalized_view == self.branches.last_final.view and status.view < self.view:
+        lacks_views = (
+            status.finalized_view == self.branches.last_final.view
+            and max(status.view, status.finalized_view + 1) < self.view
+        )
+        if lacks_views and self.peers.may_answer_stale(peer, self.now.mono):
             for round_ in self.tally.rounds.values():
                 for certificate in round_.certificates.values():
                     self.send(peer, certificate)

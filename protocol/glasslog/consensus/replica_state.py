@@ -35,7 +35,7 @@ from glasslog.consensus.vote_tally import Tally
 from glasslog.errors import AdmissionError
 from glasslog.ledger.block import Header, Ref
 from glasslog.ledger.ledger import HeightPlan, LedgerState
-from glasslog.limits import FORK_SIBLINGS_MAX
+from glasslog.limits import BLOCK_BYTES_MAX, FORK_SIBLINGS_MAX
 
 
 class ReplicaState(ABC):
@@ -136,6 +136,11 @@ class ReplicaState(ABC):
                 return None  # it is invalid
             last = Ref(last.author, request.last_seq - 1, queued.header.prev)
         return None
+
+    def block_bytes_max(self, author: str) -> int:
+        """Return the size of the largest block that an author's quota allows."""
+        member = self.membership.member(author)
+        return BLOCK_BYTES_MAX if member is None else min(member.quota_bytes, BLOCK_BYTES_MAX)
 
     def needs_name(self, ref: Ref) -> bool:
         """Return whether a block is accepted only if a proposal needs it (A9).

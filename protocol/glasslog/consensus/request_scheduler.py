@@ -4,7 +4,7 @@ In every step, the replica's components derive from verified state what is missi
 request is complete when it is no longer declared. No message can complete it in any other way.
 
 The next peer is asked once a request has taken much longer than that next peer would need. The deadline therefore does
-not depend on the peer that is being waited for, and a faulty peer gains no time by repeating or trickling data.
+not depend on the peer that is being waited for, which cannot postpone it by repeating or trickling data.
 """
 
 from __future__ import annotations
@@ -21,8 +21,8 @@ from glasslog.ledger.membership import Membership
 
 SLACK = 4  # a response is late after this many times its expected duration
 PATIENCE_MS_MAX = 120_000
-BULK_PATIENCE_MS_MIN = 5_000  # the size of a range is an estimate, and a second copy from the same peer is costly
 DOUBLINGS_MAX = 3  # of the wait before a request is repeated to the same peer
+FAILURES_MAX = 3  # that count against a peer, so that a past outage cannot outweigh another peer's present faults
 FORGOTTEN_MS = 30_000  # failures and measurements expire after this
 # Rates are in bytes per ms. An unmeasured peer gets as much work and time as a link of 1 Mbit/s needs. As a
 # replacement for a late peer it counts as 20 Mbit/s, because only asking it shows whether the local link is slow.
@@ -56,6 +56,7 @@ class _Need:
     sources: dict[str, Message] = field(default_factory=dict[str, Message])
     for_others: Message | None = None  # the request for any other peer, if the data is proven to exist
     size: float = 0.0
+    piece: int = 0
     due: int = 0
     is_bulk: bool = False
     is_declared: bool = True
@@ -72,6 +73,7 @@ class _Link:
     rate: float = INITIAL_RATE
     is_saturated: bool = False  # otherwise the rate is only a lower bound
     measured_at: int = 0
+    paused_until: int = 0  # after an invalid response, or a faulty peer could have itself asked in a tight loop
     in_flight: dict[Key, _Need] = field(default_factory=dict[Key, _Need])  # as they were sent
 
     @property
@@ -87,6 +89,9 @@ class _Record:
     failed_at: int = 0
     ms_per_byte: float = 0.0  # of its last response; an unmeasured peer counts as the fastest, so each is tried
     answered_at: int = 0
+
+    def add_failure(self, now: int) -> None:
+        self.failures, self.failed_at = min(self.failures + 1, FAILURES_MAX), now
 
 
 class RequestScheduler:
@@ -119,6 +124,7 @@ class RequestScheduler:
         sources: Iterable[str],
         *,
         size: float = 0.0,
+        piece: int = 0,
         delay: int = 0,
         is_proven: bool = False,
         is_bulk: bool = False,
@@ -130,6 +136,7 @@ class RequestScheduler:
             request: The message to send.
             sources: The peers that should have the data, in order of preference.
             size: The expected bytes of the response.
+            piece: The most bytes that one message of the response can have, if ``size`` is only an estimate.
             delay: The time, in ms since the data was first missing, during which it may still arrive unrequested.
             is_proven: The data is known to exist, so other peers are asked if the sources fail.
             is_bulk: The request is one of many, and waits for room in a peer's window.
@@ -139,7 +146,7 @@ class RequestScheduler:
             need = self._needs[key] = _Need(key, self._now, is_declared=False)
         if not need.is_declared:
             need.sources, need.for_others, need.size, need.due = {}, None, size, need.since + delay
-        need.is_declared, need.is_bulk = True, is_bulk
+        need.is_declared, need.piece, need.is_bulk = True, piece, is_bulk
         need.size, need.due = min(need.size, size), min(need.due, need.since + delay)
         for peer in sources:
             if peer in self._connected:
@@ -155,8 +162,8 @@ class RequestScheduler:
     def find_room(self, kind: str, request: Message, sources: Iterable[str]) -> tuple[str, float] | None:
         """Return the peer that would get a new bulk request at once, and the size of its window in bytes."""
         connected = {peer: request for peer in sources if peer in self._connected}
-        peer = self._choose(_Need((kind,), self._now, connected, request, is_bulk=True))
-        return None if peer is None else (peer, self._link(peer).rate * WINDOW_MS)
+        peers = self._list_candidates(_Need((kind,), self._now, connected, request, is_bulk=True))
+        return (peers[0], self._link(peers[0]).rate * WINDOW_MS) if peers else None
 
     # --- responses --------------------------------------------------------------------------------
 
@@ -183,21 +190,28 @@ class RequestScheduler:
                 queued.active_at = now
 
     def answered(self, peer: str, key: Key) -> None:
-        """Record that the bytes just received end a response. What is still missing is requested at once."""
+        """Record that the bytes just received end a response. What is still missing is requested at once.
+
+        A peer that delivered only a small part of a known size goes last, so that it cannot keep the request.
+        """
         need = self._needs[key]
         attempt, record = need.attempts[peer], self._record(peer, key[0])
         record.ms_per_byte = (self._now - attempt.asked_at + 1) / max(attempt.received, 1)
         record.answered_at = self._now
-        need.failures.pop(peer, None)
         for other in self._links[peer].in_flight.values() if need.is_bulk else ():
             if other.attempts[peer].asked_at >= attempt.asked_at:
                 other.attempts[peer].queued_behind += min(attempt.received, need.size)
+        if not need.piece and SLACK * attempt.received < need.size:
+            record.add_failure(self._now)
         self._settle(need, attempt.asked_at)
+        need.failures.clear()
 
     def fail(self, peer: str, now: int) -> None:
-        """Stop waiting for a peer that has disconnected or sent an invalid response."""
+        """Stop waiting for a peer that has disconnected or sent an invalid response, and ask it nothing for a while."""
         self._now = now
-        for kind in dict.fromkeys([key[0] for key in self._link(peer).in_flight]):
+        link = self._link(peer)
+        for kind in dict.fromkeys([key[0] for key in link.in_flight]):
+            link.paused_until = now + self._latency
             self._fail(peer, kind)
 
     def _settle(self, need: _Need, asked_at: int) -> None:
@@ -212,8 +226,8 @@ class RequestScheduler:
 
     def _fail(self, peer: str, kind: object) -> None:
         """Put a peer last for one kind of data, and release all such requests that wait for it."""
-        record, in_flight = self._record(peer, kind), self._links[peer].in_flight
-        record.failures, record.failed_at = record.failures + 1, self._now
+        in_flight = self._links[peer].in_flight
+        self._record(peer, kind).add_failure(self._now)
         self.failed[peer] += 1
         for key in [key for key in in_flight if key[0] == kind]:
             need = in_flight.pop(key)
@@ -248,10 +262,8 @@ class RequestScheduler:
                 attempt = need.attempts[peer]
                 is_unchanged = attempt.request == need.sources.get(peer, need.for_others)
                 backoff = 1 << min(need.failures.get(peer, 0), DOUBLINGS_MAX) if is_unchanged else 1
-                patience = min(self._allow(ahead / link.rate) * backoff, PATIENCE_MS_MAX)
-                if need.is_bulk:
-                    patience = max(patience, BULK_PATIENCE_MS_MIN)
-                expiries.append((peer, key, attempt.active_at + patience))
+                patience = max(self._allow(ahead / link.rate), self._latency + int(need.piece / link.rate))
+                expiries.append((peer, key, attempt.active_at + min(patience * backoff, PATIENCE_MS_MAX)))
         return expiries
 
     def _allow(self, expected_ms: float) -> int:
@@ -264,10 +276,13 @@ class RequestScheduler:
             return None
         if asked_at is not None and self._waits_until(asked_at + self._latency):
             return None
-        peer = self._choose(need)
-        if peer is None or (asked_at is not None and self._waits_until(asked_at + self._replacement_time(need, peer))):
+        peers = [] if self._is_behind_another(need) else self._list_candidates(need)
+        if asked_at is not None:
+            peers = [peer for peer in peers if not self._waits_until(asked_at + self._replacement_time(need, peer))]
+        if not peers:
             self.is_waiting = True
             return None
+        peer = peers[0]
         request, link = need.sources.get(peer, need.for_others), self._link(peer)
         assert request is not None, "other peers are chosen only for proven data"
         need.attempts[peer] = _Attempt(request, self._now, link.received, self._now)
@@ -276,13 +291,31 @@ class RequestScheduler:
         self._wake_at(self._now + self._latency)
         return Send(peer, request)
 
+    def _is_behind_another(self, need: _Need) -> bool:
+        """Return whether the awaited peer has to answer an earlier request of this kind first.
+
+        Only that request is copied to another peer. If the copy arrives first, the later requests are released too.
+        """
+        for other in self._links[need.awaited[-1]].in_flight.values() if need.awaited else ():
+            if other is need:
+                break
+            if other.key[0] == need.key[0] and other.for_others is not None:
+                return True
+        return False
+
     def _replacement_time(self, need: _Need, peer: str) -> int:
-        """Return how long the last request may take before this peer is asked. Copies in flight share a link."""
+        """Return how long the last request may take before this peer is asked.
+
+        Once an honest validator is among the awaited peers, a large response is probably late because the local link
+        is slow. Each further copy would slow it down more.
+        """
         link = self._link(peer)
         is_untested = not link.is_saturated and not _is_downloading(link)
         rate = max(link.rate, REPLACEMENT_RATE) if is_untested else link.rate
         ahead = link.queued + need.attempts[need.awaited[-1]].queued_behind
-        return self._allow((ahead + need.size * len(need.awaited)) / rate)
+        honest = sum(map(self._is_validator, need.awaited)) - self._membership.faults
+        factor = 1 + SLACK * max(honest, 0) ** 2 if need.piece else 1
+        return factor * self._allow((ahead + need.size) / rate)
 
     def _waits_until(self, mono: int) -> bool:
         if self._now < mono:
@@ -294,21 +327,29 @@ class RequestScheduler:
 
     # --- choosing a peer --------------------------------------------------------------------------
 
-    def _choose(self, need: _Need) -> str | None:
-        """Return the fastest of the most reliable peers that are not yet awaited, or None if they have no room."""
+    def _is_validator(self, peer: str) -> bool:
+        return self._membership.index_of(peer) is not None
+
+    def _list_candidates(self, need: _Need) -> list[str]:
+        """Return the most reliable peers that are not yet awaited and have room, fastest first."""
         peers = self._list_most_reliable(need)
         if not need.is_bulk:
-            return min(peers, key=lambda peer: self._record(peer, need.key[0]).ms_per_byte, default=None)
-        downloading = {peer for peer, link in self._links.items() if _is_downloading(link)}
-        has_free_place = len(downloading) < max(BULK_PEERS, self._membership.faults + 1)
+            return sorted(peers, key=lambda peer: self._record(peer, need.key[0]).ms_per_byte)
+        downloading = [peer for peer, link in self._links.items() if _is_downloading(link)]
+        places = max(BULK_PEERS, self._membership.faults + 1)
         waits: dict[str, float] = {}
         for peer in peers:
             link = self._link(peer)
             wait = link.queued / link.rate
-            has_room = wait < WINDOW_MS and len(link.in_flight) < WINDOW_REQUESTS
-            if has_room if peer in downloading else has_free_place:
+            if peer in downloading:
+                has_room = wait < WINDOW_MS and len(link.in_flight) < WINDOW_REQUESTS
+            elif self._is_validator(peer):
+                has_room = sum(map(self._is_validator, downloading)) < places  # labs cannot take its place
+            else:
+                has_room = len(downloading) < places
+            if has_room:
                 waits[peer] = wait
-        return min(waits, key=waits.__getitem__, default=None)
+        return sorted(waits, key=waits.__getitem__)
 
     def _list_most_reliable(self, need: _Need) -> list[str]:
         """Return the peers that have failed least, first at this request and then at others of its kind.
@@ -319,13 +360,13 @@ class RequestScheduler:
         peers = list(need.sources)
         if need.for_others is not None:
             peers += sorted(peer for peer in self._connected if peer not in need.sources)
-        validators = {peer for peer in peers if self._membership.index_of(peer) is not None}
+        validators = set(filter(self._is_validator, peers))
         has_honest_validator = len(validators.intersection(need.sources or peers)) > self._membership.faults
         shared_turns = sum(count for peer, count in need.failures.items() if peer not in validators)
         shared_turns += sum(peer not in validators for peer in need.awaited)
         ranks: dict[str, tuple[int, int, int, bool]] = {}
         for peer in peers:
-            if peer in need.awaited:
+            if peer in need.awaited or self._waits_until(self._link(peer).paused_until):
                 continue
             failures = need.failures.get(peer, 0)
             turns = (failures if peer in validators else shared_turns) + (peer not in need.sources)

@@ -108,7 +108,8 @@ class TransitionSync:
         scheme = self._r.config.cosigners.of_epoch(members)
         by_voter = {line.voter: line for line in scheme.read_note(note)}
         lines = [line for line in by_voter.values() if (line.size, line.root) == (start.size, start.root)]
-        if len(lines) < members.quorum or not all(scheme.verify(line) for line in lines):
+        is_complete = len(lines) >= members.quorum and any(line.log for line in lines)
+        if not is_complete or not all(scheme.verify(line) for line in lines):
             raise SignatureError("COSIGN-02", f"no quorum of epoch {by} cosigned this as the end of epoch {ended}")
         if ended == len(self._epochs) - 1:
             for line in lines:

@@ -100,3 +100,11 @@ def test_invalid_response_passes_the_request_on_at_once():
     client.scheduler.fail("v1", client.now)
     assert client.step(VALIDATORS) == ["v2"]
     assert client.scheduler.failed == {"v1": 1}
+
+
+def test_peer_that_sends_invalid_responses_is_not_asked_in_a_tight_loop():
+    client, asked = Client(), []
+    while client.now < 2_000:
+        asked += client.wait(10, ["v1"])
+        client.scheduler.fail("v1", client.now)
+    assert len(asked) == 3
