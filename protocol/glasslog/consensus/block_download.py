@@ -77,7 +77,10 @@ class BlockDownload:
             for ref, first in zip(proposal.advance, firsts, strict=True):
                 self._tips[ref.author] = ref.seq
                 range_ = _Range(first, ref, proposal.height, self._size, (ref.seq - first + 1) * block_leaves)
-                self._waiting.setdefault(ref.author, []).append(range_)
+                if ref.author not in self._waiting and self._r.requests.is_in_flight((BLOCKS, ref)):
+                    self._open.append(range_)  # it was requested while its view was current
+                else:
+                    self._waiting.setdefault(ref.author, []).append(range_)
             self.height, self._size = proposal.height, proposal.size
 
     def list_targets(self, ref: Ref) -> list[Ref]:

@@ -159,6 +159,10 @@ class RequestScheduler:
         need = self._needs.get(key)
         return self._now if need is None else need.since
 
+    def is_in_flight(self, key: Key) -> bool:
+        """Return whether a peer has been asked for this data, and has not failed yet."""
+        return key in self._needs and bool(self._needs[key].awaited)
+
     def find_room(self, kind: str, request: Message, sources: Iterable[str]) -> tuple[str, float] | None:
         """Return the peer that would get a new bulk request at once, and the size of its window in bytes."""
         connected = {peer: request for peer in sources if peer in self._connected}
@@ -278,6 +282,7 @@ class RequestScheduler:
             return None
         peers = [] if self._is_behind_another(need) else self._list_candidates(need)
         if asked_at is not None:
+            peers = [peer for peer in peers if not (need.piece and self._owes_block(peer))]
             peers = [peer for peer in peers if not self._waits_until(asked_at + self._replacement_time(need, peer))]
         if not peers:
             self.is_waiting = True
@@ -302,6 +307,11 @@ class RequestScheduler:
             if other.key[0] == need.key[0] and other.for_others is not None:
                 return True
         return False
+
+    def _owes_block(self, peer: str) -> bool:
+        """Return whether a peer is itself slow to deliver a proven block, so that it is no use as a replacement."""
+        owed = [need for need in self._link(peer).in_flight.values() if need.piece and need.for_others is not None]
+        return bool(owed) and self._now >= owed[0].attempts[peer].active_at + self._latency // 2
 
     def _replacement_time(self, need: _Need, peer: str) -> int:
         """Return how long the last request may take before this peer is asked.

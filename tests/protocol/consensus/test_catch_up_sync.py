@@ -12,6 +12,7 @@ from glasslog.consensus.effects import PeerDown, PeerMisbehaved, Send
 from glasslog.consensus.messages import (
     Announcement,
     Certificate,
+    EndingRun,
     FinalizedRun,
     Have,
     Proposal,
@@ -22,7 +23,7 @@ from glasslog.consensus.messages import (
 from glasslog.consensus.peer_state import PeerTracker
 from glasslog.errors import AdmissionError
 from glasslog.rule_versions import EpochRules, Rules
-from support.replica_harness import GENESIS_HASH, ONE, Bench, body, certify, own_kinds
+from support.replica_harness import GENESIS_HASH, ONE, TWO, Bench, body, certify, decide, own_kinds
 from system.simulation.suite import make_block
 
 TIMING = Timing()
@@ -123,3 +124,23 @@ def test_run_beyond_a_gap_is_not_kept():
     bench, proposals = Bench(), make_run(9).proposals[4:]
     bench.hear("lab", FinalizedRun(proposals, certify(18, VoteKind.FINALIZE, proposals[-1].digest)))
     assert (bench.replica.view, bench.replica.branches.proposals) == (19, {})
+
+
+def make_ending():
+    ahead, heights = Bench(), []
+    for view, block in enumerate((ONE, TWO), 1):
+        heights.append(ahead.proposal(view, block).proposal)
+        ahead.finalize(view, block)
+    return EndingRun(tuple(heights), decide(heights[-1].digest))
+
+
+def test_end_of_the_epoch_without_its_members_completes_no_request():
+    bench = Bench()
+    assert asked_for_runs(bench.hear("lab", status(50)) + bench.hear("v1", status(50))) == ["lab"]
+    assert asked_for_runs(bench.hear("lab", make_ending()) + bench.wait(1_000)) == ["v1"]
+
+
+def test_last_heights_of_an_epoch_are_executed_as_their_blocks_arrive():
+    bench = Bench()
+    bench.hear("v1", make_ending(), body(ONE))
+    assert bench.durable.last_final.height == 1

@@ -141,3 +141,4 @@ def test_peer_can_verify_the_checkpoint_of_a_large_network(count):
     ]
     note = scheme.make_note(checkpoint.size, checkpoint.root, lines)
     assert sum(map(scheme.verify, scheme.read_note(note))) >= quorum
+    assert scheme.make_note(checkpoint.size, checkpoint.root, scheme.read_note(note)) == note

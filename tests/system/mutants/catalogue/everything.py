@@ -7,6 +7,7 @@ from system.mutants.catalogue import (
     durability,
     epochs,
     evidence,
+    faulty_members,
     online,
     publication,
     recovery,
@@ -25,6 +26,7 @@ AREAS: dict[str, tuple[Mutant, ...]] = {
     "publication": publication.MUTANTS,
     "epochs": epochs.MUTANTS,
     "online": online.MUTANTS,
+    "faulty members": faulty_members.MUTANTS,
     "validation": validation.MUTANTS,
     "transitions": transitions.MUTANTS,
 }
