@@ -108,3 +108,11 @@ def test_peer_that_sends_invalid_responses_is_not_asked_in_a_tight_loop():
         asked += client.wait(10, ["v1"])
         client.scheduler.fail("v1", client.now)
     assert len(asked) == 3
+
+
+def test_labs_do_not_take_the_validators_places_in_a_download():
+    scheduler = Client().scheduler
+    for lab in LABS:
+        scheduler.want(("blocks", lab), RunRequest(1), [lab], size=MEGABYTE, is_bulk=True)
+    scheduler.want(("blocks", "v1"), RunRequest(1), ["v1"], size=MEGABYTE, is_bulk=True)
+    assert [send.peer for send in scheduler.send_due()] == [*LABS[:4], "v1"]

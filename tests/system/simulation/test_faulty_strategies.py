@@ -102,9 +102,12 @@ def record_blocks(network, receiver):
     return senders
 
 
-@pytest.mark.parametrize("slow", ["v3", "observer"])
-def test_node_with_slow_links_downloads_few_duplicates(slow):
-    """Nobody is faulty. Six blocks of 1 MB reach one node over links of 1 Mbit/s."""
+@pytest.mark.parametrize(("slow", "copies_max"), [("v3", 5), ("observer", 2)], ids=["validator", "observer"])
+def test_node_with_slow_links_downloads_few_duplicates(slow, copies_max):
+    """Nobody is faulty. Six blocks of 1 MB reach one node over links of 1 Mbit/s.
+
+    A validator gets more copies, because it cannot tell the slow link of their author from one that withholds them.
+    """
     network = SimulatedNetwork(observers=("observer",))
     network.bandwidth = lambda *ends: 125 if slow in ends else None
     network.run(500)
@@ -113,7 +116,7 @@ def test_node_with_slow_links_downloads_few_duplicates(slow):
         network.submit(entries=entries_of_50_kb(20))
     network.run(150_000)
     assert network.height(slow) == network.height("v0") > 0
-    assert len(copies) <= 3 * 6
+    assert len(copies) <= copies_max * 6
 
 
 def test_invented_have_does_not_cause_duplicate_downloads():

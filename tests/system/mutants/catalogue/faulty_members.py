@@ -144,7 +144,7 @@ MUTANTS = (
     _mutant(
         "lets labs take the validators' places in a download",
         "A22",
-        STRATEGIES + "labs_that_trickle_blocks_do_not_delay_catching_up",
+        SCHEDULER + "labs_do_not_take_the_validators_places_in_a_download",
         Edit("consensus/request_scheduler.py", "elif self._is_validator(peer):", "elif False:"),
     ),
     _mutant(
