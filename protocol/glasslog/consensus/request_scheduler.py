@@ -64,6 +64,11 @@ class _Need:
     awaited: list[str] = field(default_factory=list[str])  # the peers that have not failed yet, as they were asked
     failures: dict[str, int] = field(default_factory=dict[str, int])
 
+    def request_for(self, peer: str) -> Message:
+        request = self.sources.get(peer, self.for_others)
+        assert request is not None, "other peers are considered only for proven data"
+        return request
+
 
 @dataclass(slots=True)
 class _Link:
@@ -73,7 +78,8 @@ class _Link:
     rate: float = INITIAL_RATE
     is_saturated: bool = False  # otherwise the rate is only a lower bound
     measured_at: int = 0
-    paused_until: int = 0  # after an invalid response, or a faulty peer could have itself asked in a tight loop
+    paused_until: int = 0  # after an invalid response
+    repeatable_at: dict[Message, int] = field(default_factory=dict[Message, int])  # by recent request
     in_flight: dict[Key, _Need] = field(default_factory=dict[Key, _Need])  # as they were sent
 
     @property
@@ -288,8 +294,9 @@ class RequestScheduler:
             self.is_waiting = True
             return None
         peer = peers[0]
-        request, link = need.sources.get(peer, need.for_others), self._link(peer)
-        assert request is not None, "other peers are chosen only for proven data"
+        request, link = need.request_for(peer), self._link(peer)
+        link.repeatable_at = {recent: at for recent, at in link.repeatable_at.items() if at > self._now}
+        link.repeatable_at[request] = self._now + self._latency
         need.attempts[peer] = _Attempt(request, self._now, link.received, self._now)
         need.awaited.append(peer)
         link.in_flight[need.key] = need
@@ -376,7 +383,7 @@ class RequestScheduler:
         shared_turns += sum(peer not in validators for peer in need.awaited)
         ranks: dict[str, tuple[int, int, int, bool]] = {}
         for peer in peers:
-            if peer in need.awaited or self._waits_until(self._link(peer).paused_until):
+            if peer in need.awaited or self._is_paused(peer, need.request_for(peer)):
                 continue
             failures = need.failures.get(peer, 0)
             turns = (failures if peer in validators else shared_turns) + (peer not in need.sources)
@@ -384,6 +391,11 @@ class RequestScheduler:
             ranks[peer] = turns, failures, self._record(peer, need.key[0]).failures, is_last
         best = min(ranks.values(), default=None)
         return [peer for peer, rank in ranks.items() if rank == best]
+
+    def _is_paused(self, peer: str, request: Message) -> bool:
+        """Return whether it is too early to ask a peer. By invalid data or changing claims, it could cause a loop."""
+        link = self._link(peer)
+        return self._waits_until(max(link.paused_until, link.repeatable_at.get(request, 0)))
 
     def _link(self, peer: str) -> _Link:
         link = self._links.get(peer)

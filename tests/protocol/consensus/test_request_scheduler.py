@@ -20,10 +20,11 @@ class Client:
     def __init__(self):
         self.scheduler = RequestScheduler(make_network(4).membership, Timing(), {*VALIDATORS, *LABS})
         self.now = 0
+        self.height = 1
 
     def step(self, sources, **options):
         self.scheduler.begin(self.now)
-        self.scheduler.want(KEY, RunRequest(1), sources, **options)
+        self.scheduler.want(KEY, RunRequest(self.height), sources, **options)
         return [send.peer for send in self.scheduler.send_due()]
 
     def wait(self, duration, sources, **options):
@@ -38,6 +39,7 @@ class Client:
     def answer(self, peer, size):
         self.scheduler.received(peer, KEY, size, self.now)
         self.scheduler.answered(peer, KEY)
+        self.height += 1
 
     def complete(self):
         self.scheduler.begin(self.now)
@@ -57,6 +59,7 @@ def test_peer_that_failed_goes_last_for_a_while():
     client = Client()
     assert client.wait(2_500, VALIDATORS, size=MEGABYTE) == ["v1", "v2"]
     client.complete()
+    client.height += 1
     assert client.wait(1_400, VALIDATORS) == ["v2", "v3", "v1"]
     client.complete()
     client.now += FORGOTTEN_MS
@@ -107,6 +110,15 @@ def test_peer_that_sends_invalid_responses_is_not_asked_in_a_tight_loop():
     while client.now < 2_000:
         asked += client.wait(10, ["v1"])
         client.scheduler.fail("v1", client.now)
+        client.height += 1
+    assert len(asked) == 3
+
+
+def test_peer_that_keeps_withdrawing_its_claim_is_not_asked_in_a_tight_loop():
+    client, asked = Client(), []
+    while client.now < 2_000:
+        asked += client.wait(10, ["v1"])
+        client.complete()
     assert len(asked) == 3
 
 

@@ -64,7 +64,8 @@ def main() -> int:
     parser.add_argument("--repeat", nargs="*", default=[], help="SEED:MUTANT, whose world is run with that seed")
     options = parser.parse_args()
     assert Path(str(glasslog.__file__)).is_relative_to(options.copy), f"this is not the copy: {glasslog.__file__}"
-    gc.freeze()  # as tests/conftest.py does for the simulations that run in a worker
+    if not options.test:  # Hypothesis takes trio's frozen random generator for an unreferenced one
+        gc.freeze()  # as tests/conftest.py does for the simulations that run in a worker
     gc.set_threshold(10_000)
     by_name = {mutant.name: mutant for mutant in MUTANTS}
     if options.repeat:

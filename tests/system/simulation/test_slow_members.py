@@ -2,7 +2,7 @@
 
 import pytest
 
-from glasslog.consensus.messages import BlockBody, SignedProposal, Vote
+from glasslog.consensus.messages import BlockBody, SignedProposal
 from glasslog.consensus.view_timer import PENALTY_MS_MAX
 from system.simulation.persistent.degradation import DELAY, FAULTS, FAULTY, measure_rate, only_statuses, start_loaded
 from system.simulation.persistent.network import SimulatedNetwork
@@ -52,15 +52,17 @@ def test_network_that_becomes_slow_everywhere_stays_live():
 
 
 def test_validators_that_suspect_different_honest_leaders_do_not_leave_the_log_to_a_censor():
-    """The faulty validator omits the lab and votes only in its own views, so one early timeout fails any other view."""
-    network = start_loaded()
+    """Two faulty validators of seven omit the lab and nullify the others' views, so one early timeout fails those."""
+    network, honest = start_loaded(validators=7), (0, 1, 2, 4, 5)
     network.run(2_000)
-    pool = network.replicas[FAULTY].block_pool
-    all_authors = pool.authors
-    pool.authors = lambda: (name for name in all_authors() if name != "lab")
-    network.send_filters[FAULTY] = lambda peer, message: not isinstance(message, Vote) or message.view % 4 == 3
-    for number, name in enumerate(HONEST):
-        network.replicas[name].timer._penalised_until[(number + 1) % 3] = 10**9
+    for name in ("v3", "v6"):
+        replica = network.replicas[name]
+        pool = replica.block_pool
+        pool.authors = lambda listed=pool.authors: (author for author in listed() if author != "lab")
+        replica.timer.is_over = lambda round_, is_idle: round_.view % 7 in honest
+    for place, index in enumerate(honest):
+        name = network.validators[index]
+        network.replicas[name].timer._penalised_until[honest[place - 1]] = 10**9
 
         def passes(peer, message, name=name):
             if isinstance(message, SignedProposal):
@@ -69,7 +71,7 @@ def test_validators_that_suspect_different_honest_leaders_do_not_leave_the_log_t
 
         network.send_filters[name] = passes
     network.run(1_000)
-    assert network.publish(2, within=20_000)
+    assert network.publish(within=6_000)
 
 
 def large_entries(author, first):

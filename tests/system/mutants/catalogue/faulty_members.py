@@ -94,9 +94,10 @@ MUTANTS = (
         SCRIPTED + "unsigned_proposals_do_not_stay_in_memory",
         Edit(
             "consensus/messages.py",
-            "    @property\n    def digest",
-            "    @property\n    @lru_cache(1024)\n    def digest",
+            "NO_DIGEST = ",
+            "_cached = lru_cache(1024)(lambda each: each.encode())\nNO_DIGEST = ",
         ),
+        Edit("consensus/messages.py", "PROPOSAL_DOMAIN + self.encode()", "PROPOSAL_DOMAIN + _cached(self)"),
     ),
     _mutant(
         "keeps proposals with invented names",
@@ -132,6 +133,12 @@ MUTANTS = (
         "A23",
         SCHEDULER + "peer_that_sends_invalid_responses_is_not_asked_in_a_tight_loop",
         Edit("consensus/request_scheduler.py", "link.paused_until = now + self._latency", "pass"),
+    ),
+    _mutant(
+        "asks again whenever a claim is renewed",
+        "A23",
+        SCHEDULER + "peer_that_keeps_withdrawing_its_claim_is_not_asked_in_a_tight_loop",
+        Edit("consensus/request_scheduler.py", "link.repeatable_at.get(request, 0)", "0"),
     ),
     _mutant(
         "lets a peer keep a request with single heights",

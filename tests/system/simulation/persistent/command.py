@@ -78,7 +78,7 @@ def describe_value(value: object) -> str:
             return f"[{describe_value(value[0])}, {len(value) - 2} more, {describe_value(value[-1])}]"
         return f"[{', '.join(map(describe_value, value))}]"
     if is_dataclass(value):
-        parts = [f"{field.name}={describe_value(getattr(value, field.name))}" for field in fields(value)]
+        parts = [f"{field.name}={describe_value(getattr(value, field.name))}" for field in fields(value) if field.repr]
         return f"{type(value).__name__}({' '.join(parts)})"
     return str(value)
 
