@@ -18,6 +18,7 @@ import networkx as nx
 import pytest
 
 from glasslog import consensus
+from glasslog_node.network import libp2p_imports
 from support.paths import ROOT
 from surface.modules import MODULES, NAMES
 
@@ -199,5 +200,6 @@ def test_only_the_view_opens_a_log_and_applies_its_witnesses() -> None:
 def test_the_tour_of_consensus_names_only_code_that_exists() -> None:
     names = re.findall(r"``([\w.]+)``", consensus.__doc__)
     assert "vote_tally.Tally.add_vote" in names
+    libp2p_imports.install()  # the gossip module cannot be imported before this
     for name in names:
         assert pkgutil.resolve_name(name if name.startswith("glasslog") else f"glasslog.consensus.{name}")

@@ -96,9 +96,7 @@ class BlockDownload:
 
     def want_open(self) -> None:
         """Declare the requested ranges that are still incomplete."""
-        self._open = [range_ for range_ in self._open if self._unstored(range_) is not None]
-        for range_ in self._open:
-            self._want(range_)
+        self._open = [range_ for range_ in self._open if self._want(range_) or self._unstored(range_) is not None]
 
     def want_next(self) -> bool:
         """Declare the oldest range that is not yet requested, if a peer has room. Return whether there was one."""
@@ -134,15 +132,17 @@ class BlockDownload:
         near = sorted(peer for peer, status in r.peers.statuses.items() if recent <= status.height < range_.height)
         return ahead + [peer for peer in near if r.membership.index_of(peer) is not None]
 
-    def _want(self, range_: _Range) -> None:
+    def _want(self, range_: _Range) -> bool:
+        """Declare a range's blocks that have not arrived, and return whether there are any."""
         request = self._r.find_missing_blocks(range_.first_seq, range_.last)
         if request is None:
-            return
+            return False
         size = min(range_.leaves * self._leaf_bytes, (range_.last.seq - range_.first_seq + 1) * BLOCK_BYTES_MAX)
         sources, piece = self._list_sources(range_), self._r.block_bytes_max(request.author)
         self._r.requests.want(
             (BLOCKS, range_.last), request, sources, size=size, piece=piece, is_proven=True, is_bulk=True
         )
+        return True
 
     def _merge(self, waiting: list[_Range], peer: str, window: float) -> _Range:
         """Remove an author's next heights from ``waiting``, as one range that fills a part of the peer's window."""

@@ -45,6 +45,7 @@ class ProposalTree:
         self.state = state
         self.proposals: dict[bytes, Proposal] = {}
         self._plans: dict[bytes, HeightPlan] = {}
+        self._last_path: list[bytes] = []  # a replica that catches up needs the same long path in every step
 
     def tip(self, author: str) -> Tip:
         """Return the finalized tip of an author's chain."""
@@ -151,6 +152,8 @@ class ProposalTree:
         Raises:
             AdmissionError: The chain does not extend the last finalized height.
         """
+        if self._last_path[-1:] == [digest]:
+            return list(self._last_path)
         path: list[bytes] = []
         while digest != self.last_final.digest:
             proposal = self.proposals.get(digest)
@@ -162,7 +165,8 @@ class ProposalTree:
                     "PROPOSAL-06", f"the proposal's ancestors bypass the finalized view {self.last_final.view}"
                 )
             digest = proposal.parent_digest
-        return path[::-1]
+        self._last_path = path[::-1]
+        return list(self._last_path)
 
     def first_path(self, digests: Iterable[bytes]) -> list[bytes]:
         """Return the path to the first of these proposals whose ancestors are all known, or an empty list.
@@ -187,6 +191,7 @@ class ProposalTree:
         proposal, plan = self.proposals[digest], self._plans[digest]
         self.last_final = LastFinalized(proposal.epoch, proposal.view, proposal.height, digest, proposal.time)
         self.state = plan.state
+        self._last_path = self._last_path[1:] if self._last_path[:1] == [digest] else []
         self.proposals = {d: p for d, p in self.proposals.items() if p.view > proposal.view}
         self._plans = {d: plan for d, plan in self._plans.items() if d in self.proposals}
         return plan

@@ -8,7 +8,6 @@ An early timeout is always safe. The conditions of ``list_shortened`` keep it fr
 from __future__ import annotations
 
 from collections import Counter, deque
-from statistics import median_high
 
 from glasslog.consensus.change_proposals import ChangeProposals
 from glasslog.consensus.messages import VoteKind
@@ -99,8 +98,8 @@ class ViewTimer:
 
     def _find_typical(self, leader: int) -> int | None:
         """Return the median duration of the other leaders' recent notarized views, or None if there are none."""
-        durations = [duration for other, duration in self._durations if other != leader]
-        return max(median_high(durations), self._r.config.timing.pace_light) if durations else None
+        durations = sorted(duration for other, duration in self._durations if other != leader)
+        return max(durations[len(durations) // 2], self._r.config.timing.pace_light) if durations else None
 
     def _penalise_if_slow(self, leader: int, duration: int) -> None:
         r, now = self._r, self._r.now.mono
