@@ -176,7 +176,7 @@ MUTANTS = (
     Mutant(
         "does not tell who comes to its epoch what it told it before",
         "Y13",
-        (Edit(REPLICA, "if epoch > 1 and (before is None or before.epoch != epoch):", "if False:"),),
+        (Edit(REPLICA, "if epoch > 1 and peer not in self._greeted_in_epoch:", "if False:"),),
         ("failed",),
         test=TESTS + "who_comes_to_the_epoch_is_told_again_what_it_took_for_another_epochs",
         needs="links that lose nothing, and nothing that is said again with time",

@@ -61,7 +61,7 @@ MUTANTS = (
     Mutant(
         "keeps the same evidence again after a restart",
         "A14",
-        (Edit("consensus/replica.py", "            self._note_accused(decode_evidence(data))\n", ""),),
+        (Edit(REPLICA, "            self._note_accused(decode_evidence(data))\n", ""),),
         ("A14 ",),
     ),
     Mutant(

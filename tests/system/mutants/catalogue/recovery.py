@@ -18,7 +18,7 @@ MUTANTS = (
         "A10",
         (
             Edit(
-                "consensus/peer_state.py",
+                REPLIES,
                 "        if not self.is_answered:\n            self.replies",
                 "        if True:\n            self.replies",
             ),
@@ -90,10 +90,11 @@ MUTANTS = (
         "A10",
         (
             Edit(
-                "consensus/peer_state.py",
+                REPLIES,
                 "self.replies[voter], self.tips[voter] = reply, tip",
                 "self.replies.setdefault(0, reply)",
             ),
+            Edit(REPLIES, "return len(self.replies) >= self.needed", "return len(self.replies) >= 1"),
         ),
         ("failed",),
         test="tests/protocol/consensus/test_state_loss_recovery.py::test_silent_until_all_of_n_minus_f_have_answered",
@@ -144,7 +145,7 @@ MUTANTS = (
     Mutant(
         "believes answers to an earlier boot",
         "A10",
-        (Edit("consensus/peer_state.py", "if reply.nonce != self.nonce:", "if False:"),),
+        (Edit(REPLIES, "if reply.nonce != self.nonce:", "if False:"),),
         ("failed",),
         test="tests/protocol/consensus/test_state_loss_recovery.py::test_answers_to_an_earlier_boot_count_for_nothing",
         needs="answers that are older than the loss",

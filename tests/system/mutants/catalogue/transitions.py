@@ -29,7 +29,7 @@ MUTANTS = (
     Mutant(
         "stores a transition checkpoint without a quorum",
         "Y11",
-        (Edit(SYNC, "len(lines) < members.quorum or ", ""),),
+        (Edit(SYNC, "len(lines) >= members.quorum and ", ""),),
         ("failed",),
         test=PROOFS + "wrong_checkpoint_is_rejected",
         needs=NEEDS,
