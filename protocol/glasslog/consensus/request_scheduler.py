@@ -284,7 +284,7 @@ class RequestScheduler:
         asked_at = need.attempts[need.awaited[-1]].asked_at if need.awaited else None
         if not need.attempts and self._waits_until(need.due):
             return None
-        if asked_at is not None and self._waits_until(asked_at + self._latency):
+        if asked_at is not None and not self._is_last_resort(need) and self._waits_until(asked_at + self._latency):
             return None
         peers = [] if self._is_behind_another(need) else self._list_candidates(need)
         if asked_at is not None:
@@ -302,6 +302,12 @@ class RequestScheduler:
         link.in_flight[need.key] = need
         self._wake_at(self._now + self._latency)
         return Send(peer, request)
+
+    def _is_last_resort(self, need: _Need) -> bool:
+        """Return whether a request went to a peer that keeps failing, because no other source was known yet."""
+        if need.is_bulk or len(need.attempts) > 1:
+            return False
+        return self._record(need.awaited[0], need.key[0]).failures == FAILURES_MAX
 
     def _is_behind_another(self, need: _Need) -> bool:
         """Return whether the awaited peer has to answer an earlier request of this kind first.
@@ -326,6 +332,8 @@ class RequestScheduler:
         Once an honest validator is among the awaited peers, a large response is probably late because the local link
         is slow. Each further copy would slow it down more.
         """
+        if self._is_last_resort(need) and peer in need.sources and not self._record(peer, need.key[0]).failures:
+            return 0
         link = self._link(peer)
         is_untested = not link.is_saturated and not _is_downloading(link)
         rate = max(link.rate, REPLACEMENT_RATE) if is_untested else link.rate
