@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections import Counter, deque
 from collections.abc import Callable
 from dataclasses import is_dataclass
 from enum import Enum
 from types import FunctionType, NoneType
 from typing import Any, TypeVar
 
+from glasslog.ledger.validation_cache import ShapeCache
 from system.simulation.suite import CheapNotes
 
 T = TypeVar("T")
@@ -41,8 +43,11 @@ def _copy_list(value: list[Any], memo: dict[int, Any]) -> list[Any]:
     return [_clone(each, memo) for each in value]
 
 
-def _copy_set(value: set[Any], memo: dict[int, Any]) -> set[Any]:
-    return set(value)
+def _copy_flat(value: Any, memo: dict[int, Any]) -> Any:
+    """Copy a container of immutable values once, because two components may share it."""
+    if id(value) not in memo:
+        memo[id(value)] = value.copy()
+    return memo[id(value)]
 
 
 def _copy_object(value: Any, memo: dict[int, Any]) -> Any:
@@ -73,7 +78,8 @@ def _choose(kind: type) -> Copier:
 
 _COPIERS: dict[type, Copier] = {
     **dict.fromkeys((int, bool, str, bytes, float, NoneType, tuple, frozenset, FunctionType, CheapNotes), _share),
+    ShapeCache: _share,  # it changes only the count of work, and these blocks never wait for validation
     dict: _copy_dict,
     list: _copy_list,
-    set: _copy_set,
+    **dict.fromkeys((set, Counter, deque), _copy_flat),
 }

@@ -71,13 +71,13 @@ FAMILIES = {
 }
 # scripts, rounds, worlds, transitions, ends; distinct replica states
 PINNED = {
-    "four views, one partition, twin of v1": ((4, 16, 149_672, 336_352, 8_113), 2_631),
-    "four views, two partitions in turn, twin of v3": ((6, 19, 163_081, 375_522, 10_772), 1_778),
-    "four views, moving partition, twin of v1": ((1, 4, 6_856, 17_879, 327), 178),
-    "two views, any partitions, twin of v0": ((25, 29, 88_051, 227_829, 5_800), 543),
-    "two views, any partitions, twin of v2": ((25, 29, 75_663, 188_185, 5_650), 716),
-    "two views in one round, twin of v1": ((4, 4, 13_732, 34_035, 1_105), 366),
-    "one view, four of five instances, twin of v1": ((4, 4, 103_860, 388_549, 6_466), 234),
+    "four views, one partition, twin of v1": ((4, 16, 152_100, 352_742, 8_441), 2_785),
+    "four views, two partitions in turn, twin of v3": ((6, 19, 165_585, 392_751, 11_230), 1_814),
+    "four views, moving partition, twin of v1": ((1, 4, 7_008, 18_541, 344), 187),
+    "two views, any partitions, twin of v0": ((25, 29, 89_409, 235_685, 5_965), 550),
+    "two views, any partitions, twin of v2": ((25, 29, 76_533, 194_144, 5_782), 729),
+    "two views in one round, twin of v1": ((4, 4, 14_425, 36_233, 1_201), 399),
+    "one view, four of five instances, twin of v1": ((4, 4, 104_791, 397_554, 6_632), 236),
 }
 
 

@@ -91,7 +91,7 @@ def _frames(*messages: bytes) -> bytes:
 
 
 def run_hello(data: bytes) -> None:
-    link = 1 if data[8:10] == b"\x00\x01" else 2
+    link = {b"\x00\x01": 1, b"\x00\x02": 2}.get(data[8:10], 3)
     assert hello_size(data, link) >= 59
     hello = decode_hello(data, link)
     assert hello.encode() == data, "accepted, and written otherwise"
@@ -347,7 +347,7 @@ TARGETS = (
         size_max=1_024,
         weight=3,
     ),
-    Target("hello", run_hello, lambda: [OWN.encode(), replace(OWN, link=1).encode()], size_max=128),
+    Target("hello", run_hello, lambda: [replace(OWN, link=link).encode() for link in (1, 2, 3)], size_max=128),
     Target("verdict", run_verdict, lambda: [b"\x05\x00rest", b"\x05\x00"], size_max=64),
     Target(
         "hello-exchange",
