@@ -376,13 +376,17 @@ async def test_the_loop_goes_on_while_clients_and_peers_wait_for_the_archive(
     request, got = Serve("peer", BlockRequest("lab-a", block.ref.seq, block.ref.seq, block.hash)), list[object]()
     monkeypatch.setattr(sync_server, "send_message", lambda _transport, _peers, message: got.append(message))
     with Store.open(place.data) as store, trio.fail_after(PATIENCE):
-        app, peers = Starlette(routes=read_routes(PublishedLog(store))), SyncServer(store, MemoryHub().transport("v0"))
+        hub = MemoryHub()
+        transport = hub.transport("v0")
+        app, peers = Starlette(routes=read_routes(PublishedLog(store))), SyncServer(store, transport)
         async with httpx.AsyncClient(transport=httpx.ASGITransport(app)) as client, trio.open_nursery() as nursery:
 
             async def ask(path: str) -> None:
                 got.append((await client.get(f"http://node{path}", headers={"accept": "application/cbor"})).content)
 
-            await nursery.start(peers.run)
+            for service in (transport, hub.transport("peer"), peers):
+                await nursery.start(service.run)
+            await transport.events.receive()  # only a connected peer is served
             peers.put(request)
             for path in ("/v1/entries/300", "/tile/entries/000"):
                 nursery.start_soon(ask, path)
