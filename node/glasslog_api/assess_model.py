@@ -155,7 +155,7 @@ def assess(  # noqa: PLR0913 - keyword arguments, one for each option of the com
         with LogView(target, trusted, indexed=indexed, progress=lambda: nullcontext(on_progress)) as view:
             found = read_logged_model(view, weights, at, publisher)
             claims, report, root, publisher, listed = found
-            claims = claims.trusting(_find_trusted(claims, report, [trust] if isinstance(trust, str) else trust))
+            claims = claims.with_examiners(_find_trusted(claims, report, [trust] if isinstance(trust, str) else trust))
             publisher = select_publisher(claims, report, root, publisher)
             required = PROFILES.get(profile or "", ())
             assessment = assessing.assess(claims, report, root, required, publisher=publisher, files=weights.files)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import heapq
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from functools import wraps
 from itertools import islice
 from typing import TYPE_CHECKING, Any, TypeVar, TypeVarTuple, cast
@@ -30,7 +30,7 @@ from glasslog.predicates.usage_terms_and_reports import Rights
 from glasslog.predicates.withdrawal import Key, UnreadableWithdrawal, Withdrawal, list_keys, list_targets, reaches
 from glasslog.publishers.registry import Registry
 from glasslog.publishers.statements import sponsor_of, unwrap
-from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
+from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_at
 
 if TYPE_CHECKING:
     from glasslog.claims.index.digest_search import StatementSearch
@@ -87,6 +87,7 @@ class Claims(Listener):
         self._is_effective = False
         self._retracted_at: dict[tuple[int, bytes], int | None] = {}  # by log index and ID
         self._cache = cache or ResultCache()
+        self.examiners = frozenset[str]()  # whom the reader names with --trust
         self.author: str | None = None
         self.before: int | None = None
 
@@ -203,12 +204,12 @@ class Claims(Listener):
     def identity(self) -> Hashable:
         """A value that is equal only for views of the same attestations."""
         publishers = None if self._publishers is None else tuple(self._publishers.items())
-        return self.author, self.before, self._is_effective, publishers
+        return self.author, self.before, self._is_effective, publishers, self.examiners
 
     @property
     def logged(self) -> Claims:
         """The same view, including attestations that were withdrawn as errors or disowned."""
-        if self.author is None and self.before is None and self._publishers == {}:
+        if self.author is None and self.before is None and self._publishers == {} and not self.examiners:
             return self._whole
         view = self._view(self.author, self.before)
         view._is_effective = False  # noqa: SLF001 - a copy of this object
@@ -241,6 +242,17 @@ class Claims(Listener):
             added = dict.fromkeys(filter(sponsor_of, authors))
             view._publishers = {**self._publishers, **added}  # noqa: SLF001 - a copy of this object
         return view
+
+    def with_examiners(self, authors: Collection[str]) -> Claims:
+        """Return this view for a reader who trusts the results of these members and publishers (disputes.md, DS4)."""
+        view = self.trusting(authors)
+        view.examiners = self.examiners.union(authors)
+        return view
+
+    def is_examiner(self, claim: Claim[Predicate]) -> bool:
+        """Return whether the reader trusts an attestation's author, or that author was a validator at the time."""
+        members = epoch_at(self.epoch_history, claim.index).members if self.epoch_history else None
+        return claim.author in self.examiners or (members is not None and members.index_of(claim.author) is not None)
 
     def citing(self, claim: Claim[Predicate]) -> Claims:
         """Return this view, including the publishers whose envelopes an attestation cites."""
