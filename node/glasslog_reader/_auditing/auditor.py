@@ -28,6 +28,7 @@ from glasslog_host.process_pool import can_fork, open_process_pool
 from glasslog_host.processor_count import count_processors
 from glasslog_host.task_executors import Executor, open_cluster
 from glasslog_reader._auditing.cluster_checks import ClusterChecker
+from glasslog_reader._auditing.copy_identity import identify_copy
 from glasslog_reader._auditing.parallel import PARALLEL_LEAVES_MIN, PackingReader, ParallelRanges
 from glasslog_reader._auditing.resume_state import AuditState, open_database
 from glasslog_reader._auditing.saved_results import SavedResults
@@ -133,6 +134,7 @@ class Auditor:
             if self.options.state is not None:
                 ahead = state = AuditState(
                     source,
+                    identify_copy(target),
                     self._state_key(),
                     self.database,
                     self.store,
@@ -140,6 +142,7 @@ class Auditor:
                     self._check_each,
                     self.collected,
                     workers,
+                    progress,
                 )
             report = audit(source, policy, listener=listener, progress=progress, ahead=ahead)
             search = None if self.collected is None or not report.is_whole else self.collected.search_foreign()

@@ -8,12 +8,13 @@ from __future__ import annotations
 import os
 import pickle
 import zlib
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Generator, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
-from functools import lru_cache
-from typing import Any
+from threading import Lock
+from typing import Any, NamedTuple
+from uuid import UUID, uuid4
 
 from glasslog.audit import RangeResult, RangeTask, Source, audit_range
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight
@@ -21,6 +22,7 @@ from glasslog.claims.index.attestation_index import ClaimsReader
 from glasslog.claims.index.claim_store import Batch
 from glasslog_host.errors import OperatingError
 from glasslog_host.task_executors import Executor, Task
+from glasslog_reader._auditing.copy_identity import LogCopy, identify_copy
 from glasslog_reader._sources import open_source
 
 RANGE_LEAVES = 1 << 16  # leaves per range, or one whole height if that is longer
@@ -73,6 +75,13 @@ class PackingReader(ClaimsReader):
             self.batch = Batch()
 
 
+class _Reading(NamedTuple):
+    """The copy that one audit reads."""
+
+    copy: LogCopy
+    audit: UUID
+
+
 @dataclass(slots=True)
 class ParallelRanges:
     """A scheduler that audits ranges of a log of ``size`` leaves in parallel, ahead of the main audit.
@@ -89,6 +98,14 @@ class ParallelRanges:
     _least: int = 0  # the length of the last height, if that exceeds a normal range
     _has_no_workers: bool = False
     _in_flight: deque[tuple[int, Task[bytes] | None]] = field(default_factory=deque[Any])
+    _reading: _Reading = field(init=False)
+
+    def __post_init__(self) -> None:
+        self._reading = _Reading(identify_copy(self.target), uuid4())
+
+    def up_to(self, size: int) -> ParallelRanges:
+        """Return a scheduler for the first ``size`` leaves, with the same workers."""
+        return ParallelRanges(self.target, size, self.executor, self.main_pid)
 
     def audit_ranges(self, task: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
         """Yield the end index and audit result of every range of leaves after the genesis."""
@@ -117,7 +134,7 @@ class ParallelRanges:
             with self._tolerate_failure():
                 if not self._has_no_workers:
                     started = self.executor.start(
-                        audit_range_packed, self.target, task, self._first, last, self.main_pid, self._workers
+                        audit_range_packed, self._reading, task, self._first, last, self.main_pid, self._workers
                     )
             self._in_flight.append((last, started))
             self._first = last
@@ -155,20 +172,44 @@ class ParallelRanges:
 
 
 def audit_range_packed(
-    target: str, task: RangeTask, first: int, last: int, main_pid: int | None, workers: int = 1
+    reading: _Reading, task: RangeTask, first: int, last: int, main_pid: int | None, workers: int = 1
 ) -> bytes:
-    """Audit one range of the log at ``target`` in a worker, and return the result packed to save memory."""
+    """Audit one range of a log in a worker, and return the result packed to save memory."""
     if os.getpid() == main_pid:
         return b""  # LMDB must not be opened twice in one process, so leave the range to the main audit
-    result = audit_range(_open(target, workers), task, first, last)
+    if identify_copy(reading.copy.location) != reading.copy:
+        return b""  # this worker has another copy at that path
+    with _SOURCES.open(reading, workers) as source:
+        result = audit_range(source, task, first, last)
     return b"" if result is None else pack(result)
 
 
-_open_sources = ExitStack()
+class _SharedSources:
+    """The logs that a worker's running tasks read. Its threads share them, because LMDB must not be opened twice."""
+
+    def __init__(self) -> None:
+        self._lock = Lock()
+        self._opened = dict[_Reading, tuple[Source, ExitStack]]()
+        self._users = Counter[_Reading]()
+
+    @contextmanager
+    def open(self, reading: _Reading, workers: int) -> Generator[Source]:
+        """Open a log, whose store the main process has validated, and close it once no task reads it."""
+        with self._lock:
+            if reading not in self._opened:
+                stack = ExitStack()
+                source = stack.enter_context(open_source(reading.copy.location, is_proven=True, readers=workers))
+                self._opened[reading] = source, stack
+            self._users[reading] += 1
+            source, stack = self._opened[reading]
+        try:
+            yield source
+        finally:
+            with self._lock:
+                self._users[reading] -= 1
+                if not self._users[reading]:
+                    del self._users[reading], self._opened[reading]
+                    stack.close()
 
 
-@lru_cache(1)
-def _open(target: str, workers: int) -> Source:
-    """Open a log once per worker process, and keep it open until the process exits."""
-    source = open_source(target, is_proven=True, readers=workers)  # the main process has validated the store
-    return _open_sources.enter_context(source)
+_SOURCES = _SharedSources()

@@ -8,17 +8,18 @@ from __future__ import annotations
 
 import sqlite3
 import time
-from collections.abc import Generator, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Generator, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from itertools import chain
 from pathlib import Path
 
-from glasslog.audit import RangeResult, RangeTask, Source
+from glasslog.audit import RangeResult, RangeTask, Source, audit
 from glasslog.audit.parallel_ranges import decode_range, encode_range, is_prefix_of
 from glasslog.claims import Claims
 from glasslog.errors import DecodeError
 from glasslog_host.errors import StoreError
+from glasslog_reader._auditing.copy_identity import LogCopy
 from glasslog_reader._auditing.parallel import RANGE_LEAVES, ParallelRanges
 from glasslog_reader._auditing.saved_results import CheckEach, SavedResults
 from glasslog_reader._auditing.sqlite_attestation_store import SqliteClaimStore
@@ -32,9 +33,11 @@ class AuditState:
 
     A state saved under another ``maker`` (software digest and mode) is discarded. ``claims`` collects the attestations,
     if wanted. ``resumed`` is the log size that is not read again, and when it was audited, in seconds since 1970.
+    With the state of another ``copy``, all leaves are read again, and only the attestations and results are reused.
     """
 
     source: Source
+    copy: LogCopy
     maker: str
     database: sqlite3.Connection
     store: SqliteClaimStore
@@ -42,12 +45,14 @@ class AuditState:
     check_each: CheckEach
     claims: Claims | None = None
     workers: ParallelRanges | None = None
+    progress: Callable[[int], None] | None = None
     resumed: tuple[int, int] | None = None
     _known: RangeResult | None = field(init=False, default=None)
     _published: int = field(init=False, default=0)
 
     def __post_init__(self) -> None:
         self.database.execute("CREATE TABLE IF NOT EXISTS walked (maker TEXT, time INTEGER, stretch BLOB)")
+        self.database.execute("CREATE TABLE IF NOT EXISTS audited_copy (identity TEXT)")
         self._known = self._load()
         if self._known is None:
             self.store.clear()  # before the audit adds any attestation
@@ -72,6 +77,8 @@ class AuditState:
         self.database.execute("DELETE FROM walked")
         row = (self.maker, int(time.time()), encode_range(result))
         self.database.execute("INSERT INTO walked VALUES (?, ?, ?)", row)
+        self.database.execute("DELETE FROM audited_copy")
+        self.database.execute("INSERT INTO audited_copy VALUES (?)", (ascii(self.copy),))
         self._commit()
         if self.claims is not None and result.end.edge.size == self._published:
             self.results.update(self.claims, self.check_each)
@@ -91,8 +98,40 @@ class AuditState:
             return None
         if not is_prefix_of(self.source, walked):
             return None
+        if self.database.execute("SELECT identity FROM audited_copy").fetchone() != (ascii(self.copy),):
+            return self._audit_again(walked)
         self.resumed = (walked.end.edge.size, row[1])
         return walked
+
+    def _audit_again(self, saved: RangeResult) -> RangeResult | None:
+        """Audit a saved range in this copy. Return None if it has a finding, or other leaves than were saved."""
+        prefix = _PrefixAudit(saved.end.edge.size, self.workers)
+        with suppress(_PrefixEndedError):
+            audit(self.source, progress=self.progress, ahead=prefix)
+        return prefix.result if prefix.result is not None and prefix.result.end.edge == saved.end.edge else None
+
+
+class _PrefixEndedError(Exception):
+    """Stops an audit at the end of the wanted leaves."""
+
+
+@dataclass(slots=True)
+class _PrefixAudit:
+    """A source of ranges that stops an audit once its first ``size`` leaves have passed, and keeps their result."""
+
+    size: int
+    workers: ParallelRanges | None
+    result: RangeResult | None = None
+
+    def audit_ranges(self, task: RangeTask) -> Iterator[tuple[int, RangeResult | None]]:
+        if self.workers is None:
+            return iter([(self.size, None)])
+        return self.workers.up_to(self.size).audit_ranges(task)
+
+    def keep(self, result: RangeResult) -> None:
+        if result.end.edge.size >= self.size:
+            self.result = result
+            raise _PrefixEndedError
 
 
 @contextmanager
