@@ -15,9 +15,9 @@ from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.trust.policy import POLICY_BYTES_MAX, EarlierEpoch, Policy, PolicyMember, make_policy, select_validators
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._log_view import LogView, open_lookup
+from glasslog_reader._log_view import open_lookup
 from glasslog_reader._lookup import Lookup
-from glasslog_reader._sources import Upstream
+from glasslog_reader._sources import Upstream, open_source
 from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._status_search import find_key_notices
 
@@ -30,8 +30,7 @@ def follow_epochs(log: str, policy: Policy) -> tuple[list[Epoch], int, int | Non
     Return the epochs reached, the end time of the policy's epoch, and the log's current epoch if no proof leads to it.
     """
     try:
-        with LogView(log, policy) as view:
-            source = view.source
+        with open_source(log) as source:
             present = SourceReader(source).read_epoch()
             epochs, ended = follow_policy(policy, source, present, source.checkpoint())
             _require_present(log, source, epochs)

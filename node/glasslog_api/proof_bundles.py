@@ -113,8 +113,8 @@ def write_proofs(view: LogView, indices: Iterable[int], folder: Path | None) -> 
         folder.mkdir(parents=True, exist_ok=True)
     except OSError as error:
         raise cannot_write(folder, error) from error
-    reader = SourceReader(view.source)
-    with LogView(view.target, None, source=view.source) as unconfirmed:
+    with view.without_policy() as unconfirmed:
+        reader = SourceReader(unconfirmed.witnessed.source)
         paths = {index: folder / _name_proof(unconfirmed, reader, index) for index in indices}
         existing = {index for index, path in paths.items() if os.path.lexists(path)}
         for index in [

@@ -242,16 +242,15 @@ def _check_node(node: str) -> str:
 
 
 def _check_log(log: str) -> str:
-    from glasslog_reader._log_view import LogView
+    from glasslog_reader._sources import open_source
 
     if log.startswith(URL_PREFIXES):
         return check_url(log, "--log")
     if log.startswith(UNIX_PREFIX) or "://" in log:
         refuse("CONTEXT-05", "a log is read from a folder or over HTTP", "give --log a folder or an http(s):// URL")
     path = _make_absolute(Path(log))
-    with LogView(path, None) as view:
-        _ = view.source  # raises unless the folder has a log
-    return path
+    with open_source(path):  # raises unless the folder has a log
+        return path
 
 
 def check_policy(policy: Path) -> str:

@@ -1,36 +1,31 @@
 """List a log's entries newest first, reading backwards only as far as needed.
 
-Every returned leaf is verified against the published checkpoint (P2). Block signatures and leaf order
-are not checked; that needs an audit.
+Every returned entry is verified against the published checkpoint (P2) and its author's signature. The order of
+the leaves is not checked; that needs an audit.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from functools import cached_property, lru_cache
+from functools import cached_property
 from hashlib import sha256
 from heapq import merge
-from itertools import chain, takewhile
-from typing import TypeVar
+from itertools import chain
 
-from glasslog.audit.tile_check import TrustedTiles
-from glasslog.bundle.builder import read_epoch_history
 from glasslog.claims.index.digest_search import SEALED_ENTRY, SIGNED_STATEMENT
-from glasslog.crypto import merkle
 from glasslog.crypto.cose import parse_signed_statement
-from glasslog.crypto.tiles import TILE_WIDTH, entries_path, split_entries, tile_width
+from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.encoding import codec
 from glasslog.encoding.statement import ENVELOPE_TYPE, Statement, decode_statement
-from glasslog.errors import DecodeError, MissingError, ProofError
+from glasslog.errors import DecodeError, ProofError
 from glasslog.ledger.block import decode_header_leaf
 from glasslog.ledger.clock_rule import ClockRuleTracker
 from glasslog.ledger.entry import (
     ENDING_START,
     HEADER_START,
-    MEMBERSHIP_START,
     SEALED_START,
     SIGNED_START,
     STATEMENT_START,
@@ -40,30 +35,25 @@ from glasslog.ledger.entry import (
     read_prefix,
 )
 from glasslog.ledger.independence import EpochLabels
-from glasslog.ledger.membership import Membership, read_genesis
 from glasslog.ledger.timestamps import Date
 from glasslog.predicates.base import Subject, read_subjects
 from glasslog.predicates.examiner_results import Finding, GradedFinding, WeightWatermarkFinding
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.publishers.statements import OUTER_TYPES
-from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
-from glasslog.reconfiguration.epoch_reader import find_epochs
 from glasslog.scitt.transparent_statement import CWT_CLAIMS, SUB
 from glasslog_reader._entry_credit import CheckedEntry, EntryChecker
 from glasslog_reader._entry_dates import track_dates
 from glasslog_reader._searching.log_entry import is_publisher
+from glasslog_reader._searching.verified_bundle_reader import ProvedLog
 from glasslog_reader._sources import Upstream
-from glasslog_reader._sources.entry_reader import SourceReader, read_published
 
-_T = TypeVar("_T")
 _ENTRIES = STATEMENT_START, SEALED_START, SIGNED_START
 _PREDICATE_TYPE = codec.encode("predicateType")
 _FINDINGS: Mapping[str, type[Finding | GradedFinding]] = {
     cls.type_uri(): cls for cls in (Finding, GradedFinding, WeightWatermarkFinding)
 }
 _DESCRIBED = (Pin.type_uri(), Withdrawal.type_uri())
-_KEPT = 4  # cached entry bundles: finding a height's end reads ahead of the current entry
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,113 +142,37 @@ class ListedEntry:
         return self.leaf[len(entry_prefix(*read_prefix(self.leaf))) :]
 
 
-class CheckedLog:
-    """A reader of a published log that verifies each bundle of 256 leaves against the checkpoint.
+def open_listing(source: Upstream) -> ProvedLog:
+    """Return the reader that ``list_entries`` needs. Raises as ``ProvedLog``."""
+    return ProvedLog(source, is_listing=True)
 
-    Raises:
-        OperatingError: SOURCE-03, nothing is published.
-        ProtocolError: NOTE-nn or CHECKPOINT-nn, the checkpoint is malformed; MIRROR-01, its tiles are missing.
-    """
 
-    def __init__(self, source: Upstream) -> None:
-        _, self.note, checkpoint = read_published(source)
-        self.origin, self.size = checkpoint.origin, checkpoint.size
-        self.by_tables = False  # whether entries were located through unsigned index tables
-        self._source = source
-        self._reader = SourceReader(source)
-        self._tiles = TrustedTiles(checkpoint.size, checkpoint.root, self._reader.tile)
-        self.leaves = lru_cache(_KEPT)(self._read)
+def read_followers(log: ProvedLog) -> ClockRuleTracker | None:
+    """Return which validators had declared the clock rule (O5) at each log index; None without a date list."""
+    if not log.has_date_list:
+        return None
+    listed = (index for index, _ in log.votes_said(log.size) if (log.entry(index) or b"").startswith(STATEMENT_START))
+    return track_dates(log.epochs, ((index, log.read_signed(index)) for index in listed), log.find_ending)
 
-    def _read(self, number: int) -> list[bytes]:
-        """Return the verified leaves of the entry bundle that starts at log index ``256 * number``.
 
-        Raises:
-            MissingError: MIRROR-01, the bundle is missing.
-            ProtocolError: MIRROR-01 or TILE-03, the bundle does not match the checkpoint.
-        """
-        width = tile_width(self.size, 0, number)
-        bundle = self._source.entries(number, width)
-        if bundle is None:
-            raise MissingError("MIRROR-01", f"{entries_path(number, width)} is missing")
-        leaves = split_entries(bundle)
-        if merkle.hash_leaves(leaves) != self._tiles.tile(0, number):
-            raise ProofError(
-                "MIRROR-01", f"{entries_path(number, width)} has entries that are not in the checkpoint's tree"
-            )
-        return leaves
+def _find_blocks(log: ProvedLog, authors: Sequence[str]) -> Iterator[range] | None:
+    """Yield the index ranges of the authors' blocks, newest first; None if the source has no author index."""
+    found = log.ask_tables(lambda source, name: source.blocks_of(name), authors)
+    return None if found is None else merge(*found, key=lambda places: places.start, reverse=True)
 
-    def read_on(self, start: int) -> Iterator[tuple[int, bytes]]:
-        """Yield each log index and leaf from ``start`` on."""
-        for number in range(start // TILE_WIDTH, -(-self.size // TILE_WIDTH)):
-            first = number * TILE_WIDTH
-            yield from ((at, leaf) for at, leaf in enumerate(self.leaves(number), first) if at >= start)
 
-    def find_ending(self, index: int) -> tuple[int, HeightEnd] | None:
-        """Return the index and content of the end-of-height leaf that follows a leaf; None if it is unpublished."""
-        return next(
-            ((at, _read_ending(leaf)) for at, leaf in self.read_on(index) if leaf.startswith(ENDING_START)), None
-        )
-
-    def members(self) -> list[str]:
-        """Return the names of all past and present members."""
-        return sorted({member.name for epoch_info in self.epoch_history for member in epoch_info.members.members})
-
-    @cached_property
-    def _founders(self) -> Membership:
-        leaves = (leaf for _, leaf in self.read_on(0))
-        return read_genesis([next(leaves, b""), *takewhile(lambda leaf: leaf.startswith(MEMBERSHIP_START), leaves)])[1]
-
-    @cached_property
-    def epoch_history(self) -> EpochHistory:
-        """The log's epochs. If their labels can differ, they are found from verified leaves only."""
-        if self._founders.is_waived:
-            found = find_epochs(lambda: self._founders, self.size, self.find_ending, self._read_leaf)
-        else:
-            found = read_epoch_history(self._reader, self.size)
-        return found or (EpochMembership(self._founders),)
-
-    @cached_property
-    def labels(self) -> EpochLabels:
-        """The independence of each epoch's validators (L17)."""
-        return EpochLabels.of(self.epoch_history)
-
-    def _read_leaf(self, index: int) -> bytes:
-        return self.leaves(index // TILE_WIDTH)[index % TILE_WIDTH]
-
-    def followers(self) -> ClockRuleTracker | None:
-        """Return which validators had declared the clock rule (O5) at each log index; None without a date list."""
-        return None if self._source.dates() is None else self.track_dates(self._reader.votes_said(self.size))
-
-    def track_dates(self, declarations: Iterable[tuple[int, bytes]] = ()) -> ClockRuleTracker:
-        """Return what dates the log's entries. Without the clock-rule ``declarations``, no date has a lower bound."""
-        verified = ((index, self._read_leaf(index)) for index, _ in declarations)
-        return track_dates(
-            self.epoch_history, verified, lambda at: found[0] if (found := self.find_ending(at)) else None
-        )
-
-    def find_blocks(self, authors: Sequence[str]) -> Iterator[range] | None:
-        """Yield the index ranges of the authors' blocks, newest first; None if the source has no author index."""
-        found = self._ask_tables(self._source.blocks_of, authors)
-        return None if found is None else merge(*found, key=lambda places: places.start, reverse=True)
-
-    def find_statements(self, kinds: Sequence[str]) -> Iterator[range] | None:
-        """Yield the index ranges that may have these attestation types, newest first; None without a type index."""
-        found = self._ask_tables(self._source.statements_of, kinds)
-        if found is None:
-            return None
-        covered = min(size for size, _ in found)
-        listed = merge(*(places for _, places in found), reverse=True)
-        return chain([range(covered, self.size)], (range(at, at + 1) for at in listed if at < covered))
-
-    def _ask_tables(self, ask: Callable[[str], _T | None], names: Sequence[str]) -> list[_T] | None:
-        """Look up each author or type name in the source's index; None if there is no index or no name was given."""
-        found = [rows for name in dict.fromkeys(names) if (rows := ask(name)) is not None]
-        self.by_tables = bool(names) and len(found) == len({*names})
-        return found if self.by_tables else None
+def _find_statements(log: ProvedLog, kinds: Sequence[str]) -> Iterator[range] | None:
+    """Yield the index ranges that may have these attestation types, newest first; None without a type index."""
+    found = log.ask_tables(lambda source, name: source.statements_of(name), kinds)
+    if found is None:
+        return None
+    covered = min(size for size, _ in found)
+    listed = merge(*(places for _, places in found), reverse=True)
+    return chain([range(covered, log.size)], (range(at, at + 1) for at in listed if at < covered))
 
 
 def list_entries(
-    log: CheckedLog, selection: EntryFilter, followers: ClockRuleTracker | None, checker: EntryChecker | None = None
+    log: ProvedLog, selection: EntryFilter, followers: ClockRuleTracker | None, checker: EntryChecker | None = None
 ) -> Iterator[ListedEntry]:
     """Return the matching entries, newest first; ``followers`` determines which dates have a lower bound (O5).
 
@@ -266,7 +180,7 @@ def list_entries(
 
     Raises:
         ProtocolError: MIRROR-01, the data does not match the checkpoint; LIST-02, an author's blocks are missing.
-        OperatingError: the log cannot be read.
+        OperatingError: LOOKUP-02, an entry is not signed by its author; the log cannot be read.
     """
     if checker is None:
         return _list_logged(log, selection, followers)
@@ -293,18 +207,18 @@ def list_entries(
 
 
 def _list_logged(
-    log: CheckedLog, selection: EntryFilter, followers: ClockRuleTracker | None, known: Sequence[range] | None = None
+    log: ProvedLog, selection: EntryFilter, followers: ClockRuleTracker | None, known: Sequence[range] | None = None
 ) -> Iterator[ListedEntry]:
     """Yield the matching entries as their members logged them, from the ``known`` index ranges if given."""
     stop = log.size if selection.ends is None else _find_end(log, selection.ends)
-    followers = followers or log.track_dates()
+    followers = followers or track_dates(log.epochs, (), log.find_ending)
+    labels = EpochLabels.of(log.epochs)
     firsts: dict[str, int] = {}  # by author, the number of the first entry of the block that was read last
     for places in _list_places(log, selection, stop, known):
-        found = log.find_ending(places.stop - 1)
-        ending = None if found is None else found[1]
+        ending = _find_ending(log, places.stop - 1)
         author = ""
         for at in reversed(places):
-            leaf = log.leaves(at // TILE_WIDTH)[at % TILE_WIDTH]
+            leaf = log.entry(at) or b""
             if leaf.startswith(ENDING_START):
                 ending = _read_ending(leaf)
             if ending is not None and ending.time < selection.begins:
@@ -316,36 +230,43 @@ def _list_logged(
                 if selection.authors and by not in selection.authors:
                     continue
                 date = None if ending is None else followers.date(at, ending.time)
-                entry = ListedEntry(at, leaf, by, date, log.labels)
+                entry = ListedEntry(at, leaf, by, date, labels)
                 if not selection.kinds or entry.kind in selection.kinds:
+                    log.read_signed(at)
                     yield entry
 
 
-def _list_places(log: CheckedLog, selection: EntryFilter, stop: int, known: Sequence[range] | None) -> Iterator[range]:
+def _list_places(log: ProvedLog, selection: EntryFilter, stop: int, known: Sequence[range] | None) -> Iterator[range]:
     """Yield the index ranges to read below ``stop``, newest first: from an index if possible, else the whole log."""
     kinds = () if {SEALED_ENTRY, SIGNED_STATEMENT} & {*selection.kinds} else selection.kinds
     found: Iterable[range] | None = known
     if found is None:
-        found = log.find_statements(kinds) or log.find_blocks(selection.authors) or iter([range(log.size)])
+        found = _find_statements(log, kinds) or _find_blocks(log, selection.authors) or iter([range(log.size)])
     return (range(places.start, min(places.stop, stop)) for places in found if places.start < stop and places)
 
 
-def _find_end(log: CheckedLog, time: int) -> int:
+def _find_end(log: ProvedLog, time: int) -> int:
     """Return the log size at the end of the last height before ``time``, by binary search over the heights' times."""
 
     def next_ending(number: int) -> int:
-        found = log.find_ending(number * TILE_WIDTH)
-        return time if found is None else found[1].time
+        found = _find_ending(log, number * TILE_WIDTH)
+        return time if found is None else found.time
 
     bundles = range(-(-log.size // TILE_WIDTH))
     later = bisect_right(bundles, time - 1, key=next_ending)
     end = 0
-    for at, leaf in log.read_on(max(0, later - 1) * TILE_WIDTH):
-        if leaf.startswith(ENDING_START):
+    for at in range(max(0, later - 1) * TILE_WIDTH, log.size):
+        if (leaf := log.entry(at) or b"").startswith(ENDING_START):
             if _read_ending(leaf).time >= time:
                 break
             end = at + 1
     return end
+
+
+def _find_ending(log: ProvedLog, index: int) -> HeightEnd | None:
+    """Return the end of the height that contains a leaf; None if it is unpublished."""
+    leaf = log.ending_of(index)
+    return _read_ending(leaf) if leaf else None
 
 
 def _read_ending(leaf: bytes) -> HeightEnd:

@@ -10,7 +10,7 @@ Example::
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Generator, Iterable, Sequence
+from collections.abc import Callable, Collection, Generator, Iterable, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from functools import cached_property
 from pathlib import Path
@@ -65,7 +65,6 @@ class LogView(ExitStack):
         options: AuditOptions | None = None,
         progress: Progress = nullcontext,
         source: Upstream | None = None,
-        patience: float | None = None,
     ) -> None:
         """``source`` is the same log, if the caller has it open: a process cannot open a replica's folder twice."""
         if indexed and policy is None:
@@ -75,7 +74,7 @@ class LogView(ExitStack):
         self.policy = None if isinstance(policy, Policy) else policy
         self._parsed_policy = policy if isinstance(policy, Policy) else None
         self._options, self._progress = options, progress
-        self._source, self._patience = source, patience
+        self._source = source
 
     @cached_property
     def trusted(self) -> Policy | None:
@@ -87,17 +86,20 @@ class LogView(ExitStack):
         """The trust policy without its witnesses, for checkpoints that this view has checked against them."""
         return None if self.trusted is None else select_validators(self.trusted)
 
-    @property
-    def source(self) -> Upstream:
-        """The whole copy, of which nothing is verified. Raises as ``open_source``."""
+    def _open_source(self) -> Upstream:
+        """Return the whole copy, of which nothing is verified. Raises as ``open_source``."""
         if self._source is None:
-            self._source = self.enter_context(open_source(self.target, patience=self._patience))
+            self._source = self.enter_context(open_source(self.target))
         return self._source
 
     @cached_property
     def witnessed(self) -> WitnessedLog:
         """The part that the policy's witnesses cosigned. Raises as ``limit_to_witnessed``."""
-        return limit_to_witnessed(self.source, self.trusted)
+        return limit_to_witnessed(self._open_source(), self.trusted)
+
+    def without_policy(self) -> LogView:
+        """Return a view of the whole copy that confirms nothing, for building proofs that are verified afterwards."""
+        return LogView(self.target, None, source=self._open_source())
 
     # --- searches through the index ---
 
@@ -168,11 +170,13 @@ class LogView(ExitStack):
 
     # --- questions, which either audit or use the index ---
 
-    def read_claims(self, at: int | None = None, files: Sequence[bytes] = ()) -> tuple[Claims, Report]:
+    def read_claims(
+        self, at: int | None = None, files: Sequence[bytes] = (), *, trust: Collection[str] = ()
+    ) -> tuple[Claims, Report]:
         """Return the attestations below log index ``at``, and what was verified. Call this at most once.
 
         ``files`` are the SHA-256 digests of the weights files in question, by which the index finds a model that has no
-        content root. Raises as ``audit`` or as ``lookup``.
+        content root. ``trust`` has the examiners whom the reader named. Raises as ``audit`` or as ``lookup``.
         """
         if not self.indexed:
             claims = self.auditor.claims(at)
@@ -183,7 +187,7 @@ class LogView(ExitStack):
         if at not in (None, report.size):
             fact = f"the index answers only for the log's present size, {report.size}"
             refuse("LOOKUP-01", fact, "leave out --at or --indexed")
-        return open_indexed_claims(self.lookup, files), report
+        return open_indexed_claims(self.lookup, files, trust), report
 
     def search(self, search: Search | NameSearch, queries: Iterable[Query]) -> Report:
         """Show a search every entry or, if indexed, those that the queries find. Raises as ``read_claims``."""
@@ -222,7 +226,7 @@ class LogView(ExitStack):
 
     @cached_property
     def auditor(self) -> Auditor:
-        """The workers and the database of audits. Use it before ``source``, because an open store cannot be forked."""
+        """The workers and the database of audits. Use it first, because an open store cannot be forked."""
         from glasslog_reader._auditing.auditor import open_auditor
 
         return self.enter_context(open_auditor(self._options, log=self.target))
@@ -263,7 +267,7 @@ class LogView(ExitStack):
 
     def _find_audited_part(self) -> tuple[WitnessedLog, ProtocolError | OperatingError | None]:
         """Return the part that the policy's witnesses cosigned, or else the whole log and why they did not."""
-        whole = WitnessedLog(self.source)
+        whole = WitnessedLog(self._open_source())
         try:
             return self.witnessed, None
         except (ProtocolError, OperatingError) as error:

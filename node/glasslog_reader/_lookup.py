@@ -23,12 +23,12 @@ from pathlib import Path
 from string import ascii_lowercase, ascii_uppercase
 from typing import TYPE_CHECKING, TypeAlias
 
-from glasslog.bundle.builder import DatedBundles, make_publisher_bundle, read_epoch_history, read_founders
+from glasslog.bundle.builder import DatedBundles, make_publisher_bundle
 from glasslog.bundle.model_proof import TRANSITIONS_MAX
 from glasslog.crypto.tiles import TILE_WIDTH, tile_width
 from glasslog.encoding import codec
 from glasslog.encoding.statement import ENVELOPE_TYPE
-from glasslog.ledger.entry import MEMBERSHIP_START, SEALED_START
+from glasslog.ledger.entry import MEMBERSHIP_START, SEALED_START, STATEMENT_START
 from glasslog.ledger.timestamps import format_timestamp
 from glasslog.light.epoch_transitions import EpochTransitionProof, read_ending
 from glasslog.light.trusted_state import TrustedLog
@@ -36,7 +36,7 @@ from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import PUBLISHER
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.publishers.statements import ID_BYTES
-from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_at
+from glasslog.reconfiguration.epoch_history import EpochHistory
 from glasslog.search_index.search_keys import Role, list_words
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.node_address import UNIX_PREFIX
@@ -78,7 +78,8 @@ _LOWER_CASE = str.maketrans(ascii_uppercase, ascii_lowercase)
 class Lookup:
     """Searches one checkpoint of a log. Made by a ``LogView``; not thread-safe.
 
-    Every result is complete for that checkpoint and proved against it; otherwise an ``OperatingError`` is raised.
+    Every result is complete for that checkpoint and proved against it, and each entry in it is signed by its author.
+    Otherwise an ``OperatingError`` is raised.
     The exception is a search across all publishers, which is limited and then adds a sentence to ``omitted`` (PB15).
 
     Attributes:
@@ -181,7 +182,7 @@ class Lookup:
     def epochs(self) -> EpochHistory:
         """The members of every epoch, from the first one on."""
         with as_operating():
-            return read_epoch_history(self._log, self.size) or (EpochMembership(read_founders(self._log)),)
+            return self._log.epochs
 
     @cached_property
     def time_ms(self) -> int:
@@ -327,6 +328,7 @@ class Lookup:
         for number, leaves in self._log.read_bundles(sorted(bundles)):
             for index, leaf in enumerate(leaves, number * TILE_WIDTH):
                 if leaf.startswith(SEALED_START + codec.encode(author)) and leaf[-ID_BYTES:] == commitment:
+                    self._log.read_signed(index)
                     return index
         return None
 
@@ -340,7 +342,7 @@ class Lookup:
         return [self._publishers.credit(entry) for entry in self._raw.find(query)] if query.digests else []
 
     def leaf(self, index: int) -> bytes:
-        """Return the proved leaf at a log index; empty beyond the checkpoint. Errors as ``find``."""
+        """Return a proved leaf, only to compare its bytes; empty beyond the checkpoint. Errors as ``find``."""
         return self._log.entry(index) or b""
 
     def entry(self, index: int) -> Entry | None:
@@ -348,7 +350,9 @@ class Lookup:
 
         Unlike a search, this also marks a rejected admission or key set.
         """
-        entry = Entry.parse(index, self.leaf(index))
+        if not self.leaf(index).startswith(STATEMENT_START):
+            return None
+        entry = self._raw.parse(index, self._log.read_signed(index))
         return None if entry is None else self._publishers.credit(entry)
 
     def publisher(self, name_or_id: str | bytes) -> PublisherRecord | None:
@@ -416,10 +420,6 @@ class Lookup:
                 return data
             return make_publisher_bundle(self._log, data, credit.key_set_index, credit.admission_index)
 
-    def check_author(self, index: int) -> None:
-        """Verify the signature on a member's entry. Raises as ``ProvedLog.check_author``."""
-        self._log.check_author(index, epoch_at(self.epochs, index).members)
-
     def extends(self, size: int, root: bytes) -> bool:
         """Return whether the log had this root at a size that it has reached. Raises as ``find``."""
         with as_operating():
@@ -467,6 +467,7 @@ class _RawSearch:
         if is_remote:
             step = "use a node or mirror that serves an index (a node needs explorer.index = true), or "
             self.limit = UNINDEXED_MAX, step + self._suggest_copy()
+        self._signed: set[int] = set()  # the log indices whose signatures are verified
         self._scanned: set[int] = set()
         self._places: dict[bytes, list[int]] = defaultdict(list)  # the scanned bundles with each ID and label
 
@@ -494,7 +495,11 @@ class _RawSearch:
             if len(types := self._types.get(number) or locate_types(leaves)) <= _TYPES_KEPT_MAX:
                 self._types[number] = types
             candidates = ((number * TILE_WIDTH + at, leaves[at]) for at in query.list_positions(types))
-            yield from query.select(candidates, self.parse)
+            for entry in query.select(candidates, self.parse):
+                if entry.index not in self._signed:
+                    self._log.read_signed(entry.index)
+                    self._signed.add(entry.index)
+                yield entry
 
     def find(
         self, query: Query, within: range | None = None, authors: Collection[str] | None = None

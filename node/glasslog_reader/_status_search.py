@@ -66,6 +66,7 @@ def search_status(
     segments: bool = False,
     accepted: Collection[str] = (),
     local: LocalFiles = NO_DOWNLOAD,
+    trust: Collection[str] = (),
 ) -> StatusEvidence:
     """Return the evidence on one author's releases or models. They may be logged, or about to be submitted.
 
@@ -76,13 +77,14 @@ def search_status(
         segments: Whether to read all segments of the runs, which no objection needs.
         accepted: The further authors whom the reader relies on, named in the same way.
         local: A download, whose measured digests may find what the listed ones do not.
+        trust: The examiners whom the reader has named: members' names and publishers' IDs.
 
     Raises:
         OperatingError: as ``Lookup.find``.
     """
     found, origins, is_complete = _find_lineage(lookup, works, author, accepted, local, segments=segments)
     found += find_versions(lookup, _list_names(works), author)
-    return _conclude(lookup, found, works, author, origins, is_complete=is_complete)
+    return _conclude(lookup, found, works, [author, *trust], origins, is_complete=is_complete)
 
 
 def _find_lineage(
@@ -111,6 +113,7 @@ def search_pin_status(
     accepted: Collection[str] = (),
     releasers: Collection[str] = (),
     local: LocalFiles = NO_DOWNLOAD,
+    trust: Collection[str] = (),
 ) -> StatusEvidence:
     """Return the evidence on one author's logged pins. The arguments are those of ``release_status``.
 
@@ -139,7 +142,9 @@ def search_pin_status(
             found += sources
             has_all_bases &= is_complete
     found += _find_unreadable(lookup, found, [Weights.of_download(local)], authors)
-    return _conclude(lookup, found, pins, author, pins, is_complete=has_all_bases and observations is not None)
+    return _conclude(
+        lookup, found, pins, [author, *trust], pins, is_complete=has_all_bases and observations is not None
+    )
 
 
 def _select_released(entries: Iterable[Entry], author_key: str, weights: Sequence[Weights]) -> list[Entry]:
@@ -191,13 +196,13 @@ def _conclude(
     lookup: Lookup,
     found: list[Entry],
     works: Sequence[Entry],
-    author: str,
+    examiners: Collection[str],
     lineage: Sequence[Entry],
     *,
     is_complete: bool,
 ) -> StatusEvidence:
     """Add what others say about the attestations that were found, and about their signers."""
-    tests, has_all_tests = _find_tests(lookup, found, author)
+    tests, has_all_tests = _find_tests(lookup, found, examiners)
     found += tests
     found += _find_successors(lookup, found)
 
@@ -226,15 +231,16 @@ def find_versions(lookup: Lookup, names: Iterable[str], author: str) -> list[Ent
     return complete_weights(lookup, models)
 
 
-def _find_tests(lookup: Lookup, entries: Sequence[Entry], author: str) -> tuple[list[Entry], bool]:
-    """Return members' and the author's tests of these works with their withdrawals, and whether those are all."""
+def _find_tests(lookup: Lookup, entries: Sequence[Entry], examiners: Collection[str]) -> tuple[list[Entry], bool]:
+    """Return members' and these examiners' tests of these works with their withdrawals, and whether those are all."""
     works = [entry for entry in entries if isinstance(entry.predicate, _WORKS)]
     digests = frozenset(digest for work in works for digest in work.content_digests)
     if not digests:
         return [], True
     try:
         tests = lookup.search(Query(digests, types=_TESTS, members_only=True))
-        tests += [entry for entry in lookup.search(Query(digests, types=_TESTS, author=author)) if entry.credit]
+        for publisher in filter(is_publisher, examiners):
+            tests += lookup.search(Query(digests, types=_TESTS, author=publisher))
         return [*tests, *lookup.find_withdrawals(tests)], True
     except OperatingError as error:
         if error.code != "LOOKUP-03":

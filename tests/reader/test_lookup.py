@@ -134,7 +134,7 @@ def bundles_read(served: Served) -> int:
 def test_a_flood_by_another_member_does_not_affect_a_search_by_author_and_type(log: Log, served: Served) -> None:
     with open_lookup(served.url, log.policy) as lookup:
         assert find_withdrawals(lookup) == log.withdrawals
-        assert bundles_read(served) == 3  # the first, the last and the withdrawal's
+        assert bundles_read(served) == 4  # the first, the last, the withdrawal's and its block header's
         assert len(served.paths) == len(set(served.paths))
         assert len(served.connections) < len(served.paths) / 2
         assert lookup.transferred == served.sent

@@ -160,7 +160,7 @@ def test_one_publisher_costs_only_its_own_entry_bundles(story):
         assert lookup.basis
         del served.paths[:]
         assert indices(lookup.find([ROOT], types=[Model], author=f"p400@{LAB}")) == [story.copies[400]]
-        assert sum(path.startswith("tile/entries/") for path in served.paths) == 2
+        assert sum(path.startswith("tile/entries/") for path in served.paths) == 4  # two have the blocks' headers
 
 
 def test_a_long_history_needs_a_copy_and_fails_no_lookup_of_a_member_who_does_not_cite_it(story, lookup, monkeypatch):

@@ -179,21 +179,33 @@ def test_planted_import_breaks_a_contract(tmp_path: Path, importer: str, importe
     assert f"{importer} -> {imported} (l.1)" in done.stdout
 
 
-def test_only_the_view_opens_a_log_and_applies_its_witnesses() -> None:
-    below_the_view = {"open_source", "limit_to_witnessed"}
-    importers = {
+def list_importers(name: str) -> set[str]:
+    return {
         path.relative_to(ROOT / "node").as_posix()
         for path in (ROOT / "node").glob("glasslog_*/**/*.py")
-        if any(name in path.read_text() for name in below_the_view)
+        if name in path.read_text()
         for node in ast.walk(ast.parse(path.read_text()))
         if isinstance(node, ast.ImportFrom) and (node.module or "").startswith("glasslog_reader")
-        if below_the_view & {alias.name for alias in node.names}
+        if name in {alias.name for alias in node.names}
     }
-    assert importers == {
-        "glasslog_reader/_log_view.py",
-        "glasslog_reader/_searching/newest_checkpoint.py",  # the view's searches
+
+
+def test_only_the_view_opens_a_log_for_its_entries_and_applies_its_witnesses() -> None:
+    view = {"glasslog_reader/_log_view.py", "glasslog_reader/_searching/newest_checkpoint.py"}
+    assert list_importers("limit_to_witnessed") == view
+    assert list_importers("open_source") == view | {
         "glasslog_reader/_auditing/parallel.py",  # the workers of the view's audit
         "glasslog_trials/bench/audit.py",  # a baseline that only hashes leaves
+        # These copy or compare files.
+        "glasslog_cli/context_commands.py",
+        "glasslog_cli/investigate/log/mirror.py",
+        "glasslog_cli/node/log_copies.py",
+        "glasslog_reader/_mirror/explorer_site/check.py",
+        # These read checkpoints and proofs, which they verify.
+        "glasslog_api/policy_update.py",
+        "glasslog_cli/investigate/log/witness.py",
+        "glasslog_reader/_witnessing/published_log.py",
+        "glasslog_reader/light/_client.py",
     }
 
 

@@ -8,11 +8,8 @@ from base64 import b64decode, b64encode
 from pathlib import Path
 from typing import NamedTuple
 
-from glasslog.bundle.builder import read_epoch_history
 from glasslog.crypto.identity import Ed25519Key
 from glasslog.encoding.codec import is_name
-from glasslog.ledger.entry import MEMBERSHIP_START
-from glasslog.ledger.membership import Membership, read_genesis
 from glasslog.limits import NAME_BYTES_MAX
 from glasslog.predicates.publishers import KeySet, is_publisher_name
 from glasslog.publishers.request import encode_request
@@ -30,7 +27,6 @@ from glasslog_lab._publisher.relay_requests import describe_relay
 from glasslog_lab.client import PATIENCE_SECONDS
 from glasslog_reader._log_view import open_lookup
 from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching.verified_bundle_reader import ProvedLog
 from glasslog_reader._trust_files import read_policy_file
 
 SECRET_PREFIX = "glasslog-publisher-key:"  # noqa: S105 - only the prefix
@@ -54,19 +50,9 @@ def find_sponsor(url: str, lookup: Lookup) -> str:
     if genesis != lookup.genesis_hash.hex():
         refuse("PUBLISHER-02", f"{url} relays for another network than that of the trust policy")
     with as_operating():
-        if _read_membership(lookup).author_key(sponsor) is None:
+        if lookup.epochs[-1].members.author_key(sponsor) is None:
             refuse("PUBLISHER-02", f"{url} claims to be {quote(sponsor)}, which may not add entries to {lookup.origin}")
     return sponsor
-
-
-def _read_membership(lookup: Lookup) -> Membership:
-    log = ProvedLog(lookup.source)
-    if history := read_epoch_history(log, lookup.size):
-        return history[-1].members
-    leaves = [log.entry(0) or b""]
-    while (leaf := log.entry(len(leaves))) is not None and leaf.startswith(MEMBERSHIP_START):
-        leaves.append(leaf)
-    return read_genesis(leaves)[1]
 
 
 def require_free(lookup: Lookup, name: str, publisher: bytes | None, command: str) -> None:

@@ -25,7 +25,7 @@ from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._detection.watermark.randomness_beacon_publisher import find_first_beacon
 from glasslog_lab._verified_attestations import read_trust_policy
-from glasslog_reader._entry_listing import CheckedLog
+from glasslog_reader._entry_listing import open_listing
 from glasslog_reader._log_view import open_lookup
 from glasslog_reader._lookup import Entry, Lookup
 from glasslog_reader._searching.log_entry import select
@@ -160,7 +160,7 @@ class _BundleSelection:
     def _add_beacons(self, ending: int, after: str, respondent: Entry) -> None:
         """Add the institute's first beacon value after a height's end, and the predecessor that proves it the first."""
         institute = self._request.institute
-        found = find_first_beacon(list_beacons(CheckedLog(self._lookup.source), institute), ending)
+        found = find_first_beacon(list_beacons(open_listing(self._lookup.source), institute), ending)
         if found.newest is None or (found.first is not None and found.before is None):
             step = _advise_new_version(respondent, institute if found.newest is None else None)
             refuse("OVERLAP-05", f"{institute} has no beacon value from before {after}", step)

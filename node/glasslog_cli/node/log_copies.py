@@ -24,7 +24,7 @@ from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig
 from glasslog_reader._log_view import LogView
 from glasslog_reader._mirror.store_records import read_records
-from glasslog_reader._sources import Upstream
+from glasslog_reader._sources import Upstream, open_source
 from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._sources.static_tiles import TlogSource
 from glasslog_store.backup import StagedCopy, stage_copy, stage_records
@@ -53,11 +53,11 @@ def read_copy_genesis(copy: str) -> NetworkGenesis:
     """Return the genesis with which a copy of the log begins. Only ``stage_audited`` shows that it is authentic.
 
     Raises:
-        OperatingError: as ``LogView.source``.
+        OperatingError: as ``open_source``.
         ProtocolError: GENESIS-nn, it is not a glasslog log.
     """
-    with LogView(copy, None) as log:
-        reader = SourceReader(log.source)
+    with open_source(copy) as source:
+        reader = SourceReader(source)
         following = (reader.entry(index) or b"" for index in count(1))
         leaves = (reader.entry(0) or b"", *takewhile(lambda leaf: leaf.startswith(MEMBERSHIP_START), following))
     return NetworkGenesis(leaves, *read_genesis(leaves))
@@ -93,8 +93,7 @@ def stage_audited(
 def _stage_public(copy: str, data: Path, genesis: Sequence[bytes], trust: Trust) -> Generator[StagedCopy]:
     """Build a store from the public files of a node or mirror, verifying each as it arrives."""
     with ExitStack() as stack:
-        with LogView(copy, trust.policy) as log, show_progress("restoring", "restored") as progress:
-            source = log.source
+        with open_source(copy) as source, show_progress("restoring", "restored") as progress:
             assert isinstance(source, TlogSource), "it is a URL or a mirror"
             trusted = _follow_source(source, trust.policy) if trust.follows else trust.policy
             try:
@@ -113,8 +112,8 @@ def _stage_public(copy: str, data: Path, genesis: Sequence[bytes], trust: Trust)
 
 def follow_copy(folder: Path, founders: Policy) -> Policy:
     """Return the trust policy for a copy of the log: an earlier policy, updated by its epoch transition proofs."""
-    with LogView(str(folder), founders) as log:
-        return _follow_source(log.source, founders)
+    with open_source(str(folder)) as source:
+        return _follow_source(source, founders)
 
 
 def _follow_source(source: Upstream, founders: Policy) -> Policy:

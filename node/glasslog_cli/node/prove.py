@@ -144,13 +144,13 @@ def _find_latest(log: str, kind: str | None, subject: str | None) -> int:
     from glasslog_api.model_argument_resolution import resolve_digests
     from glasslog_cli.investigate.log.list_entries import read_kinds
     from glasslog_reader._entry_credit import EntryChecker
-    from glasslog_reader._entry_listing import CheckedLog, EntryFilter, list_entries
+    from glasslog_reader._entry_listing import EntryFilter, list_entries, open_listing
     from glasslog_reader._log_view import LogView
 
     selection = EntryFilter(kinds=() if kind is None else read_kinds(kind))
     digests = None if subject is None else set(resolve_digests(subject)[0].values())
     with LogView(log, None) as view:
-        for entry in list_entries(CheckedLog(view.source), selection, None, EntryChecker(view)):
+        for entry in list_entries(open_listing(view.witnessed.source), selection, None, EntryChecker(view)):
             if digests is None or any(digests.intersection(each.digest.values()) for each in entry.subjects):
                 return entry.index
     fact = f"{log} has no entry" + (" that matches" if kind or digests is not None else "")

@@ -30,15 +30,15 @@ from glasslog_lab._detection.watermark.randomness_beacon_publisher import (
     submit_beacon,
 )
 from glasslog_lab.client import Client
-from glasslog_reader._entry_listing import CheckedLog, EntryFilter, list_entries
+from glasslog_reader._entry_listing import EntryFilter, list_entries, open_listing
 from glasslog_reader._log_view import LogView
-from glasslog_reader._sources import Upstream
+from glasslog_reader._searching.verified_bundle_reader import ProvedLog
 
 TESTNET_LOCK = "beacon.lock"  # beside a testnet's trust policy; `testnet up` holds it while it runs the beacons
 
 
 @contextmanager
-def open_own_log(node: str) -> Generator[Upstream]:
+def open_own_log(node: str) -> Generator[ProvedLog]:
     """Open the log of the node that ``--node`` names, by address or configuration file.
 
     Raises:
@@ -51,10 +51,10 @@ def open_own_log(node: str) -> Generator[Upstream]:
 
         node = str(load_config(Path(node)).data)
     with LogView(node, None) as log:
-        yield log.source
+        yield open_listing(log.witnessed.source)
 
 
-def list_beacons(log: CheckedLog, author: str) -> Iterator[BeaconEntry]:
+def list_beacons(log: ProvedLog, author: str) -> Iterator[BeaconEntry]:
     """Yield an author's beacon attestations, newest first.
 
     Raises:
@@ -99,8 +99,8 @@ def attest_beacon(
 
         def find_known() -> BeaconEntry | None:
             author = str(json.loads(client.fetch("/v1/status"))["name"])
-            with open_own_log(node) as source:
-                return next(list_beacons(CheckedLog(source), author), None)
+            with open_own_log(node) as log:
+                return next(list_beacons(log, author), None)
 
         if not hourly:
             print_entry(submit_beacon(client, find_last(client, find_known())))

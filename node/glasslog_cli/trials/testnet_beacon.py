@@ -28,7 +28,7 @@ from glasslog_lab._detection.watermark.randomness_beacon_publisher import (
     submit_successor,
 )
 from glasslog_lab.client import Client
-from glasslog_reader._entry_listing import CheckedLog
+from glasslog_reader._searching.verified_bundle_reader import ProvedLog
 from glasslog_store import Store
 from glasslog_trials.testnet import Testnet, TestnetNode
 
@@ -67,18 +67,17 @@ class TestnetBeacons:
             self._tell(news)
 
     def _read_on(self, node: TestnetNode) -> None:
-        with open_own_log(str(node.config_path)) as source:
-            log = CheckedLog(source)
+        with open_own_log(str(node.config_path)) as log:
             for index, institute in _list_announcements(log, self._read):
                 if (ending := log.find_ending(index)) is None:
                     self._read = index
                     return
-                self._awaited[institute] = ending[0]
+                self._awaited[institute] = ending
             self._read = max(self._read, log.size)
 
     def _publish(self, node: TestnetNode) -> str | None:
-        with open_own_log(str(node.config_path)) as source:
-            known = next(list_beacons(CheckedLog(source), node.name), None)
+        with open_own_log(str(node.config_path)) as log:
+            known = next(list_beacons(log, node.name), None)
         news = None
         with Client(str(node.config_path), patience=0) as client:
             last = find_last(client, known) or submit_successor(client, None, self._first[node.name])
@@ -95,13 +94,14 @@ def _read_size(node: TestnetNode) -> int:
     return 0
 
 
-def _list_announcements(log: CheckedLog, start: int) -> Iterator[tuple[int, str]]:
+def _list_announcements(log: ProvedLog, start: int) -> Iterator[tuple[int, str]]:
     """Yield the log index and the institute of each key announcement from ``start`` on, including publishers'."""
-    for index, leaf in log.read_on(start):
+    for index in range(start, log.size):
+        leaf = log.entry(index) or b""
         if not leaf.startswith(STATEMENT_START) or not any(kind.encode() in leaf for kind in _ANNOUNCEMENTS):
             continue
         with suppress(ProtocolError):  # a malformed announcement gives no key
-            entry = decode_leaf(leaf)
+            entry = decode_leaf(log.read_signed(index))
             assert isinstance(entry, StatementEntry), "only a statement has this prefix"
             statement = decode_statement(entry.statement)
             if statement["predicateType"] == ENVELOPE_TYPE:

@@ -99,6 +99,7 @@ class AttestedIndex:
     def __init__(self, log: ProvedLog, files: IndexFiles, validators: Bft | None, unindexed_max: int) -> None:
         self.problems: list[str] = [] if files.head else [f"{HEAD_PATH} is missing or malformed"]
         self.attesters: list[str] = []
+        self._unverified: list[int] = []  # the log indices of attestations in use, until their signatures are checked
         self._log = log
         self._files = files
         self._validators = validators
@@ -138,6 +139,7 @@ class AttestedIndex:
         for hint in filter(self._is_logged, current):
             if (tail := read_attested_tail(hint.index, self._log.entry(hint.index) or b"")) is not None:
                 attesters[tail].append(hint.author)
+                self._unverified.append(hint.index)
         least = _count_needed(self._validators)
         longest = max((tail for tail, names in attesters.items() if len(names) >= least), default=None)
         if longest is not None:
@@ -153,10 +155,13 @@ class AttestedIndex:
         Envelopes are listed only if the query has their type, so that publishers add nothing to a member's search.
 
         Raises:
-            OperatingError: LOOKUP-02, a shard does not lead to its range's root.
+            OperatingError: LOOKUP-02, a shard does not lead to its range's root, or an attestation is not signed.
         """
         tags = {make_key(Role.TYPE, uri.encode())[:TYPE_BYTES] for uri in query.types}
         candidates = {span: set(span.bundles) for span in self.ranges}
+        for index in self._unverified:  # only now, because finding the authors' keys uses the ranges
+            self._log.read_signed(index)
+        self._unverified.clear()
         answered = set[Range]()
         for term in _list_terms(query):
             asked = [span for span, bundles in candidates.items() if self._is_worth_asking(span, term, bundles)]
@@ -247,6 +252,7 @@ class AttestedIndex:
                 )
             elif (ranges := self._read_list(hint.size, hint)) is not None:
                 lists[hint.author] = ranges
+                self._unverified.append(hint.index)
                 agreed = agree_on_ranges(lists.values(), least)
         self._add_attesters(name for name, ranges in lists.items() if ranges.items() & agreed.items())
         newest = count_covered()

@@ -19,7 +19,8 @@ FILE_BYTES_MAX = 512 << 20  # about 20,000 pins; beyond it, every search of a lo
 class BundleCache:
     """The leaves of entry bundles by number. A bundle is forgotten if the file is full or cannot be written."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, uses_file: bool = True) -> None:
+        self._uses_file = uses_file
         self._recent = OrderedDict[int, list[bytes]]()
         self._recent_bytes = 0
         self._places = dict[int, tuple[int, int]]()  # offset and length in the file
@@ -61,6 +62,8 @@ class BundleCache:
         return leaves
 
     def _write(self, number: int, leaves: list[bytes]) -> None:
+        if not self._uses_file:
+            return
         with suppress(OSError):
             if number not in self._places and (offset := self._file.seek(0, os.SEEK_END)) < FILE_BYTES_MAX:
                 data = join_entries(leaves)

@@ -7,7 +7,7 @@ and for every publisher that the answer has met. Of other publishers it has the 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from glasslog.claims.index.attestation_index import Claims
@@ -40,10 +40,12 @@ _ID, _SUBJECT, _MENTION = (frozenset([role]) for role in (Role.ID, Role.SUBJECT,
 _WITHDRAWAL = frozenset([Withdrawal.type_uri()])
 
 
-def open_indexed_claims(lookup: Lookup, files: Sequence[bytes]) -> Claims:
+def open_indexed_claims(lookup: Lookup, files: Sequence[bytes], trust: Collection[str] = ()) -> Claims:
     """Return a log's attestations, which are read when they are needed. Every query raises as ``Lookup.find``."""
     cache = ResultCache()
     store = IndexedClaimStore(lookup, cache)
+    for publisher in filter(None, map(lookup.find_holder, trust)):
+        store.follow_publisher(publisher)
     for digest in files:
         store.about(("sha256", digest))
     claims = Claims(store, registry=_IndexedRegistry(lookup, store), cache=cache)

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from itertools import takewhile
 
@@ -17,8 +17,7 @@ from glasslog.crypto.tiles import HashReader, split_entries, tile_width
 from glasslog.errors import ProtocolError
 from glasslog.ledger.entry import MembershipLeaf, decode_leaf
 from glasslog.ledger.membership import read_genesis
-from glasslog_reader._log_view import LogView
-from glasslog_reader._sources import Upstream
+from glasslog_reader._sources import Upstream, open_source
 from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._sources.lmdb_store import ReplicaFolder
 from glasslog_store.finalized_log_reader import Ledger
@@ -42,14 +41,8 @@ def of_store(store: Ledger) -> Log:
 
 
 def of_source(target: str) -> Log:
-    """Return the log at a path or URL that ``LogView`` accepts."""
-
-    @contextmanager
-    def reopen() -> Generator[Upstream]:
-        with LogView(target, None) as view:
-            yield view.source
-
-    return Log(target, reopen, slow=True)
+    """Return the log at a path or URL that ``open_source`` accepts."""
+    return Log(target, lambda: open_source(target), slow=True)
 
 
 def read_note(log: Log) -> bytes | None:

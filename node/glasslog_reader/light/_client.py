@@ -7,7 +7,7 @@ The checks themselves are in ``glasslog.light``. A failed check raises ``LightEr
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
@@ -25,6 +25,7 @@ from glasslog_host.errors import ForkedError, StoreError
 from glasslog_host.shell_commands import format_command
 from glasslog_reader._log_view import LogView
 from glasslog_reader._publisher_bundles import extend_bundle
+from glasslog_reader._sources import open_source
 from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._witnessing.witnessed_log import WitnessedLog
 from glasslog_reader.light._state_file import StateFile
@@ -197,9 +198,10 @@ class LightClient:
     @contextmanager
     def _open(self, log: str | Path, trusted: TrustedLog) -> Generator[WitnessedLog]:
         """Open the part of a log that the required witnesses cosigned, or all of it if none are required."""
-        with LogView(str(log), trusted.witnesses, patience=self._patience) as view:
-            with translate_file_errors(log, "SOURCE-01"):
-                _ = view.source  # a copy that cannot be opened is no error of the witnesses
+        with ExitStack() as stack:
+            with translate_file_errors(log, "SOURCE-01"):  # a copy that cannot be opened is no error of the witnesses
+                source = stack.enter_context(open_source(str(log), patience=self._patience))
+            view = stack.enter_context(LogView(str(log), trusted.witnesses, source=source))
             try:
                 opened = view.witnessed
             except ForkedError as error:

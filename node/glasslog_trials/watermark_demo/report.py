@@ -20,7 +20,7 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkPlan
 from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_lab._detection.watermark.plan_settings import find_root
-from glasslog_reader._entry_listing import CheckedLog, EntryFilter, ListedEntry, list_entries
+from glasslog_reader._entry_listing import EntryFilter, ListedEntry, list_entries, open_listing
 from glasslog_reader._log_view import LogView
 from glasslog_trials.watermark_demo.scenario import KEY_FILE, Suspect, WatermarkDemo
 
@@ -49,7 +49,7 @@ def list_timeline(case: WatermarkDemo) -> list[TimelineEntry]:
     models = {find_root(str(suspect.path("json")), Path(), "the model"): suspect.name for suspect in case.suspects}
     kinds = *_DESCRIPTIONS, Model.type_uri(), GradedFinding.type_uri()
     with LogView(str(case.folder / "log"), None) as log:
-        listed = [*list_entries(CheckedLog(log.source), EntryFilter(kinds=kinds), None)]
+        listed = [*list_entries(open_listing(log.witnessed.source), EntryFilter(kinds=kinds), None)]
     return [
         TimelineEntry(
             entry.index, format_timestamp(entry.date.time), entry.author, _describe_entry(entry, models, case.drawn)

@@ -388,7 +388,7 @@ class Report:
             case Verdict.BROKEN if self.is_split:
                 return "repeat this with --evidence-out evidence, and send that folder to the log's members"
             case Verdict.BROKEN:
-                return "keep this copy unchanged, ask another member for its copy, and compare the two with --against"
+                return "keep this copy unchanged, ask another member for its copy, and run `glasslog log compare`"
             case Verdict.UNABLE if self.is_partial:
                 if self.hole is None and any(finding.rule in _FORMATS for finding in self.findings.kept):
                     return "check that this is the right log, and that your glasslog is up to date"

@@ -25,7 +25,7 @@ from glasslog_cli.command_dispatch import build_app
 from glasslog_cli.investigate.log.list_entries import ENTRY_COLUMNS, WORDS, name_type, to_row, write_csv
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import hold_lock
-from glasslog_reader._entry_listing import CheckedLog, EntryFilter, ListedEntry, list_entries
+from glasslog_reader._entry_listing import EntryFilter, ListedEntry, list_entries, open_listing, read_followers
 from glasslog_reader._sources import open_source
 from glasslog_store import SearchIndex, Store, create_guard, default_guard_path
 from glasslog_store.lmdb_environment import OWNER_FILE
@@ -77,8 +77,8 @@ def places(world: World, tmp_path_factory: pytest.TempPathFactory) -> list[str]:
 
 def read(place: str, wanted: EntryFilter) -> list[ListedEntry]:
     with open_source(place) as source:
-        log = CheckedLog(source)
-        return list(list_entries(log, wanted, log.followers()))
+        log = open_listing(source)
+        return list(list_entries(log, wanted, read_followers(log)))
 
 
 def expected(world: World, is_wanted: Callable[[str, int], bool]) -> list[int]:
@@ -181,7 +181,7 @@ def test_block_that_a_replicas_tables_pass_over_is_missed(
         blocks = [block for number, block in enumerate(source.blocks_of(LAB) or ()) if number != 1]
         monkeypatch.setattr(type(source), "blocks_of", lambda *_: iter(blocks))
         with pytest.raises(ProofError, match=f"LIST-02 entries of {LAB}"):
-            list(list_entries(CheckedLog(source), EntryFilter(authors=(LAB,)), None))
+            list(list_entries(open_listing(source), EntryFilter(authors=(LAB,)), None))
 
 
 def test_command_prints_utf8_whatever_the_locale(places: list[str]) -> None:

@@ -20,7 +20,6 @@ from glasslog_cli.publish.beacon import list_beacons, open_own_log
 from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_lab._publisher.folder import PublisherFolder
 from glasslog_lab.client import Client
-from glasslog_reader._entry_listing import CheckedLog
 from glasslog_reader._log_view import LogView
 from support.running_publishers import Machine
 from support.running_testnet import wait_for_replicas
@@ -124,8 +123,7 @@ def test_a_publishers_watermark_is_created_revealed_and_tested(network, publishe
     assert "is a sponsor of yours" in run(f"{init} --institute {sponsor.name}", status=2).stderr
 
     def list_values():
-        with open_own_log(str(sponsor.config_path)) as source:
-            log = CheckedLog(source)
+        with open_own_log(str(sponsor.config_path)) as log:
             return {node.name: values for node in network.nodes if (values := list(list_beacons(log, node.name)))}
 
     assert list_values() == {}, "a testnet's beacons log nothing until a key waits (B4)"

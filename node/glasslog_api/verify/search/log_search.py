@@ -109,11 +109,6 @@ class LogSearch(ABC):
         works: Sequence[Entry],
     ) -> Evidence:
         lookup, indices = self._lookup, [candidate.attestation.index for candidate in candidates]
-        for approval in (candidate.attestation for candidate in candidates):
-            # A publisher's own signature was verified when its envelope was credited. A remembered entry is beyond
-            # this copy, and can only object to the model.
-            if approval.credit is None and approval.index < lookup.size:
-                lookup.check_author(approval.index)
         head = None if lookup.trusted is None else lookup.trusted.head
         caution = [head.caution] if head is not None and head.caution else []
         notes = [*self._notes, *lookup.witnessed.verdict_notes, *caution]

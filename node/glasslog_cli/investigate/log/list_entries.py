@@ -18,6 +18,7 @@ import typer
 
 from glasslog.claims.index.digest_search import SEALED_ENTRY, SIGNED_STATEMENT
 from glasslog.detection.grading import grade_logged
+from glasslog.ledger.independence import EpochLabels
 from glasslog.ledger.timestamps import BY_OPERATOR, day_of
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import GradedFinding
@@ -33,9 +34,10 @@ from glasslog_host.contexts import PolicyUsed, Setting, describe_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_reader._entry_credit import CREDIT_FIELDS, EntryChecker
-from glasslog_reader._entry_listing import CheckedLog, EntryFilter, ListedEntry, list_entries
+from glasslog_reader._entry_listing import EntryFilter, ListedEntry, list_entries, open_listing, read_followers
 from glasslog_reader._log_view import LogView
 from glasslog_reader._searching.log_entry import is_publisher
+from glasslog_reader._searching.verified_bundle_reader import ProvedLog
 
 _SHOWN, _IN_JSON = 100, 10_000  # the default --limit for text and JSON; CSV has none
 _DAY_MS = 86_400_000
@@ -127,13 +129,14 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     kinds = [uri for text in kind or () for uri in read_kinds(text)]
     filters = EntryFilter(place.authors, kinds, *_read_days(first, last))
     with LogView(place.log, place.policy) as view:
-        published = CheckedLog(view.witnessed.source)
+        published = open_listing(view.witnessed.source)
         _require_members([name for name in place.authors if not is_publisher(name)], published)
-        evaluation = None if view.validators is None else view.validators.check(published.note)
-        followers = None if evaluation is None else published.followers()
+        evaluation = None if view.validators is None else view.validators.check(published.parsed_note)
+        followers = None if evaluation is None else read_followers(published)
         entries = list_entries(published, filters, followers, EntryChecker(view))
         asked = _describe_asked(place.authors, kind or (), first, last)
-        listing = _Listing(place, asked, published, evaluation, evaluation is None or followers is not None)
+        labels = EpochLabels.of(published.epochs)
+        listing = _Listing(place, asked, published, labels, evaluation, evaluation is None or followers is not None)
         if limit is None and not (summary or as_csv):
             limit = _IN_JSON if json else _SHOWN
         listing.show(entries, limit, summary=summary, form=form)
@@ -216,13 +219,13 @@ def _read_day(text: str, option: str) -> int:
     raise OperatingError("LIST-03", f"{option} {text} is not a date")
 
 
-def _require_members(authors: Sequence[str], published: CheckedLog) -> None:
+def _require_members(authors: Sequence[str], published: ProvedLog) -> None:
     """Reject authors that are not members of the log, because a typo would silently list nothing.
 
     Raises:
         OperatingError: LIST-04.
     """
-    members = published.members() if authors else []
+    members = published.list_members() if authors else []
     for name in authors:
         if name not in members:
             near = get_close_matches(name, members, 1)
@@ -240,7 +243,8 @@ def _describe_asked(authors: Sequence[str], kinds: Sequence[str], first: str | N
 class _Listing:
     place: _Selection
     asked: str
-    published: CheckedLog
+    published: ProvedLog
+    labels: EpochLabels
     evaluation: Evaluation | None
     basis_known: bool
 
@@ -255,7 +259,7 @@ class _Listing:
         shown = list(rows) if form != "csv" else []
         is_more = next(entries, None) is not None
         if form == "json":
-            labels = self.published.labels
+            labels = self.labels
             log = {"origin": self.published.origin, "size": self.published.size}
             asked = {"origin_confirmed": self.evaluation is not None, "authors": list(self.place.authors)}
             listed = shown if summary else [self._add_label(row) for row in shown]
@@ -267,7 +271,7 @@ class _Listing:
             (print_error if form == "csv" else print_line)(line)
 
     def _add_label(self, row: Row) -> dict[str, object]:
-        return {**row, "independence": self.published.labels.at(int(row["index"] or 0)).to_value()}
+        return {**row, "independence": self.labels.at(int(row["index"] or 0)).to_value()}
 
     def _describe(self, counts: Counts, *, is_more: bool) -> list[str]:
         """Return the summary: the count, the basis of the dates, and what was and was not verified."""
@@ -280,10 +284,10 @@ class _Listing:
             lines.append("  checked  each entry is in this copy of the log; no trust policy confirms the log")
         else:
             signed = f"{self.evaluation.counted} of {self.evaluation.known} validators of the policy signed"
-            signed = "the policy's only validator signed" if self.published.labels.labels[-1].operator else signed
+            signed = "the policy's only validator signed" if self.labels.labels[-1].operator else signed
             audit = format_command("audit", log=self.place.log, policy=self.place.policy)
             lines.append(f"  checked  each entry is in the log that {signed}. For a full audit: {audit}")
-        lines += [f"  trust    {caution}" for caution in self.published.labels.cautions()]
+        lines += [f"  trust    {caution}" for caution in self.labels.cautions()]
         if self.published.by_tables:
             found = "through this copy's unsigned index, so entries that the index omits are not listed"
             lines.append(f"  found    {found}")

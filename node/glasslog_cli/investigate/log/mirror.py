@@ -35,7 +35,7 @@ from glasslog_reader._mirror.explorer_site import (
     read_copies,
 )
 from glasslog_reader._mirror.sync import SyncResult, sync_mirror
-from glasslog_reader._sources import Upstream
+from glasslog_reader._sources import Upstream, open_source
 from glasslog_reader._trust_files import load_policy
 
 _STATUSES = {"sound": 0, "broken": EXIT_BROKEN, "incomplete": EXIT_UNABLE, "unconfirmed": EXIT_UNCONFIRMED}
@@ -169,18 +169,22 @@ def sync(
 
 
 def _run(source: str, folder: Path, policy: Path | None, copies: Path | None, *, site: bool, json: bool) -> None:
-    log = LogView(source, policy)
-    validators = log.validators
+    trusted = None if policy is None else load_policy(policy, witnesses=True)
     site_options = SiteOptions(site or copies is not None, None if copies is None else read_copies(copies), policy)
     if "://" not in source and Path(source).resolve() == folder.resolve():
         refuse("MIRROR-08", f"{folder} would be a mirror of itself")
-    with with_fresh_checkpoint(source), log, show_progress("mirroring", "mirrored") as progress:
-        if (warning := _ask_witnesses(source, log.source)) is not None:
+    with (
+        with_fresh_checkpoint(source),
+        show_progress("mirroring", "mirrored") as progress,
+        open_source(source) as upstream,
+        LogView(source, trusted, source=upstream) as log,
+    ):
+        if (warning := _ask_witnesses(source, upstream)) is not None:
             print_error(f"warning: {warning}")
         try:
             # The mirror gets the unwitnessed entries too, because a withdrawal among them counts for every reader.
             whole = log.witnessed.published or log.witnessed.source
-            mirrored = sync_mirror(whole, folder, validators, progress, site_options=site_options)
+            mirrored = sync_mirror(whole, folder, log.validators, progress, site_options=site_options)
         except ForkedError as fork:
             raise ForkedError(fork.code, fork.fact, fork.sides, proven=fork.proven, policy=policy) from fork
     if not mirrored.before and (key := find_private_key(folder)) is not None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import ExitStack
+from contextlib import ExitStack, nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -20,7 +20,7 @@ from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_reader._checkpoint_files import read_checkpoint, read_note_file
-from glasslog_reader._log_view import LogView
+from glasslog_reader._sources import open_source
 from glasslog_reader._trust_files import read_policy_file
 from glasslog_reader._witnessing.witnessed_log import read_witnessed, require_same_log
 
@@ -131,8 +131,7 @@ def check(
         step = format_command("log", "witness", "policy", policy=trusted, config="CONFIG")
         fact = f"{trusted} names no witness besides the log's validators"
         refuse("WITNESS-10", fact, f"create one that does: {step}, where CONFIG is a file with a [witnessing] table")
-    with LogView(target, rules) as view:
-        log = None if Path(target).is_file() else view.source
+    with nullcontext() if Path(target).is_file() else open_source(target) as log:
         data = read_note_file(Path(target)) if log is None else read_witnessed(log)
         if data is None:
             step = "ask its operator to run `glasslog log witness feed`, or give a checkpoint that witnesses cosigned"

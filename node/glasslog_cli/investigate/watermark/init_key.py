@@ -43,7 +43,6 @@ from glasslog_lab._detection.watermark.plan_settings import find_given_model
 from glasslog_lab._detection.watermark.randomness_beacon_publisher import PERIOD_MS, BeaconSearch, find_first_beacon
 from glasslog_lab._sealing.vault import Vault
 from glasslog_lab.client import Client
-from glasslog_reader._entry_listing import CheckedLog
 from glasslog_reader._log_view import open_lookup
 from glasslog_reader._trust_files import load_policy
 
@@ -308,9 +307,8 @@ def require_institute(client: Client, node: str, institute: str | None, policy: 
     if institute in sponsors:
         fact = f"{institute} is a sponsor of yours, and the beacon must come from an independent member"
         refuse("COINS-19", fact, "give another member as --institute")
-    with open_own_log(node) as source:
-        log = CheckedLog(source)
-        members = log.members()
+    with open_own_log(node) as log:
+        members = log.list_members()
         if institute not in members:
             near = get_close_matches(institute, members, 1)
             others = ", ".join([member for member in members if member not in (own, *sponsors)][:20])
@@ -326,8 +324,8 @@ def require_institute(client: Client, node: str, institute: str | None, policy: 
 
 def _find_beacon_values(node: str, institute: str, ending: int) -> BeaconSearch:
     """Return the institute's beacon values just before and after the log index ``ending``."""
-    with open_own_log(node) as source:
-        return find_first_beacon(list_beacons(CheckedLog(source), institute), ending)
+    with open_own_log(node) as log:
+        return find_first_beacon(list_beacons(log, institute), ending)
 
 
 def _describe_due(seen: BeaconSearch, *, on_demand: bool) -> str:

@@ -43,6 +43,7 @@ from glasslog_reader._mirror.date_epoch_and_witness_files import (
 )
 from glasslog_reader._mirror.explorer_site.update import describe_index_attestations
 from glasslog_reader._mirror.verified_copy import VerifiedCopy
+from glasslog_reader._sources import open_source
 from glasslog_reader._sources.static_tiles import TlogSource
 from glasslog_reader._witnessing.witnessed_log import WITNESSED
 
@@ -196,8 +197,7 @@ def check_site(
         ProtocolError: MIRROR-01, a file of the log itself is missing or wrong.
         OperatingError: the site cannot be read; SITE-04, the target is a node's store; as ``LogView.witnessed``.
     """
-    with LogView(target, policy) as log:
-        source = log.source
+    with open_source(target) as source:
         if not isinstance(source, TlogSource):
             refuse(
                 "SITE-04",
@@ -206,9 +206,10 @@ def check_site(
             )
         head = source.read(HEAD_PATH, size_max=HEAD_BYTES_MAX)
         dates = source.read(DATES, size_max=DATE_LIST_BYTES_MAX)
-    with LogView(target, policy) as log:  # reopen, so that the checkpoint is not older than these files
-        assert isinstance(log.source, TlogSource), "it was a moment ago"
-        copy = VerifiedCopy(log.source)
+    # Open it again, so that the checkpoint is not older than these files.
+    with open_source(target) as source, LogView(target, policy, source=source) as log:
+        assert isinstance(source, TlogSource), "it was a moment ago"
+        copy = VerifiedCopy(source)
         if log.validators is not None:
             log.validators.check(copy.parsed)
             _ = log.witnessed  # raises unless the policy's witnesses confirm this log

@@ -38,7 +38,6 @@ from glasslog_lab._detection.watermark.randomness_beacon_publisher import (
 )
 from glasslog_lab._sealing.vault import Vault
 from glasslog_lab.client import Client
-from glasslog_reader._entry_listing import CheckedLog
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
 from support.command_line import run_command
@@ -147,8 +146,8 @@ def test_random_bytes_follow_one_another_whatever_happens(network: testnets.Test
 
     def find_known() -> BeaconEntry | None:
         """Return the oldest ones: a reader may be behind, and the node's own keys lead on from there."""
-        with open_own_log(str(node.config_path)) as source:
-            oldest = list(list_beacons(CheckedLog(source), node.name))[-1]
+        with open_own_log(str(node.config_path)) as log:
+            oldest = list(list_beacons(log, node.name))[-1]
         assert oldest.id.hex() == first["statement"]
         return oldest
 
