@@ -8,11 +8,8 @@ from copy import deepcopy
 from dataclasses import dataclass, field
 from typing import Any
 
-from glasslog.audit import Report, Verdict
 from glasslog.claims.assessment import model_assessment as assessing
 from glasslog.claims.assessment.compliance_profiles import PROFILES
-from glasslog.claims.index.attestation_index import Claims
-from glasslog.claims.index.publisher_names import find_author, find_id
 from glasslog.claims.rules.rule_engine import Outcome
 from glasslog.ledger.timestamps import Date
 from glasslog_api.arguments import OnProgress, StrPath, optional_path, translate_errors
@@ -26,6 +23,7 @@ from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import refuse
 from glasslog_reader._auditing.auditor import select_publisher
 from glasslog_reader._log_view import LogView
+from glasslog_reader._trusted_examiners import apply_trust, read_trust
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -124,7 +122,7 @@ def assess(  # noqa: PLR0913 - keyword arguments, one for each option of the com
         publisher: The author whose claim to assess, where several logged the same weights. A publisher can also be
             given by its ID. Default: the first member, else the first publisher, and conflicting claims make the
             result ``contested``.
-        trust: The IDs of publishers whose replays, findings, terms and competing claims count like a member's.
+        trust: The members' names and publishers' IDs whose replays and findings count, besides the validators'.
         at: Assess as of this log size. Default: the whole log.
         profile: Also list the documentation that a regulation requires, such as ``eu-gpai``.
         proofs: A folder for a bundle of each attestation that the assessment rests on. Needs a trust policy.
@@ -138,7 +136,7 @@ def assess(  # noqa: PLR0913 - keyword arguments, one for each option of the com
     Raises:
         OperatingError: The model, the log or the trust policy is not named or cannot be read; ASSESS-01 an unknown
             profile; ASSESS-02 no height ends at ``at``; ASSESS-03 ``publisher`` did not log the weights; ASSESS-04
-            ``trust`` names no publisher; FIND-03, FIND-08 not a model's content root.
+            ``trust`` names no author; FIND-03, FIND-08 not a model's content root.
 
     Example:
         >>> result = glasslog.assess("model", log="replica", policy="policy")
@@ -149,24 +147,17 @@ def assess(  # noqa: PLR0913 - keyword arguments, one for each option of the com
         refuse("ASSESS-01", f"unknown profile {profile}", f"name one of {', '.join(PROFILES)}")
     with translate_errors():
         target, trusted, used = resolve_settings(log, policy)
-        folder = optional_path(proofs)
+        folder, examiners = optional_path(proofs), read_trust(trust)
         require_policy(trusted, folder)
         weights = identify_weights(model, on_progress)
         with LogView(target, trusted, indexed=indexed, progress=lambda: nullcontext(on_progress)) as view:
-            found = read_logged_model(view, weights, at, publisher)
+            found = read_logged_model(view, weights, at, publisher, examiners)
             claims, report, root, publisher, listed = found
-            claims = claims.with_examiners(_find_trusted(claims, report, [trust] if isinstance(trust, str) else trust))
+            claims = apply_trust(claims, examiners, report)
             publisher = select_publisher(claims, report, root, publisher)
             required = PROFILES.get(profile or "", ())
             assessment = assessing.assess(claims, report, root, required, publisher=publisher, files=weights.files)
             return _make_result(assessment, write_proofs(view, assessment.indices, folder), used, listed, view)
-
-
-def _find_trusted(claims: Claims, report: Report, trust: Sequence[str]) -> list[str]:
-    for given in trust:
-        if find_id(claims, given) is None and report.verdict is not Verdict.BROKEN and not report.is_partial:
-            refuse("ASSESS-04", f"the log has no publisher {given} as of size {claims.size}")
-    return [find_author(claims, given) for given in trust]
 
 
 def _make_result(

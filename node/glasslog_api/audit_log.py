@@ -33,6 +33,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_reader._auditing.auditor import AuditOptions
 from glasslog_reader._log_view import LogView
 from glasslog_reader._sources import open_side
+from glasslog_reader._trusted_examiners import read_trust
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -91,7 +92,7 @@ def audit(  # noqa: PLR0913  keyword arguments, one for each option of the comma
     log: StrPath | None = None, *, policy: StrPath | None = None, against: OneOrMany | None = None,
     since: StrPath | None = None, evidence_out: StrPath | None = None, claims: bool = True,
     state: StrPath | None = None, processes: int | None = None, scheduler: str | None = None,
-    on_progress: OnProgress | None = None,
+    on_progress: OnProgress | None = None, trust: str | Sequence[str] | None = None,
 ) -> AuditResult:  # fmt: skip
     """Verify a complete copy of a log: its entries, its members' signatures and its checkpoint.
 
@@ -109,13 +110,14 @@ def audit(  # noqa: PLR0913  keyword arguments, one for each option of the comma
         processes: The number of worker processes. Default: one per processor.
         scheduler: The address of a Dask cluster whose workers can read the log.
         on_progress: Called with ``"auditing"``, the leaves done and the total.
+        trust: The members' names and publishers' IDs whose replays and findings count, besides the validators'.
 
     Returns:
         The verdict, with the complete report in ``to_dict()``.
 
     Raises:
         OperatingError: The log or the trust policy is not named or cannot be read; VERIFY-02 ``against`` or ``since``
-            without a trust policy; VERIFY-05 both ``since`` and ``state``.
+            without a trust policy; VERIFY-05 both ``since`` and ``state``; ASSESS-04 ``trust`` names no author.
 
     Example:
         >>> result = glasslog.audit("replica", policy="policy")
@@ -124,11 +126,13 @@ def audit(  # noqa: PLR0913  keyword arguments, one for each option of the comma
     """
     if since is not None and state is not None:
         refuse("VERIFY-05", "--since and --state are both given")
+    if trust and not claims:
+        refuse("ARGUMENT-01", "--trust applies only to the custody rules, which are switched off", "leave out --trust")
     require_positive(processes=processes)
     with translate_errors():
         target, trusted, used = resolve_settings(log, policy)
         others = [*list_values(against), *list_values(since)]
-        options = AuditOptions(processes, scheduler, optional_path(state))
+        options = AuditOptions(processes, scheduler, optional_path(state), read_trust(trust))
         with LogView(target, trusted, options=options, progress=lambda: nullcontext(on_progress)) as view:
             attestations = view.auditor.claims() if claims else None
             growth = None if since is None else GrowthCounter(_read_size(os.fspath(since)))

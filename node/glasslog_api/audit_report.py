@@ -31,6 +31,7 @@ from glasslog_reader._auditing.auditor import measure_software
 from glasslog_reader._log_view import LogView
 from glasslog_reader._reporting.report_bundle import (
     COPIES_MAX,
+    LIST_MAX,
     REPLY_BYTES_MAX,
     TEXT_MAX,
     PublishedLog,
@@ -45,6 +46,7 @@ from glasslog_reader._reporting.report_bundle import (
 from glasslog_reader._reporting.signature import ExaminerKeys
 from glasslog_reader._sources import open_side
 from glasslog_reader._trust_files import about_file, read_policy_file
+from glasslog_reader._trusted_examiners import read_trust
 
 _EXAMINERS_MAX = 16
 
@@ -57,6 +59,8 @@ def make_order(
     examiners: Sequence[str],
     reply: Path | None,
     keys: ExaminerKeys | None,
+    *,
+    trust: Sequence[str] = (),
 ) -> ReportInputs:
     """Validate the examiner's inputs, and return them as the request for a report."""
     texts = (policy_source, question, scope, *examiners)
@@ -64,6 +68,8 @@ def make_order(
         refuse("REPORT-01", f"a text argument has more than {TEXT_MAX} characters")
     if len(examiners) > _EXAMINERS_MAX:
         refuse("REPORT-01", f"more than {_EXAMINERS_MAX} examiners", "name their organisation")
+    if len(trust) > LIST_MAX:
+        refuse("REPORT-01", f"--trust is given more than {LIST_MAX} times", "leave some out")
     reply_bytes = None if reply is None else read_small(reply, REPLY_BYTES_MAX)
     try:
         "".join(texts).encode()
@@ -86,6 +92,7 @@ def make_order(
         finished=format_timestamp(int(1000 * time.time())),
         software=measure_software(),
         reply=reply_bytes,
+        trust=read_trust(trust),
     )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import NamedTuple
 
 from glasslog.audit import Report, Verdict
@@ -34,13 +35,15 @@ class LoggedModel(NamedTuple):
     listed: ListedWeights | None
 
 
-def read_logged_model(view: LogView, weights: WeightsIdentity, at: int | None, publisher: str | None) -> LoggedModel:
+def read_logged_model(
+    view: LogView, weights: WeightsIdentity, at: int | None, publisher: str | None, trust: Collection[str] = ()
+) -> LoggedModel:
     """Read a log's attestations as of size ``at``, and find the weights there.
 
     Raises:
         OperatingError: ASSESS-02 if no height ends at that size; as ``LogView.read_claims`` and ``find_model``.
     """
-    claims, report = view.read_claims(at, weights.files)
+    claims, report = view.read_claims(at, weights.files, trust=trust)
     if at is not None and claims.size != at:
         near = f"the previous consensus height ends at size {claims.size}" if claims.size else "none ends before it"
         refuse("ASSESS-02", f"no height ends at size {at}: {near}")

@@ -73,6 +73,13 @@ Publisher = Annotated[
         help="Whose claim to follow: a name or a publisher ID. Default: the first, members before publishers.",
     ),
 ]
+Trust = Annotated[
+    list[str] | None,
+    typer.Option(
+        metavar="NAME|ID",
+        help="A member or publisher whose replays and findings count, besides the validators'. Repeatable.",
+    ),
+]
 Indexed = Annotated[
     bool,
     typer.Option(

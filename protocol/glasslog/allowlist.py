@@ -86,6 +86,7 @@ class Allowlist:
     offline: bool = False
     follow_links: bool = False
     isolate: bool = False
+    trust: tuple[str, ...] = ()
     allow: tuple[Rule, ...] = ()
 
 
@@ -274,6 +275,7 @@ _FILE_KEYS = {
     "offline": _flag("Without a log, verify a release by its proof file, which shows no withdrawal."),
     "follow_links": _flag("Read files through symbolic links that lead out of the model's folder."),
     "isolate": _flag("Start the command after -- with the Hub's client offline, and a cache of only verified models."),
+    "trust": _list_of(_read_author, "The members or publishers whose replays and findings count, besides validators'."),
 }
 
 

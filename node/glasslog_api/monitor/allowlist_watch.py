@@ -60,9 +60,9 @@ class AllowlistWatch:
         OperatingError: as ``read_request``.
     """
 
-    def __init__(self, path: Path, log: str | None, policy: Path | None) -> None:
-        self.path, self._log, self._policy = path, log, policy
-        self.request: Request = read_request(path, log, policy)
+    def __init__(self, path: Path, log: str | None, policy: Path | None, trust: Sequence[str] = ()) -> None:
+        self.path, self._log, self._policy, self._trust = path, log, policy, trust
+        self.request: Request = read_request(path, log, policy, trust)
         self.problem = ""
 
     @property
@@ -73,7 +73,7 @@ class AllowlistWatch:
     def reload(self) -> None:
         """Read the file again. What cannot be used keeps its last value, so that withdrawals are still reported."""
         try:
-            edited = read_request(self.path, self._log, self._policy)
+            edited = read_request(self.path, self._log, self._policy, self._trust)
         except OperatingError as error:
             self.problem = f"{error.code} {error.fact}. Next: {error.next_step}"
             return
@@ -92,6 +92,7 @@ class AllowlistWatch:
         request, size = self.request, head.checkpoint.size
         assert request.allowlist is not None, "the request is an allowlist's"
         basis = f"{size} {unread} {request.allowlist.sha256} {describe_policy(request.policy).sha256} {software}"
+        basis = " ".join([basis, *self._trust])
         if basis == before.basis and before.retry_after in (None, head.time):
             return [], before
         with open_log(request) as log:

@@ -27,6 +27,7 @@ from glasslog_api.monitor.log_index import Event, EventKind, LogIndex
 from glasslog_api.monitor.outbox import Alert
 from glasslog_api.monitor.ownership import Ownership, Prepared, find_root
 from glasslog_api.monitor.watchlist import Watch, Watchlist
+from glasslog_reader._trusted_examiners import apply_trust
 
 # The index's relations: the dependencies that an entry with a digest affects, the names that were found, the
 # authors of the releases that are watched because they list a watched file, and the pins of each pinned dependency.
@@ -54,6 +55,7 @@ class _Matcher:
     def __init__(self, index: LogIndex, watchlist: Watchlist, prepared: Prepared) -> None:
         self._index, self._watchlist, self._claims = index, watchlist, Claims(index)
         self._claims.epoch_history = index.read_epochs()
+        self._trusting = apply_trust(self._claims, watchlist.trust).effective()
         self._everyone = self._claims.with_publishers
         self._ownership = Ownership(self._claims, index, watchlist, prepared)
         self._affected = dict[Dependency, None]()
@@ -78,7 +80,7 @@ class _Matcher:
                 self._affect(event.publisher)
         for dependency in self._affected:
             pins = self._index.linked(_PINS, dependency.root + dependency.label.encode())
-            inspection = Inspection(self._ownership.effective, dependency, map(int, pins))
+            inspection = Inspection(self._trusting, dependency, map(int, pins))
             value = json.dumps([dependency.root.hex(), *dependency[1:]])
             for key in inspection.keys:
                 self._index.link(_AFFECTS, key, value)

@@ -109,18 +109,22 @@ def _match_parts(parts: Sequence[str], text: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Watchlist:
-    """The user's names or publisher IDs and watches. No alert is of an ``ignored`` kind, or before index ``since``."""
+    """The user's names or publisher IDs and watches. No alert is of an ``ignored`` kind, or before index ``since``.
+
+    ``trust`` has the examiners whose results count, besides the validators'.
+    """
 
     me: tuple[str, ...] = ()
     watches: tuple[Watch, ...] = ()
     ignored: frozenset[str] = frozenset()
     since: int = 0
+    trust: tuple[str, ...] = ()
 
     @property
     def digest(self) -> bytes:
         """A digest that changes whenever earlier entries have to be matched again."""
         watches = sorted((*watch[:-2], len(watch.matrices), *watch.files) for watch in self.watches)
-        return sha256(repr((sorted(self.me), watches, sorted(self.ignored), self.since)).encode()).digest()
+        return sha256(repr((sorted(self.me), watches, sorted(self.ignored), self.since, self.trust)).encode()).digest()
 
 
 def read_watches(

@@ -20,6 +20,7 @@ from glasslog_host.contexts import ADDRESS_PREFIXES, Setting, describe_policy, i
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import TextError, parse_table
+from glasslog_reader._trusted_examiners import read_trust
 
 _SOURCE = "the allowlist"
 
@@ -47,6 +48,7 @@ def apply_allowlist(path: Path, given: Options, options: Requirements) -> Reques
     # A proof file is as old as its release, so only an explicit limit applies to it.
     max_age = allowlist.max_age or (None if log is None else DEFAULT_MAX_AGE)
     tightest = min(filter(None, (max_age, options.max_age)), default=None)
+    options = replace(options, trust=read_trust([*allowlist.trust, *options.trust]))
     alternatives = [_apply_rule(rule, allowlist.allow, options, tightest) for rule in allowlist.allow]
     return Request(policy, log, allowlist.follow_links, alternatives, used, allowlist.isolate)
 
@@ -112,6 +114,12 @@ def _list_loosening(allowlist: Allowlist, given: Options, options: Requirements)
         ("--partial", scope.is_partial, any(rule.partial or rule.allow_missing for rule in rules)),
         ("--weights-only", scope.weights_only, any(rule.weights_only for rule in rules)),
         ("--allow-self-reported", options.allows_self_reported, any(rule.allow_self_reported for rule in rules)),
+        # A further examiner can only object to a model, unless its matching replay would meet a requirement.
+        (
+            "--trust",
+            not set(options.trust) <= set(allowlist.trust),
+            all("replay" not in rule.require for rule in rules),
+        ),
     ):
         if is_given and not is_permitted:
             yield option

@@ -123,13 +123,13 @@ class _Model:
     candidates: Sequence[Entry]
 
 
-def read_request(allowlist: Path, log: str | None, policy: Path | None) -> Request:
+def read_request(allowlist: Path, log: str | None, policy: Path | None, trust: Sequence[str] = ()) -> Request:
     """Return the request that ``verify`` would make with these options.
 
     Raises:
         OperatingError: ALLOWLIST-04, there is no log; as ``apply_allowlist``.
     """
-    options = Options(allowlist=allowlist, log=log, policy=policy)
+    options = Options(allowlist=allowlist, log=log, policy=policy, trust=trust)
     request = apply_allowlist(allowlist, options, options.parse_requirements())
     if request.log is None:
         fact = f"the allowlist {allowlist} has no log, and only a log lists the pins and releases"

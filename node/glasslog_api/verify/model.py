@@ -34,6 +34,7 @@ def verify(  # noqa: D417, PLR0913  one keyword for each option; related ones ar
     follow_links: bool = False,
     pinned_by: str | Sequence[str] | None = None,
     allowlist: StrPath | None = None,
+    trust: str | Sequence[str] | None = None,
 ) -> VerifiedModel:
     """Verify that a model is, file for file, what was released or pinned, and that the log has no refusal for it.
 
@@ -55,6 +56,7 @@ def verify(  # noqa: D417, PLR0913  one keyword for each option; related ones ar
         partial, allow_missing: Accept missing documents, checkpoints and other variants; and files with these patterns.
         follow_links: Read files through symbolic links that lead out of the folder, as DVC and KServe make them.
         allowlist: The file of rules to apply. Default: ``GLASSLOG_ALLOWLIST``. Other arguments can only tighten it.
+        trust: The members' names and publishers' IDs whose replays and findings count, besides the validators'.
 
     Returns:
         The verified model. Its ``path`` is what to load, and its ``warnings`` are what to read first.

@@ -42,6 +42,7 @@ class Options:
 
     publisher: OneOrMany | None = None
     pinned_by: OneOrMany | None = None
+    trust: str | Sequence[str] | None = None
     allowlist: StrPath | None = None
     policy: StrPath | None = None
     log: StrPath | None = None
@@ -64,6 +65,7 @@ class Options:
         return Requirements.parse(
             publisher=self.publisher,
             pinned_by=self.pinned_by,
+            trust=self.trust,
             name=self.name,
             licenses=self.license,
             require=self.require,
@@ -95,6 +97,11 @@ class Request:
     def authors(self) -> list[str]:
         """All authors on whom some alternative relies."""
         return list(dict.fromkeys(author for demands in self.alternatives for author in demands.accepted))
+
+    @property
+    def trust(self) -> list[str]:
+        """The examiners whom the caller or the allowlist names."""
+        return sorted({examiner for demands in self.alternatives for examiner in demands.trust})
 
     @property
     def accepts_releases(self) -> bool:

@@ -26,7 +26,7 @@ from glasslog_cli.investigate.assessment_summary import (
     summarise,
 )
 from glasslog_cli.investigate.lineage_text import describe_lineage, describe_unweighed
-from glasslog_cli.options import Indexed, JsonFlag, LogOption, PolicyOption, Publisher, location_argument
+from glasslog_cli.options import Indexed, JsonFlag, LogOption, PolicyOption, Publisher, Trust, location_argument
 from glasslog_cli.output import print_json
 from glasslog_cli.verdicts import describe_pins, describe_policy_briefly, describe_statuses, print_with_verdict
 from glasslog_cli.verify.audit import describe_answers, describe_judgement, show_audit_progress
@@ -52,10 +52,7 @@ def assess_model(  # noqa: PLR0913, PLR0917 - Typer passes each option as an arg
     ] = None,
     json: JsonFlag = False,
     publisher: Publisher = None,
-    trust: Annotated[
-        list[str] | None,
-        typer.Option(metavar="ID", help="Let this publisher's checks and claims count like a member's. Repeatable."),
-    ] = None,
+    trust: Trust = None,
     verbose: Annotated[
         bool, typer.Option("--verbose", help="Also print dates, log indices, and the evidence for each answer.")
     ] = False,

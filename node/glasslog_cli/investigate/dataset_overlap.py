@@ -25,7 +25,7 @@ from glasslog.predicates.schema import dump_record
 from glasslog.records import Blinding, Inclusion, encode_proof
 from glasslog.text.plurals import count_of
 from glasslog_api.attest.overlap_case_reader import list_files, read_case
-from glasslog_cli.investigate.trusted_publishers import TrustedIds, read_trusted
+from glasslog_cli.investigate.trusted_publishers import TrustedIds, read_trusted_ids
 from glasslog_cli.options import (
     BeaconInstitute,
     Between,
@@ -211,7 +211,7 @@ def verify(
             examiner=examiner or challenge.examiner,
             pairs=pairs,
             measurement=sha256(answered).digest(),
-            trusted=read_trusted(trust),
+            trusted=read_trusted_ids(trust),
         )
         root = finding.suspect.digest or {}
         statement = finding.statement(Subject(finding.suspect.name or "data set", {RECORDS: root[RECORDS]}))

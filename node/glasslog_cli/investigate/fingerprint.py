@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 import typer
 
 from glasslog_api.model_argument_resolution import read_model
-from glasslog_cli.investigate.trusted_publishers import TrustedIds, read_trusted
+from glasslog_cli.investigate.trusted_publishers import TrustedIds, read_trusted, select_ids
 from glasslog_cli.options import Indexed, LogOption, PolicyOption, location_argument, location_option
 from glasslog_cli.output import is_output_separate, print_error, print_json, print_line
 from glasslog_cli.publish.destination import Destination, check_destination, check_items, emit, with_destination
@@ -288,7 +288,7 @@ def _read_fingerprints(
     opened: Sequence[Path],
     rebuilt: str | None,
     run: Path | None,
-    trusted: frozenset[bytes],
+    trust: Sequence[str],
 ) -> _Candidates:
     """Read a log's fingerprints, and what a comparison needs to know about the log."""
     from glasslog.audit import Verdict
@@ -298,6 +298,7 @@ def _read_fingerprints(
     from glasslog_lab._detection.fingerprint.findings import SearchedLog
     from glasslog_lab._detection.fingerprint.model_matching import list_committed
     from glasslog_lab.recorder._journal import read_journal
+    from glasslog_reader._trusted_examiners import apply_trust
 
     log, policy = view.target, view.policy
     with as_operating():  # an invalid bundle must not be reported as a broken log
@@ -306,12 +307,13 @@ def _read_fingerprints(
         fact = "only one of --rebuilt and --run is given"
         refuse("IMPRINT-03", fact, "give both --rebuilt FIRST and --run JOURNAL, or neither")
     begun = None if rebuilt is None or run is None else (read_model(rebuilt), read_journal(run).chain.start)
-    claims, report = view.read_claims()
+    claims, report = view.read_claims(trust=trust)
     if report.verdict is Verdict.BROKEN:
         raise ProofError("IMPRINT-02", f"{log} does not match its authors' signatures")
+    claims = apply_trust(claims, trust, report)
     for fingerprint in claims.with_publishers.every(WeightFingerprint) if shown else ():
         shown.pop(fingerprint.index, None)  # this fingerprint was never sealed
-    fingerprints = list_fingerprints(claims, shown.values(), trusted)
+    fingerprints = list_fingerprints(claims, shown.values(), select_ids(trust))
     sealed = claims.sealed_entries - len(shown) if report.is_audited else None
     committed = set[tuple[str, bytes]]() if begun is None else list_committed(claims, *begun)
     authors = {fingerprint.index: fingerprint.author for fingerprint in fingerprints.trained}

@@ -69,7 +69,7 @@ class _RecordOptions:
 
 @with_headings(
     {
-        "Models": "publisher pinned_by allowlist hub_cache warn_only log offline strict max_age proof made_from",
+        "Models": "publisher pinned_by trust allowlist hub_cache warn_only log offline strict max_age proof made_from",
         "Which files": "partial allow_missing weights_only follow_links",
         "Requirements for a model": "name license require allow_self_reported",
         "Other proofs": "statement root content text_url key keys step",

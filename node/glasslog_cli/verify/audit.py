@@ -17,7 +17,7 @@ import typer
 from glasslog.ledger.independence import name_jurisdiction
 from glasslog.text.plurals import count_of
 from glasslog.text.sentences import format_log_indices, say
-from glasslog_cli.options import Against, EvidenceOut, JsonFlag, PolicyOption
+from glasslog_cli.options import Against, EvidenceOut, JsonFlag, PolicyOption, Trust
 from glasslog_cli.output import EXIT_UNABLE, print_error, print_json
 from glasslog_cli.verdicts import name_state, print_with_verdict
 from glasslog_host.errors import OperatingError, refuse
@@ -72,6 +72,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     scheduler: Annotated[
         str | None, typer.Option(metavar="tcp://HOST:PORT", help="A Dask cluster whose workers can read the log.")
     ] = None,
+    trust: Trust = None,
     json: JsonFlag = False,
 ) -> None:
     """Verify a complete copy of the log: its entries, its members' signatures and its checkpoint.
@@ -88,7 +89,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         with show_audit_progress() as on_progress:
             result = audit(
                 target, policy=policy, against=against, since=since, evidence_out=evidence_out, claims=claims,
-                state=state, processes=processes, scheduler=scheduler, on_progress=on_progress,
+                state=state, processes=processes, scheduler=scheduler, on_progress=on_progress, trust=trust,
             )  # fmt: skip
     except OperatingError as error:
         if json:

@@ -8,7 +8,7 @@ from typing import Annotated
 
 import typer
 
-from glasslog_cli.options import location_option
+from glasslog_cli.options import Trust, location_option
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,6 +26,7 @@ class ModelOptions:
         list[str] | None,
         typer.Option(metavar="NAME|ID", help="Accept a model that this member or publisher pinned. Repeatable."),
     ] = None
+    trust: Trust = None
     allowlist: Annotated[
         str | None,
         typer.Option(metavar="FILE", help="Accept only what a rule in this file allows. Default: GLASSLOG_ALLOWLIST."),

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from glasslog_cli.options import LOCATION_HELP, LOG_HELP, POLICY_HELP, with_headings
+from glasslog_cli.options import LOCATION_HELP, LOG_HELP, POLICY_HELP, Trust, with_headings
 from glasslog_cli.output import (
     EXIT_AGAIN,
     EXIT_BROKEN,
@@ -37,6 +37,13 @@ _FORMS = (
 )
 _PINS = "With source:hf://ORG/NAME[@COMMIT], its pins are watched and nothing is downloaded."
 _Names = list[str] | None
+_DependsOn = Annotated[
+    _Names,
+    typer.Option(metavar=_TARGET, help=f"Something that you use, with its declared inputs. {_PINS} {_FORMS}"),
+]
+_Against = Annotated[
+    _Names, typer.Option(metavar="PATH|URL", help="Another copy of the log to follow and compare. Repeatable.")
+]
 _Allowlist = Annotated[
     Path | None,
     typer.Option(
@@ -63,7 +70,7 @@ _MaxAge = Annotated[
 
 @with_headings(
     {
-        "What to watch": "me own depends_on watchlist allowlist ignore since",
+        "What to watch": "me own depends_on watchlist allowlist trust ignore since",
         "Where alerts go": "json webhook_file run",
         "Log": "log policy against interval max_age",
     }
@@ -79,14 +86,12 @@ def command(  # noqa: PLR0913  one argument for each option
     own: Annotated[
         _Names, typer.Option(metavar=_TARGET, help=f"Something that is yours, besides what you log. {_FORMS}")
     ] = None,
-    depends_on: Annotated[
-        _Names,
-        typer.Option(metavar=_TARGET, help=f"Something that you use, with its declared inputs. {_PINS} {_FORMS}"),
-    ] = None,
+    depends_on: _DependsOn = None,
     watchlist: Annotated[
         Path | None, typer.Option(metavar="FILE", help="A TOML file with more of these: me, own and depends_on.")
     ] = None,
     allowlist: _Allowlist = None,
+    trust: Trust = None,
     ignore: Annotated[
         _Names, typer.Option(metavar="KIND", help="A kind of alert to leave out, such as own-entry. Repeatable.")
     ] = None,
@@ -96,9 +101,7 @@ def command(  # noqa: PLR0913  one argument for each option
     run: _Exec = None,
     log: Annotated[str | None, typer.Option(metavar="PATH|URL", help=LOG_HELP)] = None,
     policy: Annotated[Path | None, typer.Option(help=POLICY_HELP)] = None,
-    against: Annotated[
-        _Names, typer.Option(metavar="PATH|URL", help="Another copy of the log to follow and compare. Repeatable.")
-    ] = None,
+    against: _Against = None,
     interval: Annotated[float, typer.Option(metavar="SECONDS", min=0.1, max=86_400, help="Time between polls.")] = 2,
     max_age: _MaxAge = 3_600,
 ) -> None:
@@ -118,10 +121,12 @@ def command(  # noqa: PLR0913  one argument for each option
     from glasslog_api.monitor.sinks import Sink, read_command, read_webhook
     from glasslog_api.monitor.watchlist import Watchlist, read_watches
     from glasslog_reader._trust_files import load_policy
+    from glasslog_reader._trusted_examiners import read_trust
 
     if unknown := set(ignore or ()).difference(OPTIONAL_KINDS):
         raise typer.BadParameter(f"{min(unknown)!r} is not one of {', '.join(OPTIONAL_KINDS)}", param_hint="--ignore")
-    if (watch := None if allowlist is None else AllowlistWatch(allowlist, log, policy)) is not None:
+    examiners = read_trust(trust)
+    if (watch := None if allowlist is None else AllowlistWatch(allowlist, log, policy, examiners)) is not None:
         log, policy = watch.request.log, watch.request.policy.path
     if log is None or policy is None:
         invocation.fail(f"Missing option '{'--log' if log is None else '--policy'}'.")
@@ -130,7 +135,8 @@ def command(  # noqa: PLR0913  one argument for each option
     sinks: dict[str, Sink] = {"output": partial(_print_alert, as_json=json)}
     sinks |= {} if webhook_file is None else {"webhook": read_webhook(webhook_file)}
     sinks |= {} if run is None else {"command": read_command(run)}
-    watched = Watchlist(*read_watches(me or (), own or (), depends_on or (), watchlist), frozenset(ignore or ()), since)
+    names, watches = read_watches(me or (), own or (), depends_on or (), watchlist)
+    watched = Watchlist(names, watches, frozenset(ignore or ()), since, examiners)
     options, status = MonitorOptions(copies, policy, state, watched, max_age, watch), 0
     with nullcontext() if once else until_stopped(), open_monitor(options, sinks, print_error) as monitor:
         status = _run_once(monitor, state, has_allowlist=watch is not None) if once else _run(monitor, state, interval)

@@ -33,6 +33,7 @@ from glasslog_reader._auditing.parallel import PARALLEL_LEAVES_MIN, PackingReade
 from glasslog_reader._auditing.resume_state import AuditState, open_database
 from glasslog_reader._auditing.saved_results import SavedResults
 from glasslog_reader._auditing.sqlite_attestation_store import SqliteClaimStore
+from glasslog_reader._trusted_examiners import apply_trust, view_trusting
 
 _LARGE_BYTES = 4 << 20  # store size at which forking workers pays off: a few thousand attestations
 _NO_WORKERS_SECONDS = 5.0  # short, because the audit can continue without the cluster
@@ -81,11 +82,13 @@ class AuditOptions:
     """The resources for an audit: local ``processes`` (None: one per CPU), or a Dask ``scheduler``'s workers.
 
     ``state`` is a file that records the audit's progress, so that a later audit can resume.
+    ``trust`` has the examiners whose results the custody rules count, besides the validators'.
     """
 
     processes: int | None = None
     scheduler: str | None = None
     state: Path | None = None
+    trust: tuple[str, ...] = ()
 
     @property
     def count(self) -> int:
@@ -158,21 +161,23 @@ class Auditor:
 
     def check_claims(self, report: Report) -> Judgement | None:
         """Run the custody rules after ``audit``, using saved results and the cluster; None without attestations."""
-        if (claims := self.collected) is None:
+        if self.collected is None:
             return None
+        claims = apply_trust(self.collected, self.options.trust, report)
         if self.options.state is not None:
             self.results.update(claims, self._check_each)  # for the unpublished entries, so it is not committed
             return check_claims(claims, report, self.results)
         if self.cluster is not None:
-            found = self._check_each(claims.store.every(publisher=""))
+            found = self._check_each(claims.select(claims.store.every()))
             return check_claims(claims, report, (each.checked for each in found))
         return check_claims(claims, report)
 
     def _check_each(self, indices: Iterable[int]) -> Iterable[RecordedCheck]:
         assert self.collected is not None, "only an audit that collects attestations checks them"
+        claims = view_trusting(self.collected, self.options.trust)
         if self.cluster is not None:
-            return ClusterChecker(self.collected, self.cluster).check_each(indices)
-        return map(RecordingChecker(self.collected.store, self.collected.epoch_history).check, indices)
+            return ClusterChecker(claims, self.cluster).check_each(indices)
+        return map(RecordingChecker(claims.store, claims.epoch_history, claims.examiners).check, indices)
 
     def _start_workers(self, stack: ExitStack, source: Source, target: str) -> ParallelRanges | None:
         if self.cluster is not None:
@@ -208,7 +213,7 @@ def open_auditor(options: AuditOptions | None = None, *, log: str = "") -> Gener
         store, cluster = SqliteClaimStore(database), None
         if options.scheduler is not None:
             cluster = stack.enter_context(open_cluster(options.scheduler, patience=_NO_WORKERS_SECONDS))
-        yield Auditor(options, processes, database, store, SavedResults(database, store), cluster)
+        yield Auditor(options, processes, database, store, SavedResults(database, store, options.trust), cluster)
 
 
 def _is_large(log: str) -> bool:

@@ -32,6 +32,7 @@ class Excerpt(NamedTuple):
 
     attestations: Sequence[tuple[int, bytes, int, Attribution | None]]
     epochs: EpochHistory
+    examiners: frozenset[str]
     has_publishers: bool
     has_retractions: bool
 
@@ -51,7 +52,7 @@ def check_excerpt(excerpt: Excerpt, indices: Sequence[int]) -> Reply:
         batch.heights.append(Height(index + 1, time, b""))
     store.add(batch)
     store.has_publishers, store.has_retractions = excerpt.has_publishers, excerpt.has_retractions
-    checker = RecordingChecker(store, excerpt.epochs, retraction_queries)
+    checker = RecordingChecker(store, excerpt.epochs, excerpt.examiners, retraction_queries)
     return Reply([checker.check(index) for index in indices], retraction_queries)
 
 
@@ -71,7 +72,7 @@ class ClusterChecker:
 
     def __init__(self, claims: Claims, cluster: Executor) -> None:
         self._claims, self._store, self._cluster = claims, claims.store, cluster
-        self._local = RecordingChecker(claims.store, claims.epoch_history)
+        self._local = RecordingChecker(claims.store, claims.epoch_history, claims.examiners)
         self._has_failed = False
 
     def check_each(self, indices: Iterable[int]) -> Iterator[RecordedCheck]:
@@ -94,7 +95,9 @@ class ClusterChecker:
             return
         claims, store = self._claims, self._store
         attestations = [(at, store.leaf(at), claims.time_of(at), store.attribution(at)) for at in sorted(needed)]
-        excerpt = Excerpt(attestations, claims.epoch_history, store.has_publishers, store.has_retractions)
+        excerpt = Excerpt(
+            attestations, claims.epoch_history, claims.examiners, store.has_publishers, store.has_retractions
+        )
         job.sent, job.rounds = needed, job.rounds + 1
         try:
             job.task = self._cluster.start(check_excerpt, excerpt, undecided)

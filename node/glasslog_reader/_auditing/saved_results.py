@@ -15,6 +15,7 @@ from glasslog.claims.rules.check_dependencies import RecordedCheck, list_changes
 from glasslog.claims.rules.rule_engine import Outcome, RuleInstance
 from glasslog.claims.rules.single_pass import Checked
 from glasslog_reader._auditing.sqlite_attestation_store import SqliteClaimStore
+from glasslog_reader._trusted_examiners import view_trusting
 
 CheckEach: TypeAlias = Callable[[Iterable[int]], Iterable[RecordedCheck]]
 """A function that checks the members' attestations at some log indices."""
@@ -34,8 +35,8 @@ _TEMPORARY_TABLES = {
 class SavedResults:
     """The results for the attestations in a store, in the same database and transaction."""
 
-    def __init__(self, database: sqlite3.Connection, store: SqliteClaimStore) -> None:
-        self._db, self._store = database, store
+    def __init__(self, database: sqlite3.Connection, store: SqliteClaimStore, trust: tuple[str, ...] = ()) -> None:
+        self._db, self._store, self._trust = database, store, trust
         for name, columns in _TABLES.items():
             database.execute(f"CREATE TABLE IF NOT EXISTS {name} {columns}")
         for name, columns in _TEMPORARY_TABLES.items():
@@ -49,11 +50,12 @@ class SavedResults:
 
     def update(self, claims: Claims, check_each: CheckEach) -> None:
         """Check the new attestations, and those whose queries have new answers."""
+        claims = view_trusting(claims, self._trust)
         context = self._describe_context(claims)
         saved = self._db.execute("SELECT size FROM checked WHERE context = ?", (context,)).fetchone()
         if saved is None:
             self._empty(_TABLES)
-        indices = self._store.every(publisher="") if saved is None else self._forget_outdated(claims, saved[0])
+        indices = claims.select(self._store.every()) if saved is None else self._forget_outdated(claims, saved[0])
         for checked, queries in check_each(indices):
             if checked.instances or checked.contested:
                 self._db.execute("INSERT INTO result VALUES (?, ?)", (checked.at, _encode(checked)))
@@ -64,11 +66,12 @@ class SavedResults:
         self._db.execute("INSERT INTO checked VALUES (?, ?)", (claims.size, self._describe_context(claims)))
 
     def _describe_context(self, claims: Claims) -> str:
-        """Return what must be unchanged for any result to be reused: two facts that all rules read, and a checksum."""
+        """Return what must be unchanged for any result to be reused: the facts that all rules read, and a checksum."""
         checksum = blake2b(digest_size=16)
         for row in self._db.execute("SELECT idx, data FROM result ORDER BY idx"):
             checksum.update(cbor2.dumps(row))
-        return f"{len(claims.epoch_history)} epochs, publishers: {claims.store.has_publishers}, {checksum.hexdigest()}"
+        authors = f"publishers: {claims.store.has_publishers}, examiners: {sorted(claims.examiners)}"
+        return f"{len(claims.epoch_history)} epochs, {authors}, {checksum.hexdigest()}"
 
     def __iter__(self) -> Iterator[Checked]:
         """Yield the results in log order."""
@@ -86,7 +89,7 @@ class SavedResults:
         execute("DELETE FROM dependency WHERE query IN changed_query")  # other old rows cost at most one more check
         execute("DELETE FROM result WHERE idx IN outdated")
         outdated = execute("SELECT idx FROM outdated ORDER BY idx")
-        return (index for (index,) in outdated if self._store.attribution(index) is None)
+        return claims.select(index for (index,) in outdated)
 
     def _empty(self, tables: Iterable[str]) -> None:
         for name in tables:

@@ -89,6 +89,7 @@ def _introduce(document: ReportDocument) -> Iterator[Block]:
         Text(say("page.question"), "label"),
         Text(quote(document.asked.question, 2000)),
         Text(f"{say('page.question.about')} {say('page.looked-at')} {quote(document.asked.scope, 2000)}.", "note"),
+        *(Text(quote(sentence, 2000), "note") for sentence in document.asked.describe_trust()),
     ]
     yield Panel(request, is_bar=True)
 

@@ -230,6 +230,7 @@ def _describe_log(document: ReportDocument) -> Iterator[Block]:
         ("Contents", contents), ("Date of its last height", wording.describe_newest(log)),
         ("Trust policy, SHA-256", policy.digest), ("Policy source (self-reported)", quote(policy.source)),
         ("Required signatures", required),
+        ("Trusted examiners", ", ".join(["the validators", *map(quote, document.asked.trust)])),
         ("Policy confirms this log", "yes" if policy.confirms else "no"),
     ]  # fmt: skip
     yield Table("The examined log", (), facts, (30, 70))

@@ -37,6 +37,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import cannot_read
 from glasslog_reader._auditing.auditor import open_auditor, select_publisher
 from glasslog_reader._sources.static_tiles import TlogSource
+from glasslog_reader._trusted_examiners import apply_trust
 
 FORMAT = "glasslog-report-bundle/1"
 REPLY_BYTES_MAX = 1 << 20
@@ -44,6 +45,7 @@ MANIFEST_BYTES_MAX = 1 << 20
 REPORT_BYTES_MAX = 64 << 20
 MEMBERS_MAX = 1 << 18
 TEXT_MAX = 20_000
+LIST_MAX = 64  # items of a list in the manifest
 COPIES_MAX = 16  # each is compared with all others
 _DIRECTORY_BYTES_MAX = 64 << 20
 _MEMBER = re.compile(
@@ -104,6 +106,7 @@ def examine(
         policy = select_validators(read_policy(order.policy, witnesses=True))
         report = audit(log, policy, listener=claims)
         order = order if complete is None else complete(claims, report)
+        claims = apply_trust(claims, order.trust, report)
         if others:
             audit_against(report, log, others, policy)
         if order.model is not None:
@@ -307,6 +310,8 @@ def _encode_manifest(order: ReportInputs, others: Sequence[str | None]) -> bytes
     }
     if order.publisher is not None:  # absent otherwise, as in earlier bundles
         value["publisher"] = order.publisher
+    if order.trust:
+        value["trust"] = list(order.trust)
     if others:
         value["against_sha256"] = list(others)
     return (json.dumps(value, indent=2, ensure_ascii=True) + "\n").encode()
@@ -425,6 +430,7 @@ def _decode_manifest(manifest: bytes, policy: bytes, reply: bytes | None) -> tup
         software=Software(*[_text(item) for item in _list(fields["software"], 3)]),
         reply=reply,
         publisher=_text(fields["publisher"]) if "publisher" in fields else None,
+        trust=tuple([_text(item) for item in _list(fields.get("trust", []))]),
     )
     if reply is not None:
         reply.decode()
@@ -454,7 +460,7 @@ def _list(value: object, length: int | None = None) -> list[object]:
     if not isinstance(value, list):
         raise TypeError("a list field has the wrong type")
     items = cast("list[object]", value)
-    if len(items) > 64 or (length is not None and len(items) != length):
+    if len(items) > LIST_MAX or (length is not None and len(items) != length):
         raise ValueError("a list has the wrong length")
     return items
 

@@ -35,7 +35,7 @@ def make_statement(document: ReportDocument) -> Statement:
         subjects.append(Subject("model", {TENSORS: bytes.fromhex(document.asked.model)}))
     reply, claims = document.reply, document.summary.claims
     scope = document.asked.scope if claims is None else f"{claims.shown} {document.asked.scope}"
-    scope = " ".join([*document.labels.cautions(), scope])
+    scope = " ".join([*document.labels.cautions(), *document.asked.describe_trust(), scope])
     report = AuditReport(
         question=truncate(document.asked.question, _TEXT_MAX),
         scope=truncate(scope, _TEXT_MAX),

@@ -201,6 +201,7 @@ class ReportInputs:
     """The inputs of a report other than the log. The same inputs and log give the same document (G2).
 
     ``policy`` and ``reply`` are file contents, ``model`` is a content root, and ``finished`` is RFC 3339 in UTC.
+    ``trust`` has the examiners whom the reader named; the attestations must be viewed with them.
     """
 
     question: str
@@ -214,6 +215,7 @@ class ReportInputs:
     software: Software
     reply: bytes | None
     publisher: str | None = None
+    trust: tuple[str, ...] = ()
 
 
 def build_report(claims: Claims, report: Report, order: ReportInputs) -> ReportDocument:
@@ -239,7 +241,11 @@ def build_report(claims: Claims, report: Report, order: ReportInputs) -> ReportD
     return ReportDocument(
         format=FORMAT,
         asked=ReportQuestion(
-            order.question, order.scope, None if order.model is None else order.model.hex(), order.publisher
+            order.question,
+            order.scope,
+            None if order.model is None else order.model.hex(),
+            order.publisher,
+            order.trust,
         ),
         examiner=Examiner(order.examiners, order.finished, order.keys),
         summary=replace(summary, unexamined=_count_unexamined(report, bft)),

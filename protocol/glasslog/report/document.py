@@ -16,6 +16,7 @@ from glasslog.claims.assessment import model_cards
 from glasslog.claims.assessment.model_summary import Answer
 from glasslog.claims.disputes.headline import Headline
 from glasslog.ledger.independence import EpochLabels
+from glasslog.text.sentences import say
 
 FORMAT = "glasslog-report/2"
 
@@ -43,12 +44,18 @@ class ReportQuestion:
     """The audit's question in the examiner's words; ``model`` is the content root of the model that it concerns.
 
     ``publisher`` is the author whose claim on those weights the examiner selected, if any.
+    ``trust`` has the members and publishers whose results the examiner chose to count, besides the validators'.
     """
 
     question: str
     scope: str
     model: str | None
     publisher: str | None = None
+    trust: tuple[str, ...] = ()
+
+    def describe_trust(self) -> list[str]:
+        """Return the sentence that names the trusted examiners, if there are any."""
+        return [say("page.trust", names=", ".join(self.trust))] if self.trust else []
 
 
 @dataclass(frozen=True, slots=True)
@@ -516,9 +523,11 @@ class ReportDocument:
     def to_value(self) -> dict[str, object]:
         """Return the JSON object, with fields in declaration order.
 
-        The labels are left out for a consortium, so that reports by earlier releases stay reproducible.
+        A consortium's labels and an empty ``trust`` are left out, so that earlier releases' reports stay reproducible.
         """
         value = {each.name: _plain(getattr(self, each.name)) for each in fields(self) if each.name != "labels"}
+        if not self.asked.trust:
+            del cast("dict[str, object]", value["asked"])["trust"]
         return value if self.labels.is_consortium else value | self.labels.to_value()
 
     def to_json(self) -> bytes:

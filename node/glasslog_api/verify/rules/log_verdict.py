@@ -32,13 +32,14 @@ from glasslog_reader._lookup import Lookup
 from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._searching.query import Query
 from glasslog_reader._seen_log import SeenLog
+from glasslog_reader._trusted_examiners import check_trust
 
 _OBJECTING = (Withdrawal, CompromiseNotice, Admission, KeySet, Replay, GradedFinding)
 
 
 @contextmanager
 def open_log(request: Request) -> Generator[LogJudge]:
-    """Open the request's log. Raises as ``open_lookup``."""
+    """Open the request's log. Raises as ``open_lookup`` and ``check_trust``."""
     assert request.log is not None, "the caller has chosen a log"
     with LogView(request.log, request.policy.path) as view:
         yield LogJudge(request, view)
@@ -50,6 +51,7 @@ class LogJudge:
     def __init__(self, request: Request, view: LogView) -> None:
         self.request, self.view = request, view
         self.witnessed, self.signed = view.lookup, view.signed
+        check_trust(request.trust, self.signed.epochs, self.signed.publisher, self.signed.size)
 
     def search_pins(self, query: Query) -> list[Entry]:
         """Return the witnessed entries that match a query, by the authors whose pins can allow a model."""

@@ -44,6 +44,11 @@ def list_authors(claims: Claims, wanted: Collection[str]) -> frozenset[str]:
     return frozenset([*filed, *(author for author in wanted if not is_publisher(author))])
 
 
+def list_examiners(claims: Claims, trust: Collection[str]) -> frozenset[str]:
+    """Return ``list_authors`` and the examiners without entries, because naming any limits who may replay."""
+    return list_authors(claims, trust).union(trust)
+
+
 def name_author(entry: Entry | Claim[Predicate]) -> str:
     """Return a member's name, or a publisher's full name and ID."""
     return entry.author if entry.credit is None else f"{entry.credit.name} (ID {entry.credit.publisher.hex()})"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -20,6 +20,7 @@ from glasslog_api.verify.search.evidence import Attested, Evidence, Wanted
 from glasslog_api.verify.start.facts import list_evaluations
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
+from glasslog_reader._trusted_examiners import read_trust
 
 if TYPE_CHECKING:
     from glasslog_api.verify.rules.rule_conditions import RuleConditions
@@ -44,6 +45,7 @@ class Requirements:
 
     ``accepted`` are all authors whom the caller relies on, and ``conditions`` are what only a rule can ask for.
     ``releasers`` are other rules' publishers, whose releases show what a pinned model was made from (PN5).
+    ``trust`` has the examiners whose results count besides the validators'.
     ``needs_weights`` is false for a repository from which a loader takes only code or a tokenizer.
     """
 
@@ -58,6 +60,7 @@ class Requirements:
     is_strict: bool
     max_age: float | None
     scope: Scope
+    trust: tuple[str, ...] = ()
     releasers: tuple[str, ...] = ()
     accepted_warnings: tuple[str, ...] = ()
     conditions: RuleConditions | None = None
@@ -69,6 +72,7 @@ class Requirements:
         *,
         publisher: OneOrMany | None,
         pinned_by: OneOrMany | None,
+        trust: str | Sequence[str] | None,
         name: str | None,
         licenses: OneOrMany | None,
         require: OneOrMany | None,
@@ -80,7 +84,7 @@ class Requirements:
         """Validate the options. An empty value is an error, so that an unset shell variable cannot weaken the check.
 
         Raises:
-            OperatingError: VERIFY-06.
+            OperatingError: VERIFY-06; as ``read_trust``.
         """
         publishers, pinners = _list_authors(publisher), _list_authors(pinned_by)
         if "" in publishers or (publisher is not None and not publishers):
@@ -99,6 +103,7 @@ class Requirements:
             publishers=publishers,
             pinners=pinners,
             accepted=(*publishers, *pinners),
+            trust=read_trust(trust),
             name=short,
             version=version,
             licenses=tuple(map(_check_license, list_values(licenses))),

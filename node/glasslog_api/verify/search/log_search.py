@@ -13,7 +13,7 @@ from glasslog.claims.index.logged_pins import LoggedPin
 from glasslog.claims.index.logged_releases import LoggedRelease, list_releases
 from glasslog.predicates.pin import Pin
 from glasslog.reconfiguration.epoch_history import epoch_at
-from glasslog_api.verify.rules.publishers import list_authors
+from glasslog_api.verify.rules.publishers import list_authors, list_examiners
 from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_api.verify.search.evidence import Attested, Evidence, Wanted
 from glasslog_host.on_demand_node import is_own_current_store
@@ -68,7 +68,8 @@ class LogSearch(ABC):
             VerificationError: It has none.
             OperatingError: as ``Lookup.find``.
         """
-        key = (wanted, demands.accepted, demands.releasers, demands.needs_run)  # many rules name the same authors
+        # Many rules name the same authors.
+        key = (wanted, demands.accepted, demands.releasers, demands.trust, demands.needs_run)
         if key not in self._found:
             self._found[key] = (self._find_pins if wanted.is_pinner else self._find_releases)(wanted.author, demands)
         return self._found[key]
@@ -76,7 +77,13 @@ class LogSearch(ABC):
     def _find_pins(self, pinner: str, demands: Requirements) -> Evidence:
         entries = self._list_pins(pinner, demands)
         found = search_pin_status(
-            self._lookup, entries, pinner, accepted=demands.accepted, releasers=demands.releasers, local=self._local
+            self._lookup,
+            entries,
+            pinner,
+            accepted=demands.accepted,
+            releasers=demands.releasers,
+            local=self._local,
+            trust=demands.trust,
         )
         by_index = {pin.index: pin for pin in found.claims.by(entries[0].author).every(Pin)}
         return self._make_evidence(found, [LoggedPin(by_index[entry.index]) for entry in entries], pinner, demands, [])
@@ -92,6 +99,7 @@ class LogSearch(ABC):
             segments=demands.needs_run,
             accepted=demands.accepted,
             local=self._local,
+            trust=demands.trust,
         )
 
         # The withdrawals that were found decide which copy of a model attestation a release rests on.
@@ -114,7 +122,7 @@ class LogSearch(ABC):
         notes = [*self._notes, *lookup.witnessed.verdict_notes, *caution]
         notes += [f"{sentence[0].upper()}{sentence[1:]}." for sentence in lookup.omitted]
         return Evidence(
-            claims=found.claims,
+            claims=found.claims.with_examiners(list_examiners(found.claims, demands.trust)),
             candidates=candidates,
             author=author,
             accepted=list_authors(found.claims, demands.accepted),

@@ -4,20 +4,31 @@ from __future__ import annotations
 
 import os
 import time
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from glob import glob
 from pathlib import Path
 
+from glasslog.bundle.encoding import Bundle
 from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEAD, PROOF_NAME, ModelProof
+from glasslog.bundle.verifier import Verified
 from glasslog.claims.index.logged_releases import list_releases
 from glasslog.crypto.checkpoint import Checkpoint
 from glasslog.crypto.signed_note import Note
 from glasslog.errors import DecodeError, MissingError, ProtocolError, UndecidedError
+from glasslog.ledger.entry import MembershipLeaf, Role, decode_leaf
 from glasslog.light.proof_files import verify_proof_file
 from glasslog_api.arguments import StrPath
 from glasslog_api.verify.files.difference_causes import DOWNLOAD_AGAIN
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, reject
-from glasslog_api.verify.rules.publishers import credit_entries, explain_rejections, is_by, list_authors, name_author
+from glasslog_api.verify.rules.publishers import (
+    credit_entries,
+    explain_rejections,
+    is_by,
+    list_authors,
+    list_examiners,
+    name_author,
+)
 from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_api.verify.search.evidence import Evidence, Wanted
 from glasslog_host.errors import OperatingError
@@ -152,6 +163,10 @@ class VerifiedProof:
         self._proof, self._verified, self._first = proof, verified, bundles[0]
         self._independence = {bundle.index: bundle.independence for bundle in bundles}
         self._entries = credit_entries(bundles)
+        pairs = zip(proof.bundles, bundles, strict=True)
+        self._validators = frozenset(
+            (shown.author, shown.index) for raw, shown in pairs if _is_by_validator(raw, shown)
+        )
 
     def find(self, wanted: Wanted, demands: Requirements) -> Evidence:
         """Return the evidence on the release that the proof names, if it is this publisher's.
@@ -161,6 +176,7 @@ class VerifiedProof:
         """
         publisher = wanted.author
         claims = make_claims(self._entries, genesis_hash=self._first.genesis_hash)
+        claims.proved_validators = self._validators
         releases = [each for each in list_releases(claims.with_publishers) if each.release.id == self._proof.release]
         own = [released for released in releases if is_by(released.release, publisher)]
         if not own and (rejected := list(explain_rejections(self._entries, publisher))):
@@ -173,7 +189,7 @@ class VerifiedProof:
             fact = f"the proof shows a release by {name_author(releases[0].release)}, not by {publishers}"
             reject("wrong-publisher", fact, f"do not load it; get the model and its proof from {publishers}")
         return Evidence(
-            claims=claims,
+            claims=claims.with_examiners(list_examiners(claims, demands.trust)),
             candidates=own[::-1],
             author=publisher,
             accepted=list_authors(claims, demands.accepted),
@@ -184,5 +200,19 @@ class VerifiedProof:
             time_ms=1_000 * self._verified.time,
             proof=self._proof,
             is_offline=True,
-            notes=self._verified.notes,
+            notes=[*self._verified.notes, *self._note_absent(demands.trust)],
         )
+
+    def _note_absent(self, trust: Iterable[str]) -> Iterator[str]:
+        """Name the trusted examiners that the proof does not have, because it cannot show that a name is misspelt."""
+        for name in trust:
+            if not any(is_by(entry, name) for entry in self._entries):
+                yield f"The proof has no entry by the trusted examiner {name}. Only the log can confirm that name."
+
+
+def _is_by_validator(bundle: Bundle, verified: Verified) -> bool:
+    """Return whether a verified bundle shows that its author was a validator, under a trust policy of any epoch."""
+    if verified.voting is not None:
+        return verified.author in verified.voting.validators
+    admission = decode_leaf(bundle.member)
+    return isinstance(admission, MembershipLeaf) and admission.member.role is Role.VALIDATOR

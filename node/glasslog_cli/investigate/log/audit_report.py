@@ -22,7 +22,7 @@ from glasslog_api.audit_report import (
     reproduce_report,
 )
 from glasslog_cli.investigate.assessment_summary import describe_claims, describe_headline
-from glasslog_cli.options import Against, JsonFlag, PolicyOption, Publisher, location_option, with_headings
+from glasslog_cli.options import Against, JsonFlag, PolicyOption, Publisher, Trust, location_option, with_headings
 from glasslog_cli.output import print_error, print_json, print_line, print_lines
 from glasslog_cli.verify.any_proof import print_outcome, verify_report
 from glasslog_cli.verify.audit import describe_answers
@@ -59,6 +59,15 @@ _FontOption = Annotated[
     list[Path] | None,
     typer.Option(metavar="FILE", help="For a PDF: a font for scripts that the built-in one lacks, such as Japanese."),
 ]
+_ReplyOption = Annotated[
+    Path | None, typer.Option(help="A text file with the audited party's reply, which is included in full.")
+]
+_BundleOption = Annotated[
+    Path | None, typer.Option(help="Also write a report bundle, from which anyone can reproduce the report.")
+]
+_StatementOption = Annotated[
+    Path | None, typer.Option(help="Also write an attestation of the report, for `glasslog log submit`.")
+]
 _KeyOption = Annotated[
     list[str] | None,
     typer.Option(metavar="SHA256", help="With --verify: the fingerprint of a key that must have signed."),
@@ -67,7 +76,7 @@ _KeyOption = Annotated[
 
 @with_headings(
     {
-        "Contents": "policy_source against question scope model examiner reply publisher",
+        "Contents": "policy_source against question scope model examiner reply publisher trust",
         "Output": "form output font bundle statement json",
         "Signing and checking": "sign_key new_keys replay verify key",
     }
@@ -83,20 +92,14 @@ def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states w
         str | None, location_option("A model to report on, given by location or by content root.", metavar="MODEL")
     ] = None,
     examiner: Annotated[list[str] | None, typer.Option(metavar="NAME", help="An examiner's name.")] = None,
-    reply: Annotated[
-        Path | None, typer.Option(help="A text file with the audited party's reply, which is included in full.")
-    ] = None,
+    reply: _ReplyOption = None,
     form: _FormOption = None,
     output: Annotated[
         Path | None, typer.Option("-o", "--output", metavar="FILE", help="Where to write the report.")
     ] = None,
     font: _FontOption = None,
-    bundle: Annotated[
-        Path | None, typer.Option(help="Also write a report bundle, from which anyone can reproduce the report.")
-    ] = None,
-    statement: Annotated[
-        Path | None, typer.Option(help="Also write an attestation of the report, for `glasslog log submit`.")
-    ] = None,
+    bundle: _BundleOption = None,
+    statement: _StatementOption = None,
     sign_key: Annotated[
         Path | None, typer.Option(metavar="FOLDER", help="Sign the report with the keys in this folder.")
     ] = None,
@@ -112,11 +115,14 @@ def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states w
     key: _KeyOption = None,
     json: JsonFlag = False,
     publisher: Publisher = None,
+    trust: Trust = None,
 ) -> None:
     """Audit a log and write a report for non-specialists, as HTML, PDF or JSON.
 
     Exit status: as for `glasslog audit`; with --replay, 3 if the reproduced report differs.
     """
+    if trust and (replay or verify):
+        refuse("REPORT-01", "an existing report already names the examiners that it trusts", "leave out --trust")
     if new_keys is not None:
         _print_keys(open_examiner_keys(new_keys, new=True), json=json)
         return
@@ -132,7 +138,7 @@ def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states w
         needed = {"--log": target, "--policy": policy, "--policy-source": policy_source, "--question": question}
         refuse("REPORT-01", f"a report needs {', '.join(name for name in needed if needed[name] is None)}", _HELP)
     else:
-        order = make_order(policy, policy_source, question, scope, examiner or (), reply, keys)
+        order = make_order(policy, policy_source, question, scope, examiner or (), reply, keys, trust=trust or ())
         longest, others = _choose_copy(target, against or (), order)
         document = create_report(longest, order, bundle, others, model, publisher)
         original, used = None, describe_policy(policy)
@@ -241,7 +247,7 @@ def _print_summary(
         }
         print_json({**value, **document.labels.to_value(), "trust_policy": policy.to_value()})
         return
-    for sentence in (*document.summary.warning, *document.labels.cautions()):
+    for sentence in (*document.summary.warning, *document.labels.cautions(), *document.asked.describe_trust()):
         print_line(sentence)
     if count := document.summary.unexamined:
         print_line(say("page.conclusion.unexamined", count=count, size=document.log.size))

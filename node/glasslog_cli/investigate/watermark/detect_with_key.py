@@ -44,7 +44,7 @@ from glasslog.sealing.openings import OPENINGS_BYTES_MAX, decode_openings, selec
 from glasslog.text.sentences import say
 from glasslog.trust.policy import select_validators
 from glasslog_api.model_argument_resolution import Digests
-from glasslog_cli.investigate.trusted_publishers import TrustedIds, read_trusted
+from glasslog_cli.investigate.trusted_publishers import TrustedIds, read_trusted_ids
 from glasslog_cli.investigate.watermark import trace_weights
 from glasslog_cli.options import LOG_HELP, POLICY_HELP, JsonFlag, LogOption, with_headings
 from glasslog_cli.output import print_json, print_line, print_lines, print_result
@@ -326,7 +326,7 @@ def run_test(  # noqa: PLR0913 - a command's options
     check_destination(to)
     case = _read_case(opened, pending, log, policy)
     given = _read_measurement(table, _read_since("--reference-since", reference_since))
-    given = replace(given, since=_read_since("--suspect-since", suspect_since), trusted=read_trusted(trust))
+    given = replace(given, since=_read_since("--suspect-since", suspect_since), trusted=read_trusted_ids(trust))
     if suspects is not None:
         given = replace(given, named=_check_list(suspects, case))
     tested = _test(given, case, partial(_count_attempts, log, policy, at, case))

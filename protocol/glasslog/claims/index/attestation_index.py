@@ -88,6 +88,7 @@ class Claims(Listener):
         self._retracted_at: dict[tuple[int, bytes], int | None] = {}  # by log index and ID
         self._cache = cache or ResultCache()
         self.examiners = frozenset[str]()  # whom the reader names with --trust
+        self.proved_validators = frozenset[tuple[str, int]]()  # in a proof file: validators, with their log indices
         self.author: str | None = None
         self.before: int | None = None
 
@@ -251,8 +252,9 @@ class Claims(Listener):
 
     def is_examiner(self, claim: Claim[Predicate]) -> bool:
         """Return whether the reader trusts an attestation's author, or that author was a validator at the time."""
-        members = epoch_at(self.epoch_history, claim.index).members if self.epoch_history else None
-        return claim.author in self.examiners or (members is not None and members.index_of(claim.author) is not None)
+        if claim.author in self.examiners or (claim.author, claim.index) in self.proved_validators:
+            return True
+        return bool(self.epoch_history) and claim.author in epoch_at(self.epoch_history, claim.index).voting.validators
 
     def citing(self, claim: Claim[Predicate]) -> Claims:
         """Return this view, including the publishers whose envelopes an attestation cites."""

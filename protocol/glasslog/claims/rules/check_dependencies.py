@@ -89,14 +89,18 @@ class RecordingChecker:
     """Checks the attestations in a store, which must not change meanwhile."""
 
     def __init__(
-        self, store: ClaimStore, epochs: EpochHistory, retraction_queries: set[StoreQuery] | None = None
+        self,
+        store: ClaimStore,
+        epochs: EpochHistory,
+        examiners: frozenset[str],
+        retraction_queries: set[StoreQuery] | None = None,
     ) -> None:
         self._cache = ResultCache()
         recording = cast("ClaimStore", RecordingStore(store, self._cache, retraction_queries))
         self._claims = Claims(recording, cache=self._cache)
         self._claims.epoch_history = epochs
         no_report = cast("Report", None)  # no check of one attestation reads the report
-        self._pass = SinglePass(Case(self._claims.effective(), no_report), list_rules())
+        self._pass = SinglePass(Case(self._claims.with_examiners(examiners).effective(), no_report), list_rules())
 
     def check(self, index: int) -> RecordedCheck:
         """Check the member's attestation at a log index."""
