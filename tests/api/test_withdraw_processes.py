@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 import glasslog
+from glasslog.predicates.field_types import STATEMENT
 from glasslog_api.publish.submission import LogSession
 from support.published_models import LAB, OTHER, count_entries, node_of, save_model
 from support.running_publishers import Machine
@@ -139,14 +140,15 @@ def test_on_a_terminal_nothing_is_sent_before_a_yes(labs, answer, status):
     assert labs.objections("model") == ([] if status else ["withdrawn"])
 
 
-def test_a_citation_that_would_stop_a_publication_is_left_out_with_a_warning(labs):
-    labs.publish(labs.save("base"), license="CC-BY-NC-SA-4.0")
+@pytest.mark.parametrize("licence", ["CC-BY-NC-SA-4.0", "CC-BY-ND-4.0"])
+def test_a_base_is_cited_with_a_warning_if_its_licence_forbids_the_use(labs, licence):
+    labs.publish(labs.save("base"), license=licence)
     labs.save("tuned")
     assert error_code(labs.publish, "tuned", lab=1, base="base", base_publisher=LAB) == "PUBLISH-04"
     published = labs.publish("tuned", lab=1, base="base")
-    assert [warning.code for warning in published.warnings] == ["base-not-cited"]
+    assert {warning.code for warning in published.warnings} == {"base-license-conflict"}
     (model,) = (each.statement["predicate"] for each in published.attestations if each.kind == "model")
-    assert list(model["baseModel"][0]["digest"]) == ["glasslogTensorsV1"]
+    assert STATEMENT in model["baseModel"][0]["digest"]
 
 
 def test_a_proof_file_of_other_weights_is_not_cited(labs):

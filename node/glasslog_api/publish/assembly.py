@@ -7,13 +7,13 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from glasslog.claims.index.typed_attestation import digest_of
+from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.verdict.objections import NOTES_OF_WITHDRAWALS, Code, Level
 from glasslog.claims.verdict.release_status import release_status
 from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.gate.submission_check import GATE
 from glasslog.predicates.field_types import TENSORS, Resource
-from glasslog.predicates.model import EXPORT_FORMATS, read_pin
+from glasslog.predicates.model import EXPORT_FORMATS, Model, read_pin
 from glasslog.predicates.training import TrainingSegment
 from glasslog.rule_versions import NEWEST
 from glasslog_api.arguments import (
@@ -48,12 +48,13 @@ from glasslog_lab._progress_steps import READING_BYTES, count_steps
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
 from glasslog_lab._weights.model_files import Progress, list_entries
 from glasslog_lab._weights.variant_roots import cite_variants
-from glasslog_reader._lineage_rules_precheck import make_pending_entries, precheck
+from glasslog_reader._lineage_rules_precheck import Problem, make_pending_entries, precheck
 from glasslog_reader._status_search import search_status
 
 if TYPE_CHECKING:
     from glasslog_api.parts.fingerprints import Fingerprinter
 
+_LICENCE_RULES = ("licence-forbids", "licence-widened")
 _NOT_SENT = "nothing was sent, because "
 
 
@@ -146,24 +147,33 @@ def assemble(empty: ReleasePlan, request: PublishRequest, datasets: ReleaseDatas
         has_base = provenance.base_reference is not None or provenance.run_parent is not None
         uncited = [] if has_base or empty.earlier else list_uncited_base_warnings(request.location, request.files)
         return _add_warnings(_assemble(empty, request, provenance, inputs), request, *uncited)
+    return _assemble_with_proved_base(empty, request, provenance, inputs, proved)
 
-    # A citation makes the base's licence and terms binding. The user did not ask for this one, so it must not stop a
-    # publication. The notes are held back until it is clear that this attempt is the one that is sent.
-    held: list[str] = []
+
+def _assemble_with_proved_base(
+    empty: ReleasePlan, request: PublishRequest, provenance: Provenance, inputs: _Inputs, proved: Claim[Model]
+) -> Assembled:
+    """Cite the release that the base's proof file names, even if its licence forbids this use.
+
+    The user did not ask for this citation, so it must not stop a publication.
+    """
+    held: list[str] = []  # the notes, until it is clear that this attempt is the one that is sent
     try:
-        cited = cite_base(provenance, proved, root, own.author)
-        assembled = _assemble(replace(empty, on_note=held.append), request, cited, inputs)
+        cited = cite_base(provenance, proved, empty.measured.content_root, empty.own.author)
+        assembled = _assemble(replace(empty, on_note=held.append), request, cited, inputs, _LICENCE_RULES)
     except OperatingError as error:
         assembled = _assemble(empty, request, provenance, inputs)
         cause = error.fact.removeprefix(_NOT_SENT)
         fact = f"the base's release by {proved.author} is not cited, because with that citation {cause}"
         warning = Reason("base-not-cited", fact, f"check with {proved.author} that you may build on the base")
         return _add_warnings(assembled, request, warning)
+    if assembled.warnings:  # a conflict that exists without the citation still stops the publication
+        _assemble(replace(empty, on_note=lambda _: None), request, provenance, inputs)
     if empty.earlier is None:
         held.insert(0, f"{describe_citation(provenance, proved)} The proof file beside its weights names that release.")
     for line in held:
         request.on_note(line)
-    return _add_warnings(assembled, request)
+    return _add_warnings(assembled, request, *assembled.warnings)
 
 
 def _cite_used_commit(plan: ReleasePlan, provenance: Provenance) -> Provenance:
@@ -211,8 +221,10 @@ def _read_inputs(
     return _Inputs(datasets.statements, cited if request.data else (), fingerprint, results)
 
 
-def _assemble(empty: ReleasePlan, request: PublishRequest, provenance: Provenance, inputs: _Inputs) -> Assembled:
-    """Put the attestations in order, and check them against the log."""
+def _assemble(
+    empty: ReleasePlan, request: PublishRequest, provenance: Provenance, inputs: _Inputs, tolerated: Sequence[str] = ()
+) -> Assembled:
+    """Put the attestations in order, and check them against the log. The ``tolerated`` licence rules only warn."""
     plan, own = empty.start_again(), empty.own
     parent = plan.add_run(provenance, inputs.trained_on)
     main = () if request.main is None else (cite_main(plan.measured, request.main),)
@@ -230,8 +242,10 @@ def _assemble(empty: ReleasePlan, request: PublishRequest, provenance: Provenanc
         plan.statements[-1:-1] = restate_bases(plan.statements, own.lookup, own.author, plan.on_note)
     planned = compare_with_log(plan.statements, own)
     plan.check_is_corrected(any(item.logged is None and not item.retracted for item in planned[:-1]))
-    gaps = _check([item.statement for item in planned if item.logged is None], own, request)
-    return Assembled(plan, planned, gaps)
+    problems = _check([item.statement for item in planned if item.logged is None], own, request, tolerated)
+    gaps = dict.fromkeys(f"{each.rule}: {each.fact}" for each in problems if not each.is_contradiction)
+    warnings = dict.fromkeys(_warn_of_licence(each) for each in problems if each.is_contradiction)
+    return Assembled(plan, planned, tuple(gaps), tuple(warnings))
 
 
 def _add_warnings(assembled: Assembled, request: PublishRequest, *known: Reason) -> Assembled:
@@ -306,12 +320,22 @@ def _take_fingerprint(request: PublishRequest, measured: ModelMeasurement) -> St
         return None
 
 
-def _check(statements: Sequence[Statement], own: OwnEntries, request: PublishRequest) -> tuple[str, ...]:
-    """Check the planned attestations for secrets, typos and contradictions; return the lineage's remaining gaps."""
+def _check(
+    statements: Sequence[Statement], own: OwnEntries, request: PublishRequest, tolerated: Sequence[str]
+) -> list[Problem]:
+    """Check the planned attestations for secrets, typos and contradictions; return the problems that stop nothing."""
     if not request.as_is:
         GATE.check([encode_statement(statement, NEWEST) for statement in statements], request.waivers)
     problems = precheck(statements, own.author, own.lookup)
-    if contradictions := [problem for problem in problems if problem.is_contradiction]:
+    if contradictions := [each for each in problems if each.is_contradiction and each.rule not in tolerated]:
         found = "; ".join(f"{problem.rule}: {problem.fact}" for problem in contradictions[:5])
         refuse("PUBLISH-04", f"{_NOT_SENT}a custody rule would fail. {found}")
-    return tuple(dict.fromkeys(f"{problem.rule}: {problem.fact}" for problem in problems))
+    return problems
+
+
+def _warn_of_licence(problem: Problem) -> Reason:
+    fact = (
+        f"this release conflicts with its base's licence, and assessments will say so. {problem.rule}: {problem.fact}"
+    )
+    step = "get permission from the base's author, or withdraw the release as an error and correct its licence"
+    return Reason("base-license-conflict", fact, step)

@@ -15,6 +15,7 @@ from typing import Annotated, Any
 import typer
 
 from glasslog.predicates.base import Predicate, Subject
+from glasslog.predicates.examiner_results import Finding
 from glasslog.predicates.field_types import Commitment, Organisation, Resource
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.reference_fields import REFERENCES
@@ -72,6 +73,20 @@ _FORMS = {
     "fields digest": ("DIGEST", ""),
     "fields name, lei, jurisdiction, domain": ("NAME", ""),
 }
+# The finding's format requires these numbers even if nothing was measured. No reader shows them for that outcome.
+_NO_STATISTICS = {
+    "statistic": "0",
+    "threshold": "0",
+    "nullCalibration": {
+        "pairs": "0",
+        "described": "No measurement is reported. Every number in this finding is a placeholder.",
+        "falsePositiveRate": "1",
+    },
+}
+_INQUIRY = {"access": "metadata", "method": {"name": "inquiry"}, **_NO_STATISTICS}
+_ABOUT_INQUIRIES = (
+    "For an accusation or a refusal, give the outcome inconclusive, and leave out the method and all numbers."
+)
 
 
 def __getattr__(name: str) -> Callable[..., None]:
@@ -99,7 +114,7 @@ def make_command(predicate: type[Predicate]) -> Callable[..., None]:
         **members: Any,  # noqa: ANN401 - the signature below says what
     ) -> None:
         if template:
-            print_document(format_template(predicate))
+            print_document(format_template(predicate) + (f"\n# {_ABOUT_INQUIRIES}\n" if predicate is Finding else ""))
             return
         references = References(to.find_sources(log, policy))
         own = {} if facts is None else read_facts(facts)
@@ -115,7 +130,7 @@ def make_command(predicate: type[Predicate]) -> Callable[..., None]:
         if not subjects and predicate is Withdrawal and (target := members["member_target"]):
             digest = references.refer(Withdrawal, "target", target)[0].digest
             subjects = [] if digest is None else [Subject("withdrawn", digest)]
-        statement = build_statement(predicate, subjects, fields)
+        statement = build_statement(predicate, subjects, _complete_inquiry(fields) if predicate is Finding else fields)
         if taken := inherited.keys() - own.keys():
             print_error(f"copied from {(about or [])[0]}: {', '.join(sorted(taken))}")
         for word in references.list_unrelated(predicate, subjects):
@@ -137,6 +152,12 @@ def make_command(predicate: type[Predicate]) -> Callable[..., None]:
     command.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]  # read by inspect.signature
     command.__doc__ = _describe(predicate)
     return with_destination(command)
+
+
+def _complete_inquiry(fields: dict[str, Any]) -> dict[str, Any]:
+    """Return a finding's fields, with placeholders if it is inconclusive and reports no measurement."""
+    is_inquiry = fields.get("outcome") == "inconclusive" and fields.keys().isdisjoint(_NO_STATISTICS)
+    return _INQUIRY | fields if is_inquiry else fields
 
 
 def _find_own_key(node: str | None, fields: Mapping[str, object], *, is_named: bool) -> tuple[str, str]:
@@ -168,6 +189,7 @@ def _option(predicate: type[Predicate], member: RecordMember) -> Any:  # noqa: A
     several = isinstance(member.kind, ListKind)
     kind: ValueKind = member.kind.item if isinstance(member.kind, ListKind) else member.kind
     needed = " [required unless --about supplies it]" if can_be_inherited(predicate, member.field) else " [required]"
+    needed = " [required for a test]" if predicate is Finding and member.name in _INQUIRY else needed
     needed = needed if member.required else ""
     if isinstance(kind, BoolKind):
         return Annotated[bool | None, typer.Option(f"{name}/--no-{name[2:]}", help=member.doc + needed)]
@@ -182,7 +204,7 @@ def _option(predicate: type[Predicate], member: RecordMember) -> Any:  # noqa: A
 def _describe(predicate: type[Predicate]) -> str:
     shows = f"Shows: {predicate.SHOWS}\n\nDoes not show: {predicate.DOES_NOT_SHOW}\n\nSubjects: {predicate.SUBJECTS}"
     first = (predicate.__doc__ or predicate.label()).strip().split("\n", maxsplit=1)[0]
-    return f"{first}\n\n{shows}"
+    return "\n\n".join([first, *([_ABOUT_INQUIRIES] if predicate is Finding else []), shows])
 
 
 def _fits_in_option(kind: ValueKind) -> bool:

@@ -186,7 +186,9 @@ def check_claims(claims: Claims, report: Report, checked: Iterable[Checked] | No
     checks = SinglePass(whole, list_rules())
     results, contested = checks.conclude(map(checks.check, claims.logged.all()) if checked is None else checked)
     attributed = _drop_unused(_attribute(whole.claims, result) for result in results)
-    return Judgement(report, claims.logged, attributed, tuple(contested), unjudged=claims.store.count_publishers()[1])
+    of_trusted = sum(1 for examiner in claims.examiners for _ in claims.store.every(publisher=examiner))
+    unjudged = claims.store.count_publishers()[1] - of_trusted
+    return Judgement(report, claims.logged, attributed, tuple(contested), unjudged=unjudged)
 
 
 def check_cases(claims: Claims, report: Report, cases: Sequence[Case]) -> Judgement:
