@@ -21,7 +21,7 @@ from glasslog.predicates.examiner_results import (
     WeightWatermarkFinding,
 )
 from glasslog.predicates.field_types import Resource
-from glasslog.text.quoting import truncate
+from glasslog.text.quoting import quote_name, truncate
 from glasslog.text.sentences import say
 
 _WHY_MAX = 300  # characters of a reason
@@ -31,14 +31,23 @@ _EXPLAINED = ("unable", "inconclusive")
 
 
 def describe_finding(
-    finding: GradedFinding, author: str, supported: SupportedGrade, suspect: str, reference: str | None
+    finding: GradedFinding,
+    author: str,
+    supported: SupportedGrade,
+    suspect: str,
+    reference: str | None,
+    marked_by: str | None = None,
 ) -> str:
     """Describe a finding's outcome in neutral words (Z7).
 
     ``suspect`` and ``reference`` are their names in the log. ``reference`` is None if only the attestation is known.
+    ``marked_by`` is the owner of the key, if the test was for a dataset watermark.
     """
     copy, what = _find_copy(finding), _describe_sought(finding, reference)
-    values = {"author": author, "test": say(f"finding.test.{finding.test}"), "suspect": truncate(suspect), "what": what}
+    if marked_by is not None:
+        what = say("finding.records", owner=marked_by)
+    test = name_test(finding.test, marks_records=marked_by is not None)
+    values = {"author": author, "test": test, "suspect": truncate(suspect), "what": what}
     if finding.outcome == "pending" and reference is None:  # only the log shows whether the test has run since
         return say("finding.pending.alone", **values)
     if finding.outcome == "linked":
@@ -52,6 +61,11 @@ def describe_finding(
     broken = [why for rule in finding.rules if rule.state == "broken" and (why := _explain(rule))]
     reasons = "; ".join(broken[:_LISTED]) or truncate(finding.says, _WHY_MAX).rstrip(".")
     return f"{sentence} {say('finding.why', why=reasons)}"
+
+
+def name_test(test: str, *, marks_records: bool = False) -> str:
+    """Return the name of a kind of test. A text watermark and a dataset watermark differ only in their key."""
+    return say(f"finding.test.{'dataset-watermark' if marks_records else test}")
 
 
 def _find_copy(finding: GradedFinding) -> MarkedCopy | None:
@@ -81,6 +95,18 @@ class NamedSide(NamedTuple):
 
     name: str
     author: str | None
+    version: str | None = None
+    marks_records: bool = (
+        False  # the side is the records that ``author`` watermarked, and not the model that wrote them
+    )
+
+
+def name_side(side: NamedSide, phrase: str | None = None) -> str:
+    """Return a work's quoted name, or a phrase that ends with that name, followed by its version and author."""
+    phrase = phrase or say("site.claims.quoted", name=side.name)
+    if side.version is not None:
+        phrase = say("finding.with-version", name=phrase, version=quote_name(side.version))
+    return name_with_author(phrase, side.author)
 
 
 def name_with_author(phrase: str, author: str | None) -> str:
@@ -93,10 +119,12 @@ def summarize_link(
 ) -> LinkSummary:
     """Summarise a finding whose recomputed grade is evidence or a lead (Z10)."""
     test = WATERMARK_TEST if finding.test == WEIGHT_WATERMARK_TEST else finding.test
-    tested = name_with_author(say("site.claims.quoted", name=suspect.name), suspect.author)
-    owner = None if _find_copy(finding) else reference.author  # the description of a copy names its owner
-    sought = name_with_author(_describe_sought(finding, reference.name), owner)
-    claim = say(f"finding.claim.{test}", suspect=tested, what=sought)
+    sought = _describe_sought(finding, reference.name)
+    if reference.marks_records:
+        sought = say("finding.records", owner=reference.author)
+    elif _find_copy(finding) is None:  # the description of a copy names its owner
+        sought = name_side(reference, sought)
+    claim = say(f"finding.claim.{test}", suspect=name_side(suspect), what=sought)
     limit = "outputs" if test in (WATERMARK_TEST, KEYLESS_TEST) else test
     caveats = list_caveats(finding.test) or [say(f"finding.limit.{limit}")]
     headline = say(f"finding.headline.{supported.grade}", author=author, claim=claim)

@@ -104,6 +104,13 @@ class TrainingSegment(Predicate):
     closed: Literal["continues", "checkpoint", "finished", "aborted"] = member("The reason why the segment ends.")
     ended: Time = member("End time, by the recorder's clock.")
 
+    @property
+    def has_steps(self) -> bool:
+        """Whether the segment has an update, so that a replay can draw it. A checkpoint or close is a record too."""
+        if self.coverage is not None:
+            return self.coverage.steps > 0
+        return self.records > self.skipped + len(self.seams) + (self.closed != "continues")
+
     def may_commit(self, step: int) -> bool:
         """Return whether ``step`` is inside the segment, before its end, and may have a weight commitment."""
         at_end = self.params_root is not None and not self.seams

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from glasslog.claims.disputes.examiners import Weight
+from glasslog.claims.disputes.replay_weighing import WeighedReplay
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.examiner_checks import list_replays
 from glasslog.claims.index.logged_releases import LoggedRelease
@@ -107,24 +109,26 @@ def check_replays(claims: Claims, released: LoggedRelease, origin: RunOrigin, or
     """Return why the replay requirement is unmet; None if another member successfully replayed each run.
 
     Anybody can become a publisher, so other publishers' replays count neither way. A sponsor is not independent (PB11).
+    A reader who names its examiners accepts only a replay that counts.
     """
     runs = origin.runs or list_runs(claims, released)
     for run in runs:
         name, sponsors = quote_name(run.predicate.name), _list_sponsors(claims, run)
-        replays = list_replays(claims.effective().trusting([run.author]), run.digest(HEAD))
-        if diverged := [replay.author for replay in replays if replay.predicate.worst_outcome == "diverged"]:
+        view = claims.effective().trusting([run.author])
+        replays = [WeighedReplay(view, replay, run) for replay in list_replays(view, run.digest(HEAD))]
+        if diverged := [replay.claim.author for replay in replays if replay.flags]:
             fact = f"{diverged[0]} replayed run {name} and got a different result"
             step = f"do not load it; ask the publisher and {diverged[0]} to explain the difference"
             return Reason("no-replay", fact, step)
         matching = {
-            replay.author
+            replay.claim.author
             for replay in replays
-            if replay.predicate.sampled and replay.predicate.worst_outcome in ("exact", "within-tolerance")
-            if digest_of(replay.predicate.run, HEAD) == run.digest(HEAD)
+            if replay.matches and replay.fault is None and (replay.weight is Weight.COUNTS or not claims.examiners)
         }
         if not matching - {run.author, *sponsors}:
             excluded = "the publisher's sponsors" if sponsors else "the publisher"
-            fact = f"no member other than {excluded} attests a matching replay of run {name}"
+            who = "validator or trusted examiner" if claims.examiners else "member"
+            fact = f"no {who} other than {excluded} attests a matching replay of run {name}"
             step = f"do not load it yet; ask the publisher to have an independent member replay the run{or_search}"
             return Reason("no-replay", fact, step)
     step = f"do not load it; ask the publisher for a release from a recorded run{or_search}"

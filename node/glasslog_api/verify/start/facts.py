@@ -7,7 +7,13 @@ from glasslog.claims.index.logged_pins import LoggedPin, list_pins_of_commit
 from glasslog.claims.index.logged_releases import LoggedRelease
 from glasslog.claims.index.run_segments import find_coverage
 from glasslog.claims.index.typed_attestation import Claim, digest_of
-from glasslog.claims.index.weights_attribution import find_cited, list_claimants, list_conflicts, resolve
+from glasslog.claims.index.weights_attribution import (
+    find_cited,
+    list_claimants,
+    list_conflicts,
+    list_contesting,
+    resolve,
+)
 from glasslog.claims.index.withdrawals import stands
 from glasslog.claims.verdict.release_status import is_standing, list_confirming
 from glasslog.ledger.independence import UNDECLARED
@@ -58,7 +64,7 @@ def list_weights_claims(claims: Claims, released: LoggedRelease) -> tuple[tuple[
         )
         for claimant in claimants
     )
-    return described, bool(list_conflicts(claimants))
+    return described, bool(list_conflicts(list_contesting(claims, claimants, released.author)))
 
 
 def summarize(claims: Claims, released: LoggedRelease) -> ReleaseFacts:

@@ -11,7 +11,8 @@ from glasslog.claims.assessment.lineage_pins import PinOfPart, list_lineage_pins
 from glasslog.claims.assessment.model_cards import Card, Notice, list_cards, list_notices
 from glasslog.claims.assessment.model_summary import Answer, answer_about
 from glasslog.claims.disputes.finding_descriptions import Examination, list_examinations
-from glasslog.claims.disputes.headline import Headline, decide_headline
+from glasslog.claims.disputes.headline import Headline, find_model, write_headline
+from glasslog.claims.disputes.result_weighing import WeighedResults, weigh_for_headline
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.run_segments import list_outputs, list_segments
 from glasslog.claims.index.typed_attestation import Claim, list_mentions
@@ -146,8 +147,8 @@ def assess(
 ) -> Assessment:
     """Trace one author's claim on a model, run all custody rules on it, and check a compliance profile.
 
-    Without ``publisher`` the earliest claim is used, and contested weights make the result *contested*. Other
-    publishers than the assessed and the cited ones count only if the view ``claims`` is ``trusting`` them (PB11).
+    Without ``publisher`` the earliest claim is used. The view ``claims`` names the examiners whom the reader trusts
+    besides the validators, and a conflicting claim by one of those makes the result *contested*.
     ``files`` are the SHA-256 digests of the weights files, which find the pins of repositories with several models.
 
     Raises:
@@ -157,7 +158,9 @@ def assess(
     lineage = trace(claims, root, publisher=publisher)
     claims = claims.trusting([lineage.publisher or ""])
     own = claims.by(lineage.publisher or "")
-    cases = _list_cases(own, report, lineage)
+    model = find_model(claims, lineage.publisher, root)
+    results = weigh_for_headline(claims, model)
+    cases = _list_cases(own, report, lineage, results)
     documented = tuple((requirement, requirement.check(own, lineage)) for requirement in profile)
     judgement = replace(
         check_cases(claims, report, cases),
@@ -184,18 +187,16 @@ def assess(
     if len(answers) == 1:  # the weights are unknown or only pinned, or the log is broken or partial
         return assessment
     statuses = list_statuses(claims, lineage.publisher or "", root)
-    headline = None if lineage.publisher is None else decide_headline(claims, lineage.publisher, root, report.date)
-    discounted = frozenset(headline.discounted if headline else ())
     return replace(
         assessment,
-        headline=headline,
-        cards=list_cards(claims, lineage, terms, examinations, discounted),
-        notices=list_notices(claims, lineage, examinations, statuses, discounted),
+        headline=write_headline(claims, model, results, report.date),
+        cards=list_cards(claims, lineage, terms, examinations, results),
+        notices=list_notices(claims, lineage, statuses, results),
         statuses=tuple(statuses),
     )
 
 
-def _list_cases(own: Claims, report: Report, lineage: Lineage) -> list[Case]:
+def _list_cases(own: Claims, report: Report, lineage: Lineage, results: WeighedResults) -> list[Case]:
     """Return the sets of attestations to check: the publisher's in the lineage, and each cited author's (Q6)."""
     scopes: dict[tuple[str | None, int | None], tuple[dict[int, Claim[Predicate]], ...]] = {}
     logged = follow(own.logged, lineage.root) if own.has_errors else None
@@ -205,11 +206,21 @@ def _list_cases(own: Claims, report: Report, lineage: Lineage) -> list[Case]:
             found = {claim.index: claim for claim in _list_about(view, node, traced)}
             history |= found
             scope |= found if traced is lineage else {}
+    # A result that flags the model may be about weights that it replaces, which are not in its lineage.
+    flagged = [each.work.entry for each in results.findings if each.flags and each.claim.index in results.former]
+    flagged += [each.run for each in results.replays if each.flags and each.claim.index in results.former]
+    for work in filter(None, flagged):
+        scopes.setdefault((work.author, None), ({}, {}))[1][work.index] = work
+    counted = results.counted
     return [
-        Case(own.everyone.by(*key), report, *([found[index] for index in sorted(found)] for found in groups))
-        for key, groups in scopes.items()
-        if groups[1]
+        Case(own.everyone.by(*key), report, _in_log_order(scope), _in_log_order(history), counted)
+        for key, (scope, history) in scopes.items()
+        if history
     ]
+
+
+def _in_log_order(by_index: Mapping[int, Claim[Predicate]]) -> list[Claim[Predicate]]:
+    return [by_index[index] for index in sorted(by_index)]
 
 
 def _list_about(view: Claims, node: Node, lineage: Lineage) -> Iterator[Claim[Predicate]]:

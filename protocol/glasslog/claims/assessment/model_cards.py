@@ -7,7 +7,7 @@ tests/explorer compares them.
 from __future__ import annotations
 
 import re
-from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal, TypeAlias, cast
 
@@ -22,7 +22,11 @@ from glasslog.claims.assessment.model_summary import (
     name_or_digest,
     name_source,
 )
-from glasslog.claims.disputes.finding_descriptions import Examination, examine
+from glasslog.claims.disputes.examiners import Weight
+from glasslog.claims.disputes.finding_descriptions import Examination
+from glasslog.claims.disputes.replay_weighing import WeighedReplay
+from glasslog.claims.disputes.result_sentences import describe_link, describe_replay, mark_former
+from glasslog.claims.disputes.result_weighing import WeighedResults
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.logged_releases import pair_release
 from glasslog.claims.index.typed_attestation import Claim, digest_of
@@ -36,7 +40,7 @@ from glasslog.detection.finding_text import name_resource
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
-from glasslog.predicates.examiner_results import AuditReport, Finding, GradedFinding, Replay
+from glasslog.predicates.examiner_results import AuditReport, Finding, Replay
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS
 from glasslog.predicates.pin import HUB_PREFIX, Pin, is_on_hub
 from glasslog.predicates.publishers import Admission
@@ -99,19 +103,16 @@ def list_cards(
     lineage: Lineage,
     terms: Mapping[bytes, Terms],
     examinations: Sequence[Examination],
-    discounted: Container[int],
+    results: WeighedResults,
 ) -> tuple[Card, ...]:
-    """Return the cards on training data, the right to that data, the test result and others' checks (Q16).
-
-    ``discounted`` are the log indices of the results that do not count for the headline.
-    """
+    """Return the cards on training data, the right to that data, the test result and others' checks (Q16)."""
     stated = claims.logged.about(TENSORS, lineage.root)
     dependent = find_dependent(claims.logged, lineage, stated, examinations)
     return (
         _summarize_data(claims.effective(), lineage),
         _summarize_rights(lineage, terms),
         _summarize_result(claims.effective(), lineage, stated, dependent),
-        _summarize_checks(claims.logged, lineage, examinations, dependent, discounted),
+        _summarize_checks(claims.logged, lineage, examinations, dependent, results),
     )
 
 
@@ -265,10 +266,12 @@ def _summarize_checks(
     lineage: Lineage,
     examinations: Sequence[Examination],
     dependent: Dependent,
-    discounted: Container[int],
+    results: WeighedResults,
 ) -> Card:
     """Show the independent check of the model itself that matters most, and count the others."""
     runs, found = list_own_runs(lineage), list[tuple[int, Card, bool, bool]]()
+    counted, discounted = results.counted, results.discounted
+    replays = {each.claim.index: each for each in results.replays if each.weight is Weight.COUNTS}
     checks: list[tuple[Claim[Predicate], bool]] = [
         (replay, head in runs) for head in lineage.runs for replay in claims.of(Replay, HEAD, head)
     ]
@@ -280,16 +283,22 @@ def _summarize_checks(
     ]
     for claim, is_own in checks:
         if stands(claims, claim):
-            rank, card = _rank_check(claims, lineage, claim)
+            replay = replays.get(claim.index)
+            is_replayed = replay is not None and replay.outcome != "unable"
+            rank, card = _rank_replay(replay) if replay and is_replayed else _rank_check(claims, lineage, claim)
             if claim.index in discounted:
                 rank, card = _rank_discounted(card)
             found.append((rank, card, is_own, dependent.includes(claim)))
     for test in examinations:
-        if test.suspect.digest in lineage.nodes and not (test.is_tested_later or test.is_withdrawn):
+        is_flagged_reference = test.links and test.index in counted
+        if (test.suspect.digest in lineage.nodes or is_flagged_reference) and not (
+            test.is_tested_later or test.is_withdrawn
+        ):
             rank, card = _rank_test(test)
             if test.index in discounted:
                 rank, card = _rank_discounted(card)
-            found.append((rank, card, test.suspect.digest == lineage.root, dependent.includes(test)))
+            is_own = lineage.root in (test.suspect.digest, test.reference.digest)
+            found.append((rank, card, is_own, dependent.includes(test)))
     ranked = sorted(
         ((rank, card) for rank, card, is_own, is_dependent in found if is_own and not is_dependent),
         key=lambda pair: (pair[0], pair[1].indices),
@@ -307,13 +316,6 @@ def _rank_check(claims: Claims, lineage: Lineage, claim: Claim[Predicate]) -> tu
     """Return a check's card, and its rank: what speaks against the model comes first, and what decides nothing last."""
     at, author = [claim.index], claim.author
     match predicate := claim.predicate:
-        case Replay() if predicate.worst_outcome != "unable":
-            counts = {"count": len(predicate.sampled), "segments": predicate.eligible or predicate.segments}
-            value = say("model.card.checked.replay", **counts)
-            detail = [say(f"model.card.checked.{predicate.worst_outcome}", author=author)]
-            if predicate.worst_outcome == "diverged":
-                return 0, _card("checked", value, detail, at, "flagged", "diverged")
-            return 3, _card("checked", value, detail, at, "checked")
         case Evaluation() if _is_trained_on(lineage, predicate):
             return 8, _card(
                 "checked", _format_result(predicate), [_describe_contamination(author, predicate)], at, "plain"
@@ -331,6 +333,16 @@ def _rank_check(claims: Claims, lineage: Lineage, claim: Claim[Predicate]) -> tu
     return rank, _card("checked", value, [describe_check(claims, claim) or ""], at, "plain")
 
 
+def _rank_replay(replay: WeighedReplay) -> tuple[int, Card]:
+    """Like ``_rank_check``, for a replay that ran and counts."""
+    at, sampled = [replay.claim.index], replay.list_heads("exact", "within-tolerance", "diverged", "unable")
+    value = say("model.card.checked.replay", count=len(sampled), segments=replay.total)
+    detail = [say(f"model.card.checked.{replay.outcome}", author=replay.claim.author)]
+    if replay.flags:
+        return 0, _card("checked", value, detail, at, "flagged", "diverged")
+    return 3, _card("checked", value, detail, at, "checked")
+
+
 def _rank_discounted(card: Card) -> tuple[int, Card]:
     """Rank last a result that does not count, such as a rival's, and do not present it as a flag or a confirmation."""
     return 9, _card("checked", say("model.card.checked.undecided"), card.detail, card.indices, "missing")
@@ -338,7 +350,7 @@ def _rank_discounted(card: Card) -> tuple[int, Card]:
 
 def _rank_test(test: Examination) -> tuple[int, Card]:
     """Like ``_rank_check``. The card does not describe a link, because its notice does, with the caveats (Z7)."""
-    detail = [say("model.card.checked.test", test=say(f"finding.test.{test.test}"), author=test.author)]
+    detail = [say("model.card.checked.test", test=test.test_name, author=test.author)]
     if test.links:
         card = _card("checked", say("model.card.checked.found"), detail, [test.index], "flagged", test.grade)
         return 1 if test.grade == "evidence" else 2, card
@@ -349,25 +361,18 @@ def _rank_test(test: Examination) -> tuple[int, Card]:
 
 
 def list_notices(
-    claims: Claims,
-    lineage: Lineage,
-    examinations: Sequence[Examination],
-    statuses: Sequence[ReleaseStatus],
-    discounted: Container[int],
+    claims: Claims, lineage: Lineage, statuses: Sequence[ReleaseStatus], results: WeighedResults
 ) -> tuple[Notice, ...]:
-    """Return the flags on a claim (Q17): the objections to its releases, a contest, and contaminated results.
-
-    The results at the log indices ``discounted`` flag nothing.
-    """
+    """Return the flags on a claim (Q17): a contest, objections to its releases, and adverse or contaminated results."""
     claims = claims.effective()
-    if not statuses:  # the weights are known only from a segment, whose run may still have diverged
+    if not statuses:  # the weights are known only from a segment, whose sources may still be withdrawn
         segments = claims.logged.by(lineage.publisher or "").of(TrainingSegment, TENSORS, lineage.root)
         statuses = [release_status(claims, segment) for segment in segments[:1]]
     objections = [objection for status in statuses for objection in status.objections]
-    objections = [each for each in objections if not any(index in discounted for index in each.indices)]
     found: list[tuple[str, str, tuple[int, ...]]] = [
         *_list_contest(lineage),
-        *(flag for objection in objections for flag in _flag(claims, lineage, examinations, objection)),
+        *(flag for objection in objections for flag in _flag(claims, objection)),
+        *_flag_results(claims, results),
         *(
             ("contaminated", _describe_contamination(result.author, result.predicate), (result.index,))
             for result in _list_contaminated(claims, lineage)
@@ -379,27 +384,26 @@ def list_notices(
     return tuple(notice for notices in kinds.values() for notice in [*notices.values()][:_NOTICES_MAX])
 
 
-def _flag(claims: Claims, lineage: Lineage, examinations: Sequence[Examination], objection: Objection) -> _Found:
-    """Yield an objection's flag in the words of the explorer; nothing for a note that is not about a test."""
+def _flag_results(claims: Claims, results: WeighedResults) -> _Found:
+    for finding in results.findings:
+        if finding.flags:
+            sentences = [*describe_link(claims, finding), *mark_former(results, finding)]
+            yield finding.grade, " ".join(sentences), (finding.claim.index,)
+    for replay in results.replays:
+        if replay.flags:
+            run, sentence = replay.run, " ".join([describe_replay(replay), *mark_former(results, replay)])
+            sentence = say("model.checked.run", name=_name_work(run), author=run.author, sentence=sentence)
+            yield "diverged", sentence, (replay.claim.index,)
+
+
+def _flag(claims: Claims, objection: Objection) -> _Found:
+    """Yield an objection's flag in the words of the explorer; nothing for a note or a test result."""
     code, about, indices = objection.code, objection.about, objection.indices
+    if about is None or objection.level is Level.NOTE or code in (Code.EVIDENCE, Code.REPLAY_DIVERGED):
+        return
     causes = [cause for cause in map(claims.logged.with_publishers.at, indices) if cause is not None]
     cause = causes[0] if causes else None
-    if cause is not None and isinstance(cause.predicate, GradedFinding):
-        # The examinations are those of the present lineage, and so lack the findings about a retracted part.
-        test = next((test for test in examinations if test.index == cause.index), None)
-        weighed = claims.logged.trusting([cause.author, lineage.publisher or ""])
-        test = test or examine(weighed, cast("Claim[GradedFinding]", cause))
-        yield test.grade, _describe_link(lineage, test), indices
-    elif cause is not None and about is not None and isinstance(cause.predicate, Replay):
-        sentence = describe_check(claims, cause)
-        yield (
-            "diverged",
-            say("model.checked.run", name=_name_work(about), author=about.author, sentence=sentence),
-            indices,
-        )
-    elif about is None or objection.level is Level.NOTE:
-        return
-    elif cause is not None and isinstance(cause.predicate, Withdrawal):
+    if cause is not None and isinstance(cause.predicate, Withdrawal):
         yield code.value, _describe_withdrawal(claims, about, cast("Claim[Withdrawal]", cause)), indices
     elif (unreadable := claims.unreadable_at(indices[0]) if indices else None) is not None:
         yield code.value, say("site.objection.unreadable-withdrawal", author=unreadable.author), indices
@@ -465,15 +469,6 @@ def _list_contest(lineage: Lineage) -> _Found:
         names = ", ".join(claimant.author for claimant in lineage.claimants)
         sentence = f"{say('site.competing.by', names=names)} {say('model.claims.order')}"
         yield "contested", sentence, tuple(claimant.first.index for claimant in lineage.claimants)
-
-
-def _describe_link(lineage: Lineage, test: Examination) -> str:
-    is_declared = (
-        test.suspect.digest == lineage.root != test.reference.digest and test.reference.digest in lineage.nodes
-    )
-    figure = [say("finding.figure", figure=test.figure)] if test.figure else []
-    declared = [say("finding.declared", name=test.reference_called)] if is_declared else []
-    return " ".join([test.headline, *figure, *test.caveats, *declared])
 
 
 def _list_contaminated(claims: Claims, lineage: Lineage) -> list[Claim[Evaluation]]:

@@ -8,8 +8,13 @@ from typing import NamedTuple, cast
 
 from glasslog.audit.report import Report, Verdict
 from glasslog.claims.assessment.lineage_pins import PinOfPart, list_lineage_pins
+from glasslog.claims.disputes.examiners import Weight
 from glasslog.claims.disputes.finding_descriptions import Examination
+from glasslog.claims.disputes.replay_weighing import WeighedReplay
+from glasslog.claims.disputes.result_sentences import describe_replay, explain_weight
 from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.examiner_checks import list_findings
+from glasslog.claims.index.root_commitments import only_dates
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.weights_attribution import Basis, find_cited
 from glasslog.claims.index.withdrawals import list_all_withdrawals, stands
@@ -27,6 +32,7 @@ from glasslog.predicates.field_types import HEAD, STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import EXPORT, Model, PinnedBase
 from glasslog.predicates.pin import Pin, name_pin
 from glasslog.predicates.release import Release
+from glasslog.predicates.training import TrainingRun
 from glasslog.text.quoting import truncate
 from glasslog.text.sentences import say
 
@@ -68,7 +74,7 @@ def answer_about(
     """Return the answers about the publisher's claim on a model; ``examinations`` are graded findings.
 
     There is only one answer if the log does not know the weights, is broken or was not read completely. Weights that
-    are only pinned have a second one if somebody checked them. ``pins`` default to those of ``list_lineage_pins``.
+    nobody claims have a second one if somebody checked them. ``pins`` default to those of ``list_lineage_pins``.
     """
     if report.verdict is Verdict.BROKEN or report.is_partial:
         return (Answer(say("model.same"), say("model.cannot"), (report.sentence,), is_answered=False),)
@@ -78,6 +84,15 @@ def answer_about(
     if pins and lineage.publisher is None:
         checked = _answer_checked(claims, lineage, stated, examinations)
         return _answer_pinned(report, lineage, pins), *([checked] if checked.is_answered else [])
+    if lineage.publisher is None and (examinations or list_findings(claims, lineage.root)):
+        dating = [claim for claim in stated if isinstance(claim.predicate, Model)][:1]
+        dates = [
+            say("model.same.dated", author=each.author, date=report.date(each.index, each.time)) for each in dating
+        ]
+        more = [*dates, *_count_unweighed(lineage)]
+        more += [] if report.verdict is Verdict.INTACT else [say("model.unconfirmed")]
+        same = Answer(say("model.same"), say("model.same.unclaimed"), tuple(more), tuple(each.index for each in dating))
+        return same, _answer_checked(claims, lineage, stated, examinations)
     if not stated:
         more = [say("model.unknown"), say("model.searched", size=claims.size)]
         naming = dict.fromkeys(claim.author for claim in claims.naming(TENSORS, lineage.root))
@@ -372,6 +387,10 @@ def describe_check(claims: Claims, claim: Claim[Predicate]) -> str | None:
         case Evaluation():
             return _describe_result(claims, claim, predicate)
         case Replay():
+            for run in claims.everyone.logged.of(TrainingRun, HEAD, digest_of(predicate.run, HEAD))[:1]:
+                replay = WeighedReplay(claims, cast("Claim[Replay]", claim), run)
+                is_explained = replay.weight is not Weight.PARTY  # an answer labels an author's own checks itself
+                return " ".join([describe_replay(replay), *(explain_weight(replay) if is_explained else ())])
             count, segments = len(predicate.sampled), predicate.eligible or predicate.segments
             return say(f"model.replay.{predicate.worst_outcome}", author=claim.author, count=count, segments=segments)
         case Finding():
@@ -417,7 +436,8 @@ def find_dependent(
     claims: Claims, lineage: Lineage, stated: Sequence[Claim[Predicate]], examinations: Sequence[Examination]
 ) -> Dependent:
     """Return whose checks of a model are not independent (Q12, PB11)."""
-    entered = {claim.author for claim in stated if isinstance(claim.predicate, Model | Release)}
+    works = [claim for claim in stated if isinstance(claim.predicate, Model | Release)]
+    entered = {work.author for work in works if not only_dates(claims, work, lineage.root)}
     author = lineage.publisher or ""
     checks: list[Claim[Predicate] | Examination] = [*stated, *examinations]
     related = {check.index for check in checks if _is_sponsored(claims, check.author, author)}

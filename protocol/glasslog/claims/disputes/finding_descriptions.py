@@ -10,8 +10,12 @@ from dataclasses import dataclass, replace
 from itertools import chain
 from typing import NamedTuple
 
+from glasslog.claims.disputes.finding_weighing import find_key, marks_records
 from glasslog.claims.index.attestation_index import Claims, cached
+from glasslog.claims.index.examiner_checks import list_watermark_tests
+from glasslog.claims.index.root_commitments import only_dates
 from glasslog.claims.index.typed_attestation import Claim, digest_of
+from glasslog.claims.lineage.declared_bases import find_work
 from glasslog.claims.lineage.lineage import Lineage, Node
 from glasslog.claims.lineage.lineage_parts import PartKind
 from glasslog.detection.finding_text import (
@@ -21,6 +25,7 @@ from glasslog.detection.finding_text import (
     describe_grade,
     list_caveats,
     name_resource,
+    name_test,
     summarize_link,
 )
 from glasslog.detection.grading import Grade, grade_logged
@@ -70,6 +75,7 @@ class Examination:
     headline: str = ""
     figure: str = ""
     caveats: tuple[str, ...] = ()
+    test_name: str = ""
 
     @property
     def links(self) -> bool:
@@ -99,6 +105,7 @@ def list_examinations(claims: Claims, lineage: Lineage | None) -> list[Examinati
         claims = claims.trusting([lineage.publisher or ""])
         parts = [node for node in lineage.nodes.values() if node.kind in _SUSPECTS]
         about = [claims.of(GradedFinding, node.kind.algorithm, node.digest) for node in parts]
+        about.append(claims.of(GradedFinding, "sha256", lineage.root))
         found = chain(*about, _list_looking_for(claims, lineage.root))
     findings = {claim.index: claim for claim in found}
     tests = _find_tests(findings.values())
@@ -125,14 +132,12 @@ def describe_link(test: Examination) -> str:
         NamedSide(test.suspect_called, test.suspect.author), NamedSide(test.reference_called, test.reference.author)
     )
     values = {"suspect": suspect, "reference": reference, "author": test.author}
-    link = say(
-        "finding.link", grade=say(f"finding.grade.{test.grade}"), test=say(f"finding.test.{test.test}"), **values
-    )
+    link = say("finding.link", grade=say(f"finding.grade.{test.grade}"), test=test.test_name, **values)
     return ". ".join([link, *list_caveats(test.test)]).removesuffix(".")
 
 
 def _distinguish(one: NamedSide, other: NamedSide) -> tuple[str, str]:
-    """Return the examiner's names for both sides, with their authors if the names alone are equal."""
+    """Return the names of both sides, with their authors if the names alone are equal."""
     if one.name != other.name or one.author == other.author or not (one.author and other.author):
         return one.name, other.name
     return f"{one.name} ({one.author})", f"{other.name} ({other.author})"
@@ -147,11 +152,18 @@ def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None
     recomputed = grade_logged(finding, claims.labels, claim.index)
     suspect = _find_side(claims, claim, replace(finding.suspect, name=finding.suspect.name or claim.subjects[0].name))
     reference = _find_side(claims, claim, finding.reference)
+    key = find_key(claims, claim)
+    if key is not None:
+        reference = reference._replace(
+            named=reference.named._replace(author=key.author, marks_records=marks_records(key))
+        )
+    test_name = name_test(finding.test, marks_records=marks_records(key))
     if test is None:
-        names = _distinguish(*(NamedSide(side.called, side.named.author) for side in (suspect, reference)))
-        brief = describe_finding(finding, claim.author, recomputed, *names)
+        names = _distinguish(suspect.named, reference.named)
+        marked_by = reference.named.author if marks_records(key) else None
+        brief = describe_finding(finding, claim.author, recomputed, *names, marked_by)
     else:
-        values = {"test": say(f"finding.test.{finding.test}"), "suspect": suspect.called}
+        values = {"test": test_name, "suspect": suspect.named.name}
         brief = say("finding.measured", author=claim.author, index=test, **values)
     interests = list(_describe_interest(claims, claim, suspect, reference))
     brief = " ".join([brief, *interests])
@@ -171,32 +183,24 @@ def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None
         recomputed.grade if counts else "nothing", finding.grade, suspect.node, reference.node, brief,
         (*describe_grade(finding, recomputed), *_describe_aliases(suspect), *_describe_aliases(reference)),
         truncate(finding.says, _WORDS_MAX), truncate(finding.does_not_show, _WORDS_MAX), test is not None,
-        suspect.called, reference.called, recomputed.log10_bound, not counts, *short,
+        suspect.called, reference.called, recomputed.log10_bound, not counts, *short, test_name,
     )  # fmt: skip
 
 
 class _Side(NamedTuple):
-    """A finding's suspect or reference: the examiner's name for it, and each author's first attestation of it."""
+    """A finding's suspect or reference: the examiner's name for it, its logged name, and each author's claim on it."""
 
     node: Node
     called: str
+    named: NamedSide
     entered: Sequence[Claim[Model] | Claim[Dataset]] = ()
-    cited: Claim[Model] | Claim[Dataset] | None = None
-
-    @property
-    def named(self) -> NamedSide:
-        """Its name and author in the attestation that the examiner cites or made, or else in the first one."""
-        entry = self.cited or next(iter(self.entered), None)
-        return (
-            NamedSide(self.called, None) if entry is None else NamedSide(truncate(entry.predicate.name), entry.author)
-        )
 
 
 def _find_side(claims: Claims, finding: Claim[GradedFinding], resource: Resource) -> _Side:
     """Return the model or dataset that a finding names; for a watermark key, the model whose outputs carry it.
 
-    The node is the attestation that the examiner cites or made, else that of the only author who attested it. A target
-    that is neither a model nor a dataset gets an empty digest.
+    The node is the attestation that the examiner cites or made, else that of the only author who attested it. A suspect
+    that is known only by a file, such as an API's outputs, has that file's digest, and any other target an empty one.
     """
     named = claims.by_id(digest_of(resource, STATEMENT))
     if named is not None and isinstance(named.predicate, WatermarkCommitment):
@@ -213,8 +217,12 @@ def _find_side(claims: Claims, finding: Claim[GradedFinding], resource: Resource
         name = own or (cited and cited.predicate.name) or (named and named.subjects[0].name) or resource.name or ""
         shown = cited or (entered[0] if len(entered) == 1 else None)
         node = Node(kind, digest, name) if shown is None else Node.of(kind, digest, shown)
-        return _Side(node, truncate(name) or f"{digest.hex()[:16]}…", entered, cited)
-    return _Side(Node(PartKind.MODEL, b"", name_resource(resource)), name_resource(resource))
+        work = find_work(claims, digest, None if cited is None else cited.author, name)
+        logged = NamedSide(work.name, work.author, work.version)
+        return _Side(node, truncate(name) or f"{digest.hex()[:16]}…", logged, entered)
+    called, file = name_resource(resource), digest_of(resource, "sha256")
+    digest = file if file is not None and file in finding.digests("sha256") else b""
+    return _Side(Node(PartKind.MODEL, digest, called), called, NamedSide(called, None))
 
 
 @cached
@@ -227,7 +235,7 @@ def _find_first_works(claims: Claims, algorithm: str, digest: bytes) -> Mapping[
     ]
     for entry in works:
         firsts.setdefault(entry.author, entry)
-    return firsts
+    return {author: entry for author, entry in firsts.items() if not only_dates(claims, entry, digest)}
 
 
 def _list_looking_for(claims: Claims, root: bytes) -> Iterator[Claim[GradedFinding]]:
@@ -236,9 +244,7 @@ def _list_looking_for(claims: Claims, root: bytes) -> Iterator[Claim[GradedFindi
     for finding in claims.mentioning(GradedFinding, algorithm, root):
         if digest_of(finding.predicate.reference, algorithm) == root:
             yield finding
-    for plan in claims.of(WatermarkPlan, algorithm, root):
-        for commitment in claims.mentioning(WatermarkCommitment, STATEMENT, plan.id):
-            yield from claims.mentioning(GradedFinding, STATEMENT, commitment.id)
+    yield from list_watermark_tests(claims, root, None)
 
 
 def _find_tests(findings: Iterable[Claim[GradedFinding]]) -> dict[int, int]:

@@ -1,4 +1,4 @@
-"""Word the facts below a model's headline: who logged first, what speaks against and for it, and what is unchecked.
+"""Word the facts below a model's headline: who logged first, what was measured, and what is unchecked.
 
 The explorer's ``claims/headline-points.ts`` uses the same sentences (disputes.md, DS8).
 """
@@ -6,21 +6,34 @@ The explorer's ``claims/headline-points.ts`` uses the same sentences (disputes.m
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal, NamedTuple, TypeAlias
 
-from glasslog.claims.disputes.replay_coverage import RecordedRun, Shortfall, count_reproduced, relies_on_conversion
-from glasslog.claims.disputes.result_weighing import WeighedFinding, WeighedReplay, Weight
+from glasslog.claims.disputes.examiners import QUOTED, Weight
+from glasslog.claims.disputes.finding_weighing import WeighedFinding
+from glasslog.claims.disputes.replay_coverage import RecordedRun, Shortfall, relies_on_conversion
+from glasslog.claims.disputes.replay_weighing import WeighedReplay
+from glasslog.claims.disputes.result_sentences import (
+    describe_link,
+    describe_replay,
+    explain_weight,
+    join_names,
+    mark_former,
+    name_pair,
+    name_work,
+    name_works,
+)
+from glasslog.claims.disputes.result_weighing import WeighedResults
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.typed_attestation import Claim, digest_of
-from glasslog.claims.lineage.declared_bases import LoggedWork, list_attesting
-from glasslog.detection.finding_text import NamedSide, list_caveats, name_with_author, summarize_link
-from glasslog.detection.grading import grade_logged
+from glasslog.claims.lineage.declared_bases import LoggedWork, find_work
+from glasslog.detection.finding_text import list_caveats
 from glasslog.ledger.timestamps import DateOf
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.examiner_results import Finding
-from glasslog.predicates.field_types import TENSORS
+from glasslog.predicates.examiner_results import FINGERPRINT_TEST, Finding
+from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.training import Seam
 from glasslog.text.quoting import truncate
@@ -28,8 +41,8 @@ from glasslog.text.sentences import say
 
 Section: TypeAlias = Literal["order", "against", "for", "unchecked", "indecisive", "parties"]
 SECTIONS: tuple[Section, ...] = ("order", "against", "for", "unchecked", "indecisive", "parties")
-_POINTS_MAX = 4  # in one section; the rest are counted
-_NAMES_MAX = 8  # of excluded or common models in one sentence
+_POINTS_MAX = 4  # by one author in one section, so that no author can displace the points of another
+_INDICES_MAX = 8
 _QUOTED_MAX = 300  # characters of an author's own words
 # The recorder's reason names the first tensor that changed, and counts the others.
 _CHANGED_TENSORS = re.compile(r"changed by something other than a recorded step: \S+(?: and ([0-9][0-9,]{0,10}) more)?")
@@ -45,57 +58,48 @@ class Point:
 
 
 class ReplayedRun(NamedTuple):
-    """A replay of one of the author's runs, and what it lacks to account for the model's weights."""
+    """A matching replay that counts, of one of the author's runs, and what it lacks to account for the weights."""
 
     weighed: WeighedReplay
     run: RecordedRun
     shortfall: Shortfall | None
 
-    @property
-    def accounts(self) -> bool:
-        """Whether it is independent and lacks nothing."""
-        return self.weighed.counts and self.shortfall is None
-
-
-def name_work(work: LoggedWork) -> str:
-    """Return a work's logged name with its author."""
-    return name_with_author(say("site.claims.quoted", name=work.name), work.author)
-
-
-def name_bases(finding: WeighedFinding) -> str:
-    """Return the names of the bases that both sides of a finding declare."""
-    return _join([name_work(base) for base in finding.common_bases])
-
-
-def _join(names: Sequence[str]) -> str:
-    shown, left = ", ".join(names[:_NAMES_MAX]), len(names) - _NAMES_MAX
-    return say("model.card.and", names=shown, count=left) if left > 0 else shown
-
 
 def is_explained(finding: WeighedFinding) -> bool:
-    """Return whether a fingerprint test left a resemblance that a common base would explain."""
-    is_lead = finding.weight is Weight.COUNTS and finding.grade != "nothing"
-    return finding.is_fingerprint and finding.is_accusation and bool(finding.common_bases) and not is_lead
+    """Return whether an examiner's test left a resemblance that a common base would explain."""
+    if finding.is_link:
+        return finding.weight is Weight.COMMON_BASE
+    is_compared = (finding.test, finding.outcome, finding.weight) == (FINGERPRINT_TEST, "inconclusive", Weight.COUNTS)
+    return is_compared and not finding.is_declared and bool(finding.common_bases)
 
 
 class PointList:
-    """Collects the points about one model. Runs come first, so that no number of findings can displace them."""
+    """Collects the points about one model."""
 
-    def __init__(self, own: Claims, model: LoggedWork, date: DateOf) -> None:
-        self._own, self._model, self._date = own, model, date
-        self._points: dict[Section, dict[str, tuple[int, ...]]] = {section: {} for section in SECTIONS}
+    def __init__(self, own: Claims, model: LoggedWork, results: WeighedResults, date: DateOf) -> None:
+        self._own, self._model, self._results, self._date = own, model, results, date
+        self._points: dict[Section, dict[str, tuple[str, tuple[int, ...]]]] = {section: {} for section in SECTIONS}
 
     def select(self) -> tuple[Point, ...]:
-        """Return the first points of each section, and count the others."""
+        """Return each author's first points in each section, and count the others."""
         selected = list[Point]()
         for section, points in self._points.items():
-            selected += [Point(section, *point) for point in points.items()][:_POINTS_MAX]
-            if len(points) > _POINTS_MAX:
-                selected.append(Point(section, say("model.more", count=len(points) - _POINTS_MAX), ()))
+            counts, left = Counter[str](), len(self._results.unread) if section == "parties" else 0
+            for sentence, (author, indices) in points.items():
+                counts[author] += 1
+                if counts[author] <= _POINTS_MAX:
+                    selected.append(Point(section, sentence, indices))
+                else:
+                    left += 1
+            if left:
+                selected.append(Point(section, say("model.more", count=left), ()))
         return tuple(selected)
 
-    def _add(self, section: Section, sentences: Sequence[str], *indices: int) -> None:
-        self._points[section].setdefault(" ".join(sentences), indices)
+    def _add(self, section: Section, sentences: Sequence[str], *indices: int, author: str = "") -> None:
+        """Add a point. One that repeats another only adds its log indices, up to a limit."""
+        sentence = " ".join(sentences)
+        author, known = self._points[section].get(sentence, (author, ()))
+        self._points[section][sentence] = author, tuple(dict.fromkeys((*known, *indices)))[:_INDICES_MAX]
 
     def _date_of(self, entry: Claim[Predicate]) -> str:
         date = self._date(entry.index, entry.time)
@@ -109,9 +113,15 @@ class PointList:
         """Add the breaks in the chain of custody, and the replays."""
         for run in runs:
             self._add_breaks(run)
-        for each in sorted(replayed, key=lambda each: not each.accounts):
-            self._add_replay(each)
-        if is_disputed and not any(each.weighed.counts for each in replayed):
+        for each in replayed:
+            self._add_matching(each)
+        heads = {run.claim.digest(HEAD) for run in runs}
+        of_own_runs = {each for each in self._results.replays if each.run.digest(HEAD) in heads}
+        for replay in sorted(self._results.replays, key=lambda each: each.outcome != "diverged"):
+            is_added = replay.matches and replay.weight is Weight.COUNTS
+            if replay.outcome == "diverged" or (replay in of_own_runs and not is_added):
+                self._add_replay(replay, is_own=replay in of_own_runs)
+        if is_disputed and self._model.author and all(each.weight is not Weight.COUNTS for each in of_own_runs):
             self._add("unchecked", [say("headline.no-replay" if runs else "headline.no-run")])
 
     def _add_breaks(self, run: RecordedRun) -> None:
@@ -139,109 +149,112 @@ class PointList:
             sentences.append(say("headline.break.reason", reason=truncate(seam.reason, _QUOTED_MAX)))
         return sentences
 
-    def _add_replay(self, replayed: ReplayedRun) -> None:
-        claim, run = replayed.weighed.claim, replayed.run
-        replay, outcome = claim.predicate, claim.predicate.worst_outcome
-        eligible = replay.eligible or replay.segments
-        sentences = [say(f"model.replay.{outcome}", author=claim.author, count=len(replay.sampled), segments=eligible)]
-        if outcome == "unable":
-            reasons = [each.reason for each in replay.sampled if each.reason]
-            sentences += [say("headline.break.reason", reason=truncate(each, _QUOTED_MAX)) for each in reasons[:1]]
-        elif run.base is not None:
+    def _add_matching(self, replayed: ReplayedRun) -> None:
+        replay, run, shortfall = replayed
+        sentences = [describe_replay(replay)]
+        if run.base is not None:
             sentences.append(say("headline.replay.start", base=name_work(run.base)))
-        if not replayed.weighed.counts:
-            self._add("parties", sentences, claim.index)
-        elif outcome in ("diverged", "unable"):
-            self._add("against" if outcome == "diverged" else "unchecked", sentences, claim.index)
-        elif replayed.shortfall is not None:
-            if (count := count_reproduced(run, replay)) < eligible:
-                sentences.append(say("headline.replay.chance", count=count, segments=eligible))
-            self._add("for", [*sentences, say(f"headline.shortfall.{replayed.shortfall}")], claim.index)
-        else:
-            self._add("for", [*sentences, say("headline.replay.accounts")], claim.index)
-            if relies_on_conversion(self._model.digest, run):
-                self._add("unchecked", [say("headline.replay.conversion", author=self._own.author)])
+        if (count := len(replay.list_heads("exact", "within-tolerance"))) < replay.total:
+            sentences.append(say("headline.replay.chance", count=count, segments=replay.total))
+        sentences.append(say("headline.replay.accounts" if shortfall is None else f"headline.shortfall.{shortfall}"))
+        self._add("for", sentences, replay.claim.index, author=replay.claim.author)
+        if shortfall is None and relies_on_conversion(self._model.digest, run):
+            self._add("unchecked", [say("headline.replay.conversion", author=self._own.author)])
+
+    def _add_replay(self, replay: WeighedReplay, *, is_own: bool) -> None:
+        """Add a replay that diverged, could not run or does not count."""
+        claim, run, sentence = replay.claim, replay.run, describe_replay(replay)
+        if not is_own:
+            sentence = say("model.checked.run", name=truncate(run.predicate.name), author=run.author, sentence=sentence)
+        reasons = [each.reason for each in claim.predicate.sampled if each.reason and replay.outcome == "unable"]
+        sentences = [
+            sentence,
+            *(say("headline.break.reason", reason=truncate(each, _QUOTED_MAX)) for each in reasons[:1]),
+        ]
+        sentences += (*mark_former(self._results, replay), *explain_weight(replay))
+        self._add(_choose_section(replay), sentences, claim.index, author=claim.author)
 
     # --- findings ---
 
     def add_findings(self, findings: Sequence[WeighedFinding]) -> None:
-        """Add the links that count, strongest first, and then the other results about the author's own work."""
-        links = [each for each in findings if each.weight is Weight.COUNTS and each.grade != "nothing"]
-        linked = {each.reference.digest for each in links}
-        for finding in sorted(links, key=lambda each: each.grade != "evidence"):
-            self._add_order(finding)
-            self._add("against", self._describe_finding(finding), finding.claim.index)
-        others = [each for each in findings if each.weight is not Weight.COUNTS or each.grade == "nothing"]
-        for finding in sorted(others, key=lambda each: (each.weight is Weight.PARTY, each.test is not None)):
-            if (section := _choose_section(finding)) is None:
-                continue
-            if finding.claim.predicate.outcome != "not-linked":
+        """Add the examiners' results, strongest first, and then what others claim."""
+        for finding in sorted(findings, key=_rank):
+            claim = finding.claim
+            if finding.outcome != "not-linked":
                 self._add_order(finding)
-            if is_explained(finding) and finding.reference.digest not in linked:
-                self._add("indecisive", [say("headline.both-declare", base=name_bases(finding), **_name_pair(finding))])
-            replacement = [] if finding.replaced_by is None else [finding.replaced_by]
-            self._add(section, self._describe_finding(finding), finding.claim.index, *replacement)
+            if is_explained(finding):
+                sentence = say("headline.both-declare", base=name_works(finding.common_bases), **name_pair(finding))
+                self._add("indecisive", [sentence])
+            sentences = [*self._describe_finding(finding), *mark_former(self._results, finding)]
+            sentences += explain_weight(finding) if finding.test is not None else []
+            replacement = filter(None, [finding.replaced_by] if finding.weight is Weight.REPLACED else [])
+            self._add(_choose_section(finding), sentences, claim.index, *replacement, author=claim.author)
 
     def _add_order(self, finding: WeighedFinding) -> None:
-        logged = [(work.entry, work) for work in (finding.suspect, finding.reference) if work.entry is not None]
+        """Say which work was logged first and, if only a date outside the log can decide, which date that is."""
+        author, works = finding.claim.author, (finding.earlier, finding.later)
+        logged = [(entry, work) for work in works if (entry := finding.find_first(work)) is not None]
         if len(logged) < 2:
             return
         (first, earlier), (second, later) = sorted(logged, key=lambda pair: pair[0].index)
-        dates = {"date": self._date_of(first), "later": self._date_of(second)}
-        sentence = say("headline.order", first=name_work(earlier), second=name_work(later), **dates)
-        self._add("order", [sentence], first.index, second.index)
+        values = {"first": name_work(earlier), "second": name_work(later), "date": self._date_of(first)}
+        sentence = say("headline.order", later=self._date_of(second), **values)
+        self._add("order", [sentence], first.index, second.index, author=author)
+        if finding.key is not None or finding.is_declared or (finding.is_link and finding.weight is Weight.COUNTS):
+            return
+        common = {base.digest for base in finding.common_bases}
+        bases = [base for base in finding.explaining if base.digest not in common]
+        if on_hub := [base for base in bases if base.hub is not None]:
+            self._add("order", [say("headline.ask.hub", base=name_works(on_hub), **values)], author=author)
+        elif finding.weight is Weight.UNORDERED:
+            sentence = say("headline.ask.source" if bases else "headline.ask.run", base=name_works(bases), **values)
+            self._add("order", [sentence], author=author)
 
     def _describe_finding(self, finding: WeighedFinding) -> list[str]:
-        claim, test = finding.claim, finding.test
-        values = {"author": claim.author, **_name_pair(finding)}
+        claim, values = finding.claim, name_pair(finding)
         if isinstance(claim.predicate, Finding):
             quotation = {"date": self._date_of(claim), "text": truncate(claim.predicate.limitations, _QUOTED_MAX)}
-            return [say(f"headline.ungraded.{claim.predicate.outcome}", **values), say("headline.quotes", **quotation)]
-        assert test is not None, "a graded finding has a description"
-        values["test"] = say(f"finding.test.{test.test}")
-        if not test.links:
-            outcome = test.outcome if test.outcome in ("not-linked", "unable") else "inconclusive"
+            return [say(f"headline.ungraded.{finding.outcome}", **values), say("headline.quotes", **quotation)]
+        if not finding.is_link:
+            outcome = finding.outcome if finding.outcome in ("not-linked", "unable") else "inconclusive"
             return [say(f"headline.result.{outcome}", **values), *self._describe_excluded(finding)]
-        if finding.weight is Weight.COUNTS:
-            supported = grade_logged(claim.predicate, self._own.labels, claim.index)
-            sides = (NamedSide(work.name, work.author) for work in (finding.suspect, finding.reference))
-            link = summarize_link(claim.predicate, claim.author, supported, *sides)
-            figure = [say("finding.figure", figure=link.figure)] if link.figure else []
-            return [link.headline, *figure, *link.caveats, *self._describe_excluded(finding)]
-        reason = say(f"headline.discounted.{finding.weight.value}")
-        return [say("headline.result.linked", **values), reason, *list_caveats(test.test)]
+        if finding.weight in (*QUOTED, Weight.REPLACED, Weight.COMMON_BASE):
+            return [say("headline.result.linked", **values), *list_caveats(claim.predicate.test)]
+        return [*describe_link(self._own, finding), *self._describe_excluded(finding)]
 
     def _describe_excluded(self, finding: WeighedFinding) -> list[str]:
-        """Name the models whose matrices a fingerprint test left out, with the authors who logged them."""
-        if not finding.is_fingerprint:
+        """Name the models whose matrices an examiner's fingerprint test left out, with the authors who logged them."""
+        if finding.test != FINGERPRINT_TEST or finding.outcome == "unable" or finding.weight in QUOTED:
             return []
-        common = {base.digest: base for base in finding.common_bases}
+        common = {base.digest: base.name for base in finding.common_bases}
         names = list[str]()
         for model in finding.claim.predicate.evidence:
             if (root := digest_of(model, TENSORS)) is not None:
-                first = next(iter(list_attesting(self._own, root, finding.claim.index)), None)
-                name = name_work(LoggedWork.of(root, first, common[root].name if root in common else model.name))
-                names.append(say("headline.unlogged", name=name) if first is None else name)
-        return [say("headline.excluded", names=_join(names))] if names else []
+                work = find_work(self._own, root, called=common.get(root, model.name))
+                names.append(name_work(work) if work.author else say("headline.unlogged", name=name_work(work)))
+        return [say("headline.excluded", names=join_names(names))] if names else []
 
 
-def _choose_section(finding: WeighedFinding) -> Section | None:
-    """Return the section of a finding that is no link against the model; None if it is not shown."""
-    outcome, weight = finding.claim.predicate.outcome, finding.weight
-    if not finding.is_own or not finding.has_reference or outcome == "pending" or weight is Weight.ITSELF:
-        return None
-    if weight is Weight.DECLARED:
-        return None if finding.grade == "nothing" else "indecisive"
-    if weight is Weight.PARTY:
+def _rank(finding: WeighedFinding) -> tuple[bool, bool, bool, bool, bool]:
+    is_expected = finding.weight is Weight.DECLARED or finding.outcome == "not-linked"
+    return (
+        finding.weight in QUOTED,
+        not finding.flags,
+        is_expected,
+        finding.test is not None,
+        finding.grade != "evidence",
+    )
+
+
+def _choose_section(result: WeighedFinding | WeighedReplay) -> Section:
+    if result.weight in QUOTED:
         return "parties"
-    if outcome == "not-linked":
+    if result.flags:
+        return "against"
+    if result.outcome == "not-linked":
         return "for"
-    is_unexamined = outcome == "unable" or (finding.test is None and outcome == "inconclusive")
-    return "unchecked" if is_unexamined else "indecisive"
-
-
-def _name_pair(finding: WeighedFinding) -> dict[str, str]:
-    return {"suspect": name_work(finding.suspect), "reference": name_work(finding.reference)}
+    is_refusal = isinstance(result.claim.predicate, Finding) and result.outcome == "inconclusive"
+    return "unchecked" if result.outcome == "unable" or is_refusal else "indecisive"
 
 
 def _count_changed(seam: Seam) -> int:

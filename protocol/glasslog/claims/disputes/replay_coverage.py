@@ -9,22 +9,22 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal, TypeAlias, cast
 
-from glasslog.claims.disputes.result_weighing import WeighedFinding, Weight
+from glasslog.claims.disputes.replay_weighing import WeighedReplay
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.run_segments import is_closed, list_segments
 from glasslog.claims.index.typed_attestation import Claim, digest_of
-from glasslog.claims.lineage.declared_bases import LoggedWork, are_related, list_weight_links
-from glasslog.predicates.examiner_results import Replay, ReplayedSegment
-from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
+from glasslog.claims.lineage.declared_bases import LoggedWork, list_weight_links
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.training import Seam, TrainingRun, TrainingSegment
 
-Shortfall: TypeAlias = Literal["partial", "inexact", "gap", "start", "end", "data", "base"]
+Shortfall: TypeAlias = Literal["partial", "inexact", "gap", "start", "end", "data"]
 
 
 @dataclass(frozen=True, slots=True)
 class RecordedRun:
-    """A run that led to the model, with its segments by number and the base that it declares.
+    """A run that led to the model, with its segments by number and the base and data that it declares.
 
     ``logged`` also has the segments that were withdrawn as errors, because a withdrawal must not hide a gap.
     """
@@ -33,6 +33,7 @@ class RecordedRun:
     segments: Sequence[Claim[TrainingSegment]]
     logged: Sequence[Claim[TrainingSegment]]
     base: LoggedWork | None
+    datasets: Sequence[LoggedWork]
 
     @property
     def gaps(self) -> list[tuple[Claim[TrainingSegment], Seam]]:
@@ -66,39 +67,26 @@ def list_recorded_runs(own: Claims, root: bytes) -> list[RecordedRun]:
             base = LoggedWork.of_base(parents[run.index]) if run.index in parents else None
             segments = list_segments(own.everyone, run)
             logged = list_segments(own.everyone.logged, run) if own.has_errors else segments
-            runs[link.source.digest] = RecordedRun(run, segments, logged, base)
+            datasets = [each for each in links if each.by.index == run.index and each.source.kind is Dataset]
+            named = list(dict.fromkeys(map(LoggedWork.of_base, datasets)))
+            runs[link.source.digest] = RecordedRun(run, segments, logged, base, named)
     return list(runs.values())
 
 
-def count_reproduced(run: RecordedRun, replay: Replay) -> int:
-    """Return the number of distinct segments that a replay ran to their end."""
-    return len(_list_heads(run, [each for each in replay.sampled if each.outcome != "unable"]))
-
-
-def _list_heads(run: RecordedRun, sampled: Sequence[ReplayedSegment]) -> set[bytes | None]:
-    """Return the heads of replayed segments. A publisher's segments are cited by their envelopes instead (PB10)."""
-    heads = {segment.envelope: digest_of(segment.predicate.head, HEAD) for segment in run.segments if segment.envelope}
-    cited = [digest_of(each.segment, HEAD) or digest_of(each.segment, STATEMENT) or b"" for each in sampled]
-    return {heads.get(digest, digest) for digest in cited}
-
-
-def find_shortfall(
-    own: Claims, root: bytes, run: RecordedRun, claim: Claim[Replay], accusations: Sequence[WeighedFinding]
-) -> Shortfall | None:
-    """Return the first reason why a successful replay does not account for the weights; None if it does."""
-    replay = claim.predicate
+def find_shortfall(own: Claims, root: bytes, run: RecordedRun, weighed: WeighedReplay) -> Shortfall | None:
+    """Return the first reason why a matching replay does not account for the weights; None if it does."""
+    claim, replay = weighed.claim, weighed.claim.predicate
     # The examiner compared the journal with the log as it was then, and not with a later correction.
     was_logged = all(entry.index < claim.index for entry in (run.claim, *run.segments))
     used = {digest_of(each, RECORDS) for each in replay.data_roots}
     declared = {digest_of(each, RECORDS) for each in run.claim.predicate.datasets} - {None}
     conditions: dict[Shortfall, bool] = {
         "gap": is_closed(run.segments) and not run.gaps and run.unlinked is None,
-        "partial": was_logged and _is_complete(run, replay),
+        "partial": was_logged and _is_complete(run, weighed),
         "inexact": replay.worst_outcome == "exact",
         "start": _starts_at_base(own, run),
         "end": root in run.outputs or _is_converted_output(own, root, run),
         "data": bool(replay.batches) and bool(used) and used <= declared,
-        "base": _has_outside_base(own, run, accusations),
     }
     return next((shortfall for shortfall, is_met in conditions.items() if not is_met), None)
 
@@ -109,11 +97,10 @@ def relies_on_conversion(root: bytes, run: RecordedRun) -> bool:
     return root not in run.outputs or run.base is None or initial != run.base.digest
 
 
-def _is_complete(run: RecordedRun, replay: Replay) -> bool:
-    logged = {digest_of(segment.predicate.head, HEAD) for segment in run.segments}
-    sampled = _list_heads(run, replay.sampled)
-    is_same_run = replay.segments == len(run.segments) and sampled <= logged
-    return is_same_run and len(sampled) >= (replay.eligible or replay.segments)
+def _is_complete(run: RecordedRun, replay: WeighedReplay) -> bool:
+    with_steps = {digest_of(segment.predicate.head, HEAD) for segment in run.segments if segment.predicate.has_steps}
+    reproduced = replay.list_heads("exact", "within-tolerance")
+    return with_steps.issubset(reproduced) and len(reproduced) >= replay.total
 
 
 def _starts_at_base(own: Claims, run: RecordedRun) -> bool:
@@ -146,20 +133,3 @@ def _list_checked_sources(model: Model) -> set[bytes | None]:
 
 def _count_new(model: Model) -> int:
     return 0 if model.derivation is None else model.derivation.new_parameters
-
-
-def _has_outside_base(own: Claims, run: RecordedRun, accusations: Sequence[WeighedFinding]) -> bool:
-    """Return whether the base rests on more than the author's word. One step from copied weights replays exactly."""
-    base = run.base
-    if base is None:
-        return False
-    if common := {each.digest for finding in accusations for each in finding.common_bases}:
-        return base.digest in common
-    # Anybody can upload a copy to the Hub. So once an examiner has seen a resemblance, it must have measured the base.
-    compared = [each.claim.predicate for each in accusations if each.is_fingerprint and each.weight is not Weight.PARTY]
-    if compared and base.digest not in {digest_of(model, TENSORS) for each in compared for model in each.evidence}:
-        return False
-    if base.hub is not None:
-        return True
-    entry = base.entry
-    return entry is not None and entry.credit is None and not are_related(own, entry.author, own.author or "")

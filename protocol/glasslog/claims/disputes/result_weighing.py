@@ -1,271 +1,180 @@
-"""Decide which findings and replays count for or against one author's model (disputes.md, DS1 to DS4).
+"""Collect and weigh the findings and replays that concern one model or dataset (disputes.md).
 
-The explorer's ``claims/result-weighing.ts`` decides the same, and tests/verdict compares both with an oracle.
+The verdict of ``verify``, the custody rules, the flags and the headline all take their results from here. The
+explorer's ``claims/result-weighing.ts`` decides the same.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
-from enum import Enum
-from functools import cache, partial
-from typing import TypeAlias, cast
+from collections import Counter
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, TypeVar, cast
 
-from glasslog.claims.disputes.finding_descriptions import Examination, examine
+from glasslog.claims.disputes.examiners import Weight
+from glasslog.claims.disputes.replay_weighing import WeighedReplay
 from glasslog.claims.index.attestation_index import Claims
-from glasslog.claims.index.examiner_checks import list_replays
-from glasslog.claims.index.typed_attestation import Claim, digest_of
+from glasslog.claims.index.examiner_checks import AnyFinding, list_findings, list_replays, list_watermark_tests
+from glasslog.claims.index.logged_releases import list_version, pair_release
+from glasslog.claims.index.typed_attestation import Claim, key_title
 from glasslog.claims.index.withdrawals import stands
-from glasslog.claims.lineage.declared_bases import (
-    LoggedWork,
-    are_related,
-    is_declared_relation,
-    list_attesting,
-    list_common_bases,
-)
+from glasslog.claims.lineage.declared_bases import LoggedWork, name_entry
 from glasslog.claims.lineage.lineage_parts import Part, list_parts
-from glasslog.detection.finding_text import name_resource
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.examiner_results import (
-    FINGERPRINT_TEST,
-    WEIGHT_WATERMARK_TEST,
-    Finding,
-    GradedFinding,
-    Replay,
-    WeightWatermarkFinding,
-)
-from glasslog.predicates.field_types import RECORDS, STATEMENT, TENSORS
-from glasslog.predicates.fingerprint import WeightFingerprint
+from glasslog.predicates.examiner_results import Finding, GradedFinding, Replay
+from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
+from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 
-AnyFinding: TypeAlias = Claim[GradedFinding | Finding]
-_TESTS_OF_WEIGHTS = (FINGERPRINT_TEST, WEIGHT_WATERMARK_TEST)
+if TYPE_CHECKING:
+    from glasslog.claims.disputes.finding_weighing import WeighedFinding
 
-
-class Weight(Enum):
-    """Whether a finding counts, or else the first reason why it does not."""
-
-    ITSELF = "itself"  # it compares the model with its own author's attestation of it
-    DECLARED = "declared"
-    REPLACED = "replaced"
-    PARTY = "party"
-    COMMON_BASE = "common-base"
-    COUNTS = "counts"
-
-
-@dataclass(frozen=True, slots=True)
-class WeighedFinding:
-    """A finding about the model or one of its sources.
-
-    Attributes:
-        claim: The finding, which is not withdrawn.
-        test: Its description; None if it has no grade.
-        suspect: What was tested.
-        reference: What was looked for, as first logged. Its digest is empty if the finding names no root.
-        owners: The authors whose work the reference is.
-        common_bases: The bases that both sides declare.
-        is_own: Whether the suspect is the model itself, or a dataset of its author.
-        weight: Whether it counts.
-        replaced_by: The log index of the result that replaces this lead.
-    """
-
-    claim: AnyFinding
-    test: Examination | None
-    suspect: LoggedWork
-    reference: LoggedWork
-    owners: frozenset[str]
-    common_bases: Sequence[LoggedWork]
-    is_own: bool
-    weight: Weight = Weight.COUNTS
-    replaced_by: int | None = None
-
-    @property
-    def grade(self) -> str:
-        """The recomputed grade."""
-        return "nothing" if self.test is None else self.test.grade
-
-    @property
-    def is_accusation(self) -> bool:
-        """Whether it asks if the author's own work derives from an undeclared one, and does not answer no."""
-        is_raised = self.claim.predicate.outcome not in ("not-linked", "pending")
-        return self.is_own and is_raised and self.has_reference and self.weight not in (Weight.ITSELF, Weight.DECLARED)
-
-    @property
-    def has_reference(self) -> bool:
-        """False for the result of a search of the whole log, which is about no particular model."""
-        return bool(self.reference.digest) or self.test is None or self.grade != "nothing"
-
-    @property
-    def is_fingerprint(self) -> bool:
-        """Whether it is the result of a fingerprint comparison that ran."""
-        return self.test is not None and self.test.test == FINGERPRINT_TEST and self.test.outcome != "unable"
-
-
-@dataclass(frozen=True, slots=True)
-class WeighedReplay:
-    """A replay of a run in the lineage. Unless it ``counts``, it is only a party's claim."""
-
-    claim: Claim[Replay]
-    run: Claim[TrainingRun]
-    counts: bool
+_R = TypeVar("_R", bound=Replay | GradedFinding | Finding)
+QUOTED_MAX = 4  # results about one work by each author who is no examiner
+EARLIER_VERSIONS_MAX = 4  # whose adverse results a headline mentions
 
 
 @dataclass(frozen=True, slots=True)
 class WeighedResults:
-    """The findings and replays about a model and its sources, each in log order."""
+    """The results about a work, its sources, and the weights that it replaces.
 
-    findings: Sequence[WeighedFinding]
-    replays: Sequence[WeighedReplay]
+    Attributes:
+        findings: The findings, in log order.
+        replays: The replays, in log order.
+        former: For each result that concerns the work only through earlier weights of its name, those weights.
+        unread: The log indices of the results beyond ``QUOTED_MAX``.
+    """
+
+    findings: list[WeighedFinding] = field(default_factory=list["WeighedFinding"])
+    replays: list[WeighedReplay] = field(default_factory=list[WeighedReplay])
+    former: dict[int, LoggedWork] = field(default_factory=dict[int, LoggedWork])
+    unread: set[int] = field(default_factory=set[int])
+
+    @property
+    def counted(self) -> frozenset[int]:
+        """The log indices of the results that flag the work, or that count as an independent check of it."""
+        findings = [each for each in self.findings if each.outcome != "linked" or each.later is each.work]
+        results: list[WeighedFinding | WeighedReplay] = [*findings, *self.replays]
+        return frozenset(each.claim.index for each in results if each.weight is Weight.COUNTS)
 
     @property
     def discounted(self) -> frozenset[int]:
-        """The log indices of the results that neither flag the model nor count as an independent check of it."""
-        findings = (each.claim.index for each in self.findings if each.weight is not Weight.COUNTS)
-        return frozenset([*findings, *(each.claim.index for each in self.replays if not each.counts)])
+        """The log indices of all other results. A measurement is no result yet."""
+        results: list[WeighedFinding | WeighedReplay] = [*self.findings, *self.replays]
+        indices = frozenset(each.claim.index for each in results if each.outcome != "pending")
+        return (indices | self.unread) - self.counted
 
 
-def weigh_results(claims: Claims, author: str, model: LoggedWork) -> WeighedResults:
-    """Weigh the members' and the author's own results about a model and its sources."""
-    return _Weighing(claims.effective().everyone.trusting([author]), author, model).run()
+def weigh_results(claims: Claims, work: LoggedWork, card_bases: Collection[bytes | None] = ()) -> WeighedResults:
+    """Weigh all that can flag a work. ``card_bases`` are the roots of the bases that a pin's model card declares."""
+    return _Weighing(claims, work, card_bases).finish()
+
+
+def weigh_for_headline(claims: Claims, model: LoggedWork) -> WeighedResults:
+    """Like ``weigh_results``, and add what is only mentioned: its watermark's tests, and its earlier versions."""
+    weighing = _Weighing(claims, model, ())
+    weighing.add_mentioned()
+    return weighing.finish()
+
+
+def list_replaced(claims: Claims, author: str, root: bytes) -> list[Claim[Model]]:
+    """Return the other weights that an author had released under the name and version of these."""
+    own, found = claims.everyone.by(author).logged, dict[bytes | None, Claim[Model]]()
+    releases = filter(None, (pair_release(own, release) for release in own.of(Release, TENSORS, root)))
+    for title, index in {each.name_and_version: each.release.index for each in releases}.items():
+        for earlier in list_version(own, *title):
+            if earlier.release.index < index and earlier.release.disowned_at is None:
+                found.setdefault(earlier.model.weights, earlier.model)
+    return [model for weights, model in found.items() if weights not in (None, root)]
 
 
 class _Weighing:
-    def __init__(self, claims: Claims, author: str, model: LoggedWork) -> None:
-        self._claims, self._author, self._model = claims, author, model
-        own = claims.by(author)
-        current = list_parts(own, Model, model.digest)
+    def __init__(self, claims: Claims, work: LoggedWork, card_bases: Collection[bytes | None]) -> None:
+        self._author = "" if work.entry is None else work.entry.author
+        self._claims = claims.effective().everyone.trusting([self._author])
+        self._own = self._claims.by(work.author or "")
+        self._work, self._card_bases = work, card_bases
+        self._results, self._seen = WeighedResults(), set[bytes]()
+        self._add_lineage(work, is_cited=True)
+        for model in list_replaced(claims, work.author or "", work.digest):
+            self._add_lineage(name_entry(claims, model.weights or b"", model), is_cited=True)
+
+    def add_mentioned(self) -> None:
+        claims, work = self._claims, self._work
+        tests = list_watermark_tests(claims, work.digest, work.author or "")
+        of_others = [each for each in tests if stands(claims, each) and work.digest not in each.digests(TENSORS)]
+        self._results.findings.extend(self._weigh_findings(of_others, work, work))
+        if work.entry is not None and isinstance(work.entry.predicate, Model):
+            named = self._own.by(work.author or "", work.entry.index).logged
+            versions = {each.weights: each for each in named.of(Model, *key_title(work.entry.predicate.name))}
+            for root, model in list(versions.items())[-EARLIER_VERSIONS_MAX:]:
+                self._add_lineage(name_entry(claims, root or b"", model), is_cited=False)
+
+    def finish(self) -> WeighedResults:
+        self._results.findings.sort(key=lambda each: each.claim.index)
+        self._results.replays.sort(key=lambda each: each.claim.index)
+        return self._results
+
+    def _add_lineage(self, start: LoggedWork, *, is_cited: bool) -> None:
+        own, kind = self._own, Dataset if start.is_dataset else Model
+        parts = [Part(kind, start.digest, (), is_cited=True), *list_parts(own, kind, start.digest)]
         # An author cannot escape a result by withdrawing the tested run or model as an error (Q14).
-        retracted = list_parts(own.logged, Model, model.digest) if own.has_errors else []
-        self._sources = dict[bytes, Part]()
-        for part in sorted([*current, *retracted], key=lambda part: not part.is_cited):
-            if part.attestations and part.digest != model.digest:
-                self._sources.setdefault(part.digest, part)
-        self._list_attesting = cache(partial(list_attesting, claims))
+        parts += list_parts(own.logged, kind, start.digest) if own.has_errors else []
+        for part in sorted(parts, key=lambda part: not part.is_cited):
+            if part.digest in self._seen or not (part.attestations or part.digest == start.digest):
+                continue
+            self._seen.add(part.digest)
+            for result in self._weigh_part(part, start):
+                if start is not self._work:
+                    if result.outcome in ("exact", "within-tolerance", "not-linked"):
+                        continue  # that says nothing about other weights
+                    self._results.former[result.claim.index] = start
+                if not (is_cited and part.is_cited) and result.flags:
+                    result.weight = Weight.UNCITED
+                if isinstance(result, WeighedReplay):
+                    self._results.replays.append(result)
+                else:
+                    self._results.findings.append(result)
 
-    def run(self) -> WeighedResults:
-        findings = list(self._weigh_findings(self._model, TENSORS, is_own=True))
-        runs = list[tuple[bytes, Claim[TrainingRun]]]()
-        for digest, part in self._sources.items():
-            first = part.attestations[0]
-            if part.kind is TrainingRun:
-                runs.append((digest, cast("Claim[TrainingRun]", first)))
-            else:
-                is_own = part.kind is Dataset and first.author == self._author
-                findings += self._weigh_findings(LoggedWork.of(digest, first), part.algorithm, is_own=is_own)
-        findings.sort(key=lambda each: each.claim.index)
-
-        # The author's own findings make nobody its rival, or it could disqualify any examiner who has logged a model.
-        accusations = [each for each in findings if not self._is_related(each.claim.author, self._author)]
-        rivals = {owner for each in accusations if each.is_accusation for owner in each.owners}
-        replays = [
-            WeighedReplay(replay, run, self._replay_counts(replay, run, rivals))
-            for head, run in runs
-            for replay in list_replays(self._claims, head)
-        ]
-        return WeighedResults(findings, sorted(replays, key=lambda each: each.claim.index))
-
-    def _is_related(self, examiner: str, *authors: str) -> bool:
-        return any(are_related(self._claims, examiner, author) for author in authors)
-
-    def _replay_counts(self, replay: Claim[Replay], run: Claim[TrainingRun], rivals: set[str]) -> bool:
-        if self._is_related(replay.author, self._author, run.author):
-            return replay.predicate.worst_outcome == "diverged"  # a party can speak against itself
-        return not self._is_related(replay.author, *rivals)
-
-    def _weigh_findings(self, suspect: LoggedWork, algorithm: str, *, is_own: bool) -> Iterator[WeighedFinding]:
+    def _weigh_part(self, part: Part, start: LoggedWork) -> Iterator[WeighedFinding | WeighedReplay]:
         claims = self._claims
-        # An examiner names a model without a content root by its file.
-        algorithms = [algorithm, "sha256"] if algorithm == TENSORS else [algorithm]
-        found = dict[int, AnyFinding]()
-        for each in algorithms:
-            found |= {claim.index: claim for claim in claims.of(GradedFinding, each, suspect.digest)}
-            found |= {claim.index: claim for claim in claims.of(Finding, each, suspect.digest)}
-        standing = [found[index] for index in sorted(found) if stands(claims, found[index])]
-        latest = {_identify_test(claim): claim.index for claim in standing if _can_replace(claim.predicate)}
-        for claim in standing:
-            finding = self._read(claim, suspect, is_own=is_own)
-            if finding.grade == "lead" and (later := latest[_identify_test(claim)]) > claim.index:
-                finding = replace(finding, replaced_by=later)
-            yield replace(finding, weight=self._weigh(finding))
+        if part.kind is TrainingRun:
+            run = cast("Claim[TrainingRun]", part.attestations[0])
+            replays = self._limit_quoted(list_replays(claims, part.digest), run.author)
+            yield from (WeighedReplay(claims, replay, run) for replay in replays)
+        elif findings := list_findings(claims, part.digest):
+            work = start if part.digest == start.digest else name_entry(claims, part.digest, part.attestations[0])
+            yield from self._weigh_findings(findings, work, start)
 
-    def _read(self, claim: AnyFinding, suspect: LoggedWork, *, is_own: bool) -> WeighedFinding:
-        """Look up a finding's reference. Others' later entries are ignored, so they cannot change its owner."""
-        logged, sought = self._claims.logged, claim.predicate.reference
-        is_graded = isinstance(claim.predicate, GradedFinding)
-        test = examine(logged, cast("Claim[GradedFinding]", claim)) if is_graded else None
-        cited = logged.by_id(digest_of(sought, STATEMENT))
-        digest = digest_of(sought, TENSORS) or digest_of(sought, RECORDS) or b""
-        if not digest and cited is not None and test is not None:  # a watermark's key stands for its model
-            digest = test.reference.digest
-        attesting = self._list_attesting(digest) if digest else []
-        first = attesting[0] if attesting and attesting[0].index < claim.index else None
-        claiming = [each for each in attesting if not isinstance(each.predicate, WeightFingerprint)]
-        owning = [first, cited, *(each for each in claiming if each.author == claim.author)]
-        owners = frozenset(each.author for each in owning if each is not None)
-        reference = LoggedWork.of(digest, first, name_resource(sought))
-        common = list_common_bases(self._claims, suspect, reference)
-        return WeighedFinding(claim, test, suspect, reference, owners, common, is_own)
+    def _weigh_findings(
+        self, findings: Sequence[AnyFinding], work: LoggedWork, start: LoggedWork
+    ) -> Iterator[WeighedFinding]:
+        from glasslog.claims.disputes.finding_weighing import WeighedFinding  # most verdicts rest on no finding
 
-    def _weigh(self, finding: WeighedFinding) -> Weight:
-        suspect, reference = finding.suspect, finding.reference
-        accused = [self._author, *([suspect.entry.author] if suspect.entry else [])]
-        if suspect.digest == reference.digest and (reference.entry is None or reference.entry.author in accused):
-            return Weight.ITSELF
-        if suspect.digest != reference.digest and self._is_declared(finding):
-            return Weight.DECLARED
-        if finding.replaced_by is not None:
-            return Weight.REPLACED
-        if self._is_party_claim(finding, accused):
-            return Weight.PARTY
-        is_resemblance = finding.grade == "lead" and finding.is_fingerprint
-        if is_resemblance and not all(self._was_excluded(base, finding) for base in finding.common_bases):
-            return Weight.COMMON_BASE
-        return Weight.COUNTS
+        for claim in self._limit_quoted(findings, work.author or self._author):
+            finding = WeighedFinding(self._claims, claim, work)
+            if finding.flags and finding.earlier.digest != work.digest:
+                # A model that declares both of two overlapping datasets hides nothing.
+                declares_both = work.is_dataset and finding.is_source_of(start)
+                if declares_both or finding.earlier.digest in self._card_bases:
+                    finding.weight = Weight.DECLARED
+            yield finding
 
-    def _is_declared(self, finding: WeighedFinding) -> bool:
-        """Only a declared base explains similar weights. Any declared source explains a link through data (DS2)."""
-        is_of_weights = _name_test(finding.claim.predicate) in _TESTS_OF_WEIGHTS
-        before = finding.claim.index  # a lab cannot end a finding by declaring the source after it was found
-        sources = [] if is_of_weights else list_parts(self._claims.by(self._author, before), Model, self._model.digest)
-        if any(source.digest == finding.reference.digest for source in sources):
-            return True
-        return is_declared_relation(self._claims, finding.suspect, finding.reference, before)
-
-    def _is_party_claim(self, finding: WeighedFinding, accused: Sequence[str]) -> bool:
-        examiner = finding.claim.author
-        is_rival = self._is_related(examiner, *finding.owners)
-        if finding.grade == "evidence":  # a party can speak against itself
-            return is_rival and examiner not in accused
-        return is_rival or self._is_related(examiner, *accused)
-
-    def _was_excluded(self, base: LoggedWork, finding: WeighedFinding) -> bool:
-        """Return whether a test left out a base's matrices: it says so, or the base is an older model by rule F7."""
-        if any(digest_of(each, TENSORS) == base.digest for each in finding.claim.predicate.evidence):
-            return True
-        owner = finding.reference.entry
-        return owner is not None and any(
-            isinstance(each.predicate, WeightFingerprint) and each.predicate.of == "trained"
-            for each in self._list_attesting(base.digest)
-            if each.credit is None and each.author != owner.author and each.index < owner.index
-        )
+    def _limit_quoted(self, results: Sequence[Claim[_R]], author: str) -> list[Claim[_R]]:
+        """Keep every result that can count, and each other author's first ones, of which accusations come first."""
+        kept, quoted = list[Claim[_R]](), Counter[str]()
+        for result in sorted(results, key=lambda each: not _is_accusing(each.predicate)):
+            if result.author != author and not self._claims.is_examiner(result):
+                quoted[result.author] += 1
+                if quoted[result.author] > QUOTED_MAX:
+                    self._results.unread.add(result.index)
+                    continue
+            kept.append(result)
+        return kept
 
 
-def _name_test(finding: GradedFinding | Finding) -> str | None:
-    return finding.test if isinstance(finding, GradedFinding) else None
-
-
-def _identify_test(claim: AnyFinding) -> tuple[object, ...]:
-    """Return what is equal for repetitions of one test. A test for another watermark key or copy is another test."""
-    finding = claim.predicate
-    copy = finding.copy if isinstance(finding, WeightWatermarkFinding) else None
-    root = digest_of(finding.reference, TENSORS) if _name_test(finding) == FINGERPRINT_TEST else None
-    digests = root or frozenset((finding.reference.digest or {}).items())
-    return claim.author, _name_test(finding), digests or finding.reference.name, copy and copy.announced
-
-
-def _can_replace(finding: GradedFinding | Finding) -> bool:
-    """Return whether a test reached a result (DS3). Measuring that other models explain a resemblance is one."""
-    if isinstance(finding, GradedFinding) and (finding.test, finding.outcome) == (FINGERPRINT_TEST, "inconclusive"):
-        return bool(finding.evidence) and any((rule.rule, rule.state) == ("F7", "held") for rule in finding.rules)
-    return finding.outcome in ("linked", "not-linked")
+def _is_accusing(result: Replay | GradedFinding | Finding) -> bool:
+    if isinstance(result, Replay):
+        return result.worst_outcome == "diverged"
+    return result.outcome == "linked" or (isinstance(result, Finding) and result.outcome == "inconclusive")

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from hashlib import sha256
 
 from glasslog.claims.index.attestation_index import Claims
-from glasslog.claims.index.typed_attestation import Claim, digest_of
+from glasslog.claims.index.typed_attestation import Claim, P, digest_of
 from glasslog.ledger.entry import Member
 from glasslog.ledger.timestamps import format_timestamp
 from glasslog.predicates.base import Predicate
@@ -39,7 +39,7 @@ def select_believed(
         and notice.predicate.covers(entry.number, format_timestamp(entry.time))
     ]
     own = [notice for notice in covering if notice.author == entry.author]
-    return own[:1] or _find_enough_validators(epochs, covering)
+    return own[:1] or find_enough_validators(epochs, covering)
 
 
 def list_online_keys(member: Member) -> list[bytes]:
@@ -51,20 +51,18 @@ def is_reported(epochs: EpochHistory, member: Member, notices: Sequence[Claim[Co
     """Return whether a member, or f + 1 validators, reported one of its online keys as compromised, at any time."""
     for key in list_online_keys(member):
         about = [notice for notice in notices if digest_of(notice.predicate.key, "sha256") == key]
-        if any(notice.author == member.name for notice in about) or _find_enough_validators(epochs, about):
+        if any(notice.author == member.name for notice in about) or find_enough_validators(epochs, about):
             return True
     return False
 
 
-def _find_enough_validators(
-    epochs: EpochHistory, notices: Sequence[Claim[CompromiseNotice]]
-) -> list[Claim[CompromiseNotice]]:
-    """Return the first notices of f + 1 validators of one epoch, of whom at least one is honest (T1).
+def find_enough_validators(epochs: EpochHistory, notices: Sequence[Claim[P]]) -> list[Claim[P]]:
+    """Return the first attestations of f + 1 validators of one epoch, of whom at least one is honest (T1).
 
     Other members are not counted, because nothing limits how many of them are dishonest. The epoch is that of the last
-    notice, so the result does not lapse when validators leave, and dishonest ones of different epochs do not add up.
+    one, so the result does not lapse when validators leave, and dishonest ones of different epochs do not add up.
     """
-    first_by_author: dict[str, Claim[CompromiseNotice]] = {}
+    first_by_author: dict[str, Claim[P]] = {}
     for notice in notices:
         first_by_author.setdefault(notice.author, notice)
         members = epoch_at(epochs, notice.index).members

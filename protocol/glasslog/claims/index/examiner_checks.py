@@ -1,12 +1,18 @@
-"""Find the replays and graded findings that examiners still stand by (verdict.md, VD4)."""
+"""Find the replays and findings that their authors still stand by (verdict.md, VD4)."""
 
 from __future__ import annotations
 
+from typing import TypeAlias
+
 from glasslog.claims.index.attestation_index import Claims
-from glasslog.claims.index.typed_attestation import Claim
+from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.withdrawals import stands
-from glasslog.predicates.examiner_results import GradedFinding, Replay
-from glasslog.predicates.field_types import HEAD, TENSORS
+from glasslog.predicates.examiner_results import Finding, GradedFinding, Replay
+from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
+from glasslog.predicates.watermark import WatermarkCommitment, WatermarkPlan
+
+AnyFinding: TypeAlias = Claim[GradedFinding | Finding]
+WORK_DIGESTS = (TENSORS, RECORDS, "sha256")  # the last names a model without a content root, or an API by its outputs
 
 
 def list_replays(claims: Claims, head: bytes | None) -> list[Claim[Replay]]:
@@ -16,9 +22,21 @@ def list_replays(claims: Claims, head: bytes | None) -> list[Claim[Replay]]:
     return [by_index[index] for index in sorted(by_index)]
 
 
-def list_linking_findings(claims: Claims, algorithm: str, digest: bytes) -> list[Claim[GradedFinding]]:
-    """Return the findings that link a model or dataset to something else and are not withdrawn."""
-    found = claims.of(GradedFinding, algorithm, digest)
-    if algorithm == TENSORS:  # an examiner names a model without a content root by its file
-        found += [each for each in claims.of(GradedFinding, "sha256", digest) if each not in found]
-    return [finding for finding in found if finding.predicate.outcome == "linked" and stands(claims, finding)]
+def list_findings(claims: Claims, digest: bytes) -> list[AnyFinding]:
+    """Return the findings that have a work as their suspect or reference and are not withdrawn, in log order."""
+    found = list[AnyFinding]()
+    for kind in (GradedFinding, Finding):
+        for algorithm in WORK_DIGESTS:
+            found += claims.of(kind, algorithm, digest)
+            mentioning: list[AnyFinding] = [*claims.mentioning(kind, algorithm, digest)]
+            found += [each for each in mentioning if digest_of(each.predicate.reference, algorithm) == digest]
+    by_index = {finding.index: finding for finding in found if stands(claims, finding)}
+    return [by_index[index] for index in sorted(by_index)]
+
+
+def list_watermark_tests(claims: Claims, root: bytes, owner: str | None) -> list[Claim[GradedFinding]]:
+    """Return the findings that tested other models for a model's text watermark, which they name only by its key."""
+    own = claims.by(owner).logged
+    plans = own.of(WatermarkPlan, TENSORS, root)
+    keys = [key for plan in plans for key in own.mentioning(WatermarkCommitment, STATEMENT, plan.id)]
+    return [finding for key in keys for finding in claims.mentioning(GradedFinding, STATEMENT, key.id)]

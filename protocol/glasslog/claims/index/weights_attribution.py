@@ -13,6 +13,7 @@ from enum import Enum
 from typing import Any, Generic, TypeVar, cast
 
 from glasslog.claims.index.attestation_index import Claims, cached, extend_view
+from glasslog.claims.index.root_commitments import group_commitments, only_dates
 from glasslog.claims.index.run_segments import find_runs, is_first_state, list_outputs
 from glasslog.claims.index.typed_attestation import Claim, P, P_co, digest_of
 from glasslog.claims.index.withdrawals import list_all_withdrawals
@@ -256,7 +257,7 @@ class Claimant:
 
 
 def list_claimants(claims: Claims, root: bytes) -> list[Claimant]:
-    """Return each author's claim on a content root, in order of first attestation."""
+    """Return each author's claim on a content root, in the order in which the authors committed to it."""
     return list(_list_with_withdrawals(claims.effective().everyone, root))
 
 
@@ -276,7 +277,7 @@ def group_claims(claims: Claims, root: bytes) -> list[Claimant]:
     found: list[Claimant] = []
     authors = {claim.author for claim in entered}
     for author, first in find_first_entries(claims, root).items():
-        if author not in authors:
+        if author not in authors or only_dates(claims, first, root):
             continue
         own = claims.by(author)
         runs = [
@@ -294,7 +295,21 @@ def group_claims(claims: Claims, root: bytes) -> list[Claimant]:
                 first,
             )
         )
+    if len(found) > 1:  # a segment publishes the root, so a rival can attest it before its author does
+        commitments = group_commitments(claims, root)
+        found.sort(key=lambda each: _find_priority(each, commitments.get(each.author, ())))
     return found
+
+
+def _find_priority(claimant: Claimant, commitments: Sequence[Claim[Predicate]]) -> int:
+    segments = (each for each in commitments if isinstance(each.predicate, TrainingSegment) and not each.disowned_at)
+    return min(claimant.first.index, next(segments, claimant.first).index)
+
+
+def list_contesting(claims: Claims, claimants: Sequence[Claimant], author: str | None) -> list[Claimant]:
+    """Return an author's claim and those that can contest it. A later one can only if the reader trusts its author."""
+    place = next((place for place, each in enumerate(claimants) if each.author == author), len(claimants))
+    return [each for other, each in enumerate(claimants) if other <= place or each.author in claims.examiners]
 
 
 def find_first_entries(claims: Claims, root: bytes) -> dict[str, Claim[Model] | Claim[Release]]:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.publisher_names import find_author
+from glasslog.claims.index.root_commitments import only_dates
 from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.index.weights_attribution import Claimant, group_claims, list_conflicts
 from glasslog.errors import ProtocolError
@@ -49,7 +50,8 @@ def choose_publisher(claims: Claims, root: bytes, claimants: Sequence[Claimant],
     members = everyone.logged
     for view in (members, everyone.with_publishers, everyone.with_publishers.logged):
         attested = view.about(TENSORS, root)
-        authors += [each.author for each in attested if isinstance(each.predicate, Model | Release | TrainingSegment)]
+        works = [each for each in attested if isinstance(each.predicate, Model | Release | TrainingSegment)]
+        authors += [each.author for each in works if each.author == wanted or not only_dates(claims, each, root)]
         if wanted is None and view is members and all(map(sponsor_of, authors)):
             authors = []  # trusting a publisher does not put it before an earlier one
         if authors and wanted in (None, *authors):

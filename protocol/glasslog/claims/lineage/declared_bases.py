@@ -1,11 +1,12 @@
-"""Find who first logged a model or dataset, and which base models two authors both declare (disputes.md, DS1)."""
+"""Find the author and name of a model or dataset, and the sources that it declares (disputes.md, DS1 and DS2)."""
 
 from __future__ import annotations
 
-from collections.abc import Container
-from dataclasses import dataclass
+from collections.abc import Collection, Container
+from dataclasses import dataclass, replace
 
 from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.root_commitments import group_commitments, only_dates
 from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.lineage.lineage_parts import Link, Part, list_links
 from glasslog.predicates.base import Predicate
@@ -13,37 +14,71 @@ from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import RECORDS, TENSORS, Resource
 from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.predicates.model import Model, PinnedBase, read_pin
+from glasslog.predicates.pin import Pin
+from glasslog.predicates.release import Release
+from glasslog.predicates.training import TrainingRun
 from glasslog.text.quoting import truncate
 
 
 @dataclass(frozen=True, slots=True)
 class LoggedWork:
-    """A model or dataset with its display name. ``entry`` is the attestation that names it, if there is one."""
+    """A model or dataset with its display name.
+
+    ``entry`` is the attestation that names it, if there is one. ``author`` is None unless that attestation claims it.
+    """
 
     digest: bytes
     name: str
     entry: Claim[Predicate] | None = None
     hub: PinnedBase | None = None
-
-    @property
-    def author(self) -> str | None:
-        """The author of ``entry``."""
-        return None if self.entry is None else self.entry.author
+    author: str | None = None
+    version: str | None = None
+    is_dataset: bool = False
 
     @classmethod
     def of(cls, digest: bytes, entry: Claim[Predicate] | None, called: str | None = None) -> LoggedWork:
         """Return a work under its logged name. ``called`` is somebody else's name, for a work that is not logged."""
         if entry is not None:
             called = getattr(entry.predicate, "name", None) or entry.subjects[0].name
-        return cls(digest, truncate(called or "") or f"{digest.hex()[:16]}…", entry)
+        name = truncate(called or "") or f"{digest.hex()[:16]}…"
+        if entry is None or isinstance(entry.predicate, Pin):
+            return cls(digest, name, entry)
+        version, is_dataset = getattr(entry.predicate, "version", None), isinstance(entry.predicate, Dataset)
+        return cls(digest, name, entry, None, entry.author, version, is_dataset)
 
     @classmethod
     def of_base(cls, link: Link) -> LoggedWork:
-        """Return the base model that a reference in a lineage names."""
+        """Return the base model or dataset that a reference in a lineage names."""
         reference = link.reference if isinstance(link.reference, Resource) else Resource()
         if (hub := read_pin(reference)) is not None:
             return cls(link.source.digest, truncate(hub.repository), hub=hub)
-        return cls.of(link.source.digest, next(iter(link.source.attestations), None), reference.name)
+        work = cls.of(link.source.digest, next(iter(link.source.attestations), None), reference.name)
+        return replace(work, is_dataset=link.source.kind is Dataset)
+
+
+def name_entry(claims: Claims, digest: bytes, entry: Claim[Predicate]) -> LoggedWork:
+    """Return the work of an attestation's author, as that author first attested and released it."""
+    if isinstance(entry.predicate, Pin):
+        return LoggedWork.of(digest, entry)
+    own = claims.everyone.by(entry.author).logged
+    first = own.of(Dataset, RECORDS, digest) if isinstance(entry.predicate, Dataset) else own.of(Model, TENSORS, digest)
+    work = LoggedWork.of(digest, first[0] if first else entry)
+    if only_dates(claims, entry, digest):
+        return replace(work, author=None)
+    releases = [] if work.version or work.is_dataset else own.of(Release, TENSORS, digest)
+    return replace(work, version=releases[0].predicate.version) if releases else work
+
+
+def find_work(claims: Claims, digest: bytes, author: str | None = None, called: str | None = None) -> LoggedWork:
+    """Return the work with a root, as this author logged it, or else the first author who claims it."""
+    unclaimed = list[LoggedWork]()
+    for each, entries in group_commitments(claims, digest).items():
+        if author in (None, each):
+            entry = next((entry for entry in entries if not isinstance(entry.predicate, Pin)), entries[0])
+            if (work := name_entry(claims, digest, entry)).author is not None:
+                return work
+            unclaimed.append(work)
+    return unclaimed[0] if unclaimed else LoggedWork.of(digest, None, called)
 
 
 def list_attesting(claims: Claims, digest: bytes, before: int | None = None) -> list[Claim[Predicate]]:
@@ -77,18 +112,31 @@ def list_weight_links(own: Claims, root: bytes, stop_at: Container[bytes] = ()) 
     return [link for link in list_links(own, Model, root, follows) if link.source.digest not in (b"", root)]
 
 
-def list_bases(
-    claims: Claims, work: LoggedWork, before: int | None = None, stop_at: Container[bytes] = ()
+def list_sources(
+    claims: Claims, work: LoggedWork, before: int | None, stop_at: Collection[bytes], *, only_bases: bool
 ) -> dict[bytes, LoggedWork]:
-    """Return the base models that a work's author had declared before a log index, nearest first, by content root."""
-    if work.entry is None:
+    """Return the models and datasets that a work's author had declared before a log index, nearest first, by root."""
+    if work.author is None:
         return {}
-    own = claims.effective().everyone.by(work.entry.author, before)
-    bases = dict[bytes, LoggedWork]()
-    for link in list_weight_links(own, work.digest, stop_at):
-        if link.source.kind is Model:
-            bases.setdefault(link.source.digest, LoggedWork.of_base(link))
-    return bases
+    own = claims.effective().everyone.by(work.author, before)
+    if only_bases:
+        links = [link for link in list_weight_links(own, work.digest, stop_at) if link.source.kind is Model]
+    else:
+        links = list_links(
+            own, Dataset if work.is_dataset else Model, work.digest, lambda part: part.digest not in stop_at
+        )
+    sources = dict[bytes, LoggedWork]()
+    for link in links:
+        if link.source.kind is not TrainingRun and link.source.digest not in (b"", work.digest):
+            sources.setdefault(link.source.digest, LoggedWork.of_base(link))
+    return sources
+
+
+def list_bases(
+    claims: Claims, work: LoggedWork, before: int | None = None, stop_at: Collection[bytes] = ()
+) -> dict[bytes, LoggedWork]:
+    """Return the sources from which a model has its weights."""
+    return list_sources(claims, work, before, stop_at, only_bases=True)
 
 
 def list_common_bases(claims: Claims, suspect: LoggedWork, reference: LoggedWork) -> list[LoggedWork]:

@@ -4,17 +4,22 @@ from __future__ import annotations
 
 import operator
 from bisect import bisect_left
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from decimal import Decimal
 from enum import Enum
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeAlias, cast
 
+from glasslog.claims.disputes.replay_weighing import WeighedReplay
 from glasslog.claims.index.attestation_index import Claims, cached
-from glasslog.claims.index.typed_attestation import Claim, P
+from glasslog.claims.index.typed_attestation import Claim, P, digest_of
 from glasslog.claims.index.weights_attribution import ALGORITHMS, Basis, Candidate, Resolution
+from glasslog.claims.index.withdrawals import stands
 from glasslog.predicates.base import Predicate
+from glasslog.predicates.examiner_results import Replay
+from glasslog.predicates.field_types import HEAD
+from glasslog.predicates.training import TrainingRun
 
 if TYPE_CHECKING:
     from glasslog.audit.report import Report
@@ -142,12 +147,14 @@ class Case:
 
     With a ``scope``, which is in log order, only those attestations are checked. ``history`` then adds the ones
     withdrawn as errors and their inputs, because replays, findings and thresholds outlast a withdrawal.
+    ``counted`` are the log indices of the replays and findings that count, if the case is that of one model.
     """
 
     claims: Claims
     report: Report
     scope: Sequence[Claim[Predicate]] | None = None
     history: Sequence[Claim[Predicate]] = ()
+    counted: Container[int] | None = None
     _checked: dict[object, list[Claim[Any]]] = field(default_factory=dict[object, list[Claim[Any]]], init=False)
 
     def covers(self, claim: Claim[Predicate]) -> bool:
@@ -156,6 +163,17 @@ class Case:
             return True
         place = bisect_left(self.scope, claim.index, key=lambda each: each.index)
         return place < len(self.scope) and self.scope[place].index == claim.index
+
+    def admits(self, result: Claim[Predicate]) -> bool:
+        """Return False for a replay or finding that is withdrawn, or that does not count for the assessed model."""
+        return stands(self.claims.everyone, result) if self.counted is None else result.index in self.counted
+
+    def weigh_replay(self, replay: Claim[Replay]) -> list[WeighedReplay]:
+        """Weigh a replay against each author's attestation of its run, in log order."""
+        if not self.admits(replay):
+            return []
+        heads = dict.fromkeys([digest_of(replay.predicate.run, HEAD), *replay.digests(HEAD)])
+        return [WeighedReplay(self.claims, replay, run) for head in heads for run in self.checked(TrainingRun, head)]
 
     def all(self) -> Iterable[Claim[Predicate]]:
         """Return the attestations to check."""

@@ -7,6 +7,8 @@ from dataclasses import replace
 from functools import partial
 from itertools import takewhile
 
+from glasslog.claims.disputes.examiners import Weight
+from glasslog.claims.disputes.replay_weighing import WeighedReplay
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.attestation_reader import ORDER_KEY
 from glasslog.claims.index.examiner_checks import list_replays
@@ -14,7 +16,7 @@ from glasslog.claims.index.run_segments import is_closed, list_segments
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.weight_derivations import derive_start
 from glasslog.claims.index.weights_attribution import Basis, Candidate, resolve
-from glasslog.claims.index.withdrawals import list_withdrawals, stands
+from glasslog.claims.index.withdrawals import list_withdrawals
 from glasslog.claims.rules.repeated_attestations import has_key
 from glasslog.claims.rules.rule_engine import (
     Case,
@@ -184,18 +186,14 @@ def _check_consumed(
     segments: Sequence[TrainingSegment],
     at: tuple[int, ...],
 ) -> RuleInstance:
-    """Pass a run once an independent member (PB11) has reproduced sampled batches from the ``declared`` datasets."""
+    """Pass a run once a replay that counts has reproduced sampled batches from the ``declared`` datasets."""
     if any(s.coverage and s.coverage.steps > (s.consumed.batches if s.consumed else 0) for s in segments):
         return undetermined("some of the run's steps commit to no batch, so their data cannot be checked", *at)
     if not run.predicate.datasets:
         return undetermined("order committed, but the run declares no dataset to compare it with", *at)
-    head, related = run.digest(HEAD), {run.author, *claims.sponsors(run.author)}
-    replays = [
-        replay
-        for replay in list_replays(claims.everyone, head)
-        if replay.credit is None and replay.author not in related
-        if digest_of(replay.predicate.run, HEAD) == head and replay.predicate.sampled
-    ]
+    everyone = claims.everyone
+    weighed = (WeighedReplay(everyone, replay, run) for replay in list_replays(everyone, run.digest(HEAD)))
+    replays = [replay.claim for replay in weighed if replay.weight is Weight.COUNTS]
     for replay in replays:
         if replay.predicate.worst_outcome == "diverged":
             return undetermined(f"order committed, but the replay by {replay.author} diverged", *at, replay.index)
@@ -210,7 +208,9 @@ def _check_consumed(
     if matched:
         fact = f"{matched[0].author} reproduced the batches, but did not show that they come from the declared datasets"
         return undetermined(fact, *at, matched[0].index)
-    return undetermined("order committed, not examined: no independent member's replay has reproduced its batches", *at)
+    return undetermined(
+        "order committed, not examined: no independent examiner's replay has reproduced its batches", *at
+    )
 
 
 @rule(
@@ -223,12 +223,10 @@ def _check_consumed(
 )
 @for_each(Replay, select=Case.checks)
 def replay_diverged(case: Case, replay: Claim[Replay]) -> Iterator[RuleInstance]:
-    """Check the outcome of any author's replay, and attribute it to the replayed run."""
-    if not stands(case.claims.everyone, replay):
-        return
+    """Check the outcome of a replay that counts, and attribute it to the replayed run."""
     worst = replay.predicate.worst_outcome
     where = [str(segment.diverged_at) for segment in replay.predicate.sampled if segment.diverged_at is not None]
-    for run in _list_replayed(case, replay):
+    for run in (each.run for each in case.weigh_replay(replay) if each.weight is Weight.COUNTS):
         at = (replay.index, run.index)
         if worst == "diverged":
             place = f" at step {where[0]}" if where else ""
@@ -243,40 +241,28 @@ def replay_diverged(case: Case, replay: Claim[Replay]) -> Iterator[RuleInstance]
         yield replace(instance, charged=run.index)
 
 
-def _list_replayed(case: Case, replay: Claim[Replay]) -> list[Claim[TrainingRun]]:
-    heads = dict.fromkeys([digest_of(replay.predicate.run, HEAD), *replay.digests(HEAD)])
-    return [run for head in heads for run in case.checked(TrainingRun, head)]
-
-
 @rule(
     "beacon-early",
     Severity.MAJOR,
-    holds="the beacon that chose a replay's sample must come after the run's last segment",
+    holds="the beacon that chose a replay's sample must come after the segments from which the sample was drawn",
     cites="specs/protocol/custody.md C10",
-    shows="The trainer could have known which segments would be replayed.",
-    does_not_show="The trainer's actual knowledge of the sample.",
+    shows="The replay's author used a beacon that the trainer could have known, so the replay confirms nothing.",
+    does_not_show="Any fault of the trainer, or the trainer's actual knowledge of the sample.",
 )
 @for_each(Replay, select=Case.checks)
 def beacon_early(case: Case, replay: Claim[Replay]) -> Iterator[RuleInstance]:
-    """Check that the log root used as a replay's randomness beacon is newer than the run's last segment."""
-    claims, logged = case.claims, case.claims.logged  # a withdrawn segment was still logged after the beacon
-    size = claims.size_at(digest_of(replay.predicate.beacon, "sha256"))
-    for run in _list_replayed(case, replay):
-        last = max((segment.index for segment in list_segments(logged, run)), default=None)
-        if size is None and claims.store.searches_index:
-            yield undetermined("the search index cannot find the log root that is the beacon", replay.index, run.index)
-        elif size is None or last is None:
-            missing = (
-                "the replay's beacon is not a root of this log"
-                if size is None
-                else "the replayed run has no segment in the log"
-            )
-            yield undetermined(missing, replay.index, run.index)
-        elif size > last:
-            yield passed(replay.index, last)
-        else:
-            fact = f"a replay's beacon is the log root at size {size}, too early: the run continued at log index {last}"
-            yield replace(failed(fact, replay.index, last), charged=run.index)
+    """Check that the log root used as a replay's randomness beacon is newer than the segments that it counts."""
+    for weighed in case.weigh_replay(replay)[:1]:  # anybody can attest the run again, with other segments
+        at, size = (replay.index, weighed.run.index), weighed.beacon_size
+        if size is None and case.claims.store.searches_index:
+            yield undetermined("the search index cannot find the log root that is the beacon", *at)
+        elif size is None:
+            yield undetermined("the replay's beacon is not a root of this log", *at)
+        elif weighed.fault is None:
+            yield passed(*at)
+        elif weighed.fault == "beacon":
+            fact = f"its beacon is the log root at size {size}, too early: the run's segments were not all logged yet"
+            yield failed(fact, replay.index)
 
 
 @rule(

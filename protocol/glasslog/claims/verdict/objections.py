@@ -8,15 +8,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import cast
+from typing import TYPE_CHECKING, cast
 
+from glasslog.claims.disputes.examiners import Weight
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.logged_releases import LoggedRelease, pair_release
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.withdrawals import Cause, index_withdrawals, list_withdrawals
 from glasslog.ledger.timestamps import format_timestamp
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.examiner_results import GradedFinding, Replay
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.pin import Pin, name_pin
@@ -24,6 +24,10 @@ from glasslog.predicates.publishers import Admission
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import UnreadableWithdrawal, Withdrawal
 from glasslog.text.quoting import quote_name, quote_text, quote_title
+
+if TYPE_CHECKING:
+    from glasslog.claims.disputes.finding_weighing import WeighedFinding
+    from glasslog.claims.disputes.replay_weighing import WeighedReplay
 
 _FILES_NAMED = 3
 _EXPLANATION_MAX = 300  # characters of an author's explanation
@@ -401,35 +405,56 @@ def source_compromised(claims: Claims, source: Claim[Predicate], cause: Objectio
 # --- other members' tests and claims ---
 
 
-def replay_diverged(claims: Claims, code: Code, run: Claim[Predicate], replay: Claim[Replay]) -> Objection:
+_UNCOUNTED = {
+    Weight.FAULTY: "that result contradicts the log, so it does not count",
+    Weight.PARTY: "{author} is a party to the dispute, so that is only its claim",
+    Weight.UNTRUSTED: (
+        "{author} was no validator, so that is only its claim; if you rely on it as an examiner, add --trust {author}, "
+        "or name it under trust in your allowlist"
+    ),
+    Weight.DECLARED: "the lineage declares that relation",
+    Weight.REPLACED: "the same examiner's later result replaces it",
+    Weight.OUTVOTED: "more validators than can be dishonest have replayed the same segments exactly",
+    Weight.COMMON_BASE: "both declare a base that the test did not exclude",
+    Weight.UNORDERED: "the log does not show which of the two came first",
+    Weight.UNCITED: "the lineage does not cite that attestation",
+}
+
+
+def _qualify(fact: str, result: WeighedFinding | WeighedReplay, *, is_former: bool) -> str:
+    if is_former:
+        fact += "; that concerns the earlier weights of this name and version"
+    if result.weight is not Weight.COUNTS:
+        fact += f"; {_UNCOUNTED[result.weight].format(author=result.claim.author)}"
+    return fact
+
+
+def replay_diverged(claims: Claims, replay: WeighedReplay, *, is_former: bool) -> Objection:
     """A replay of a run in the lineage gave another result."""
+    run, examiner, index = replay.run, replay.claim.author, replay.claim.index
     fact = (
-        f"{replay.author} replayed {_describe_work(claims, run)} of {run.author} and got a different result "
-        f"(log index {replay.index})"
+        f"{examiner} {'replayed' if replay.flags else 'says that it replayed'} {_describe_work(claims, run)} of "
+        f"{run.author} and got a different result (log index {index})"
     )
-    if code is Code.RELATED_RESULT:
-        return Objection(code, f"{fact}; the lineage does not cite that run", "", run, (replay.index,))
+    fact = _qualify(fact, replay, is_former=is_former)
+    if not replay.flags:
+        return Objection(Code.RELATED_RESULT, fact, "", run, (index,))
     return Objection(
-        code, fact, f"ask {run.author} and {replay.author} to explain the difference", run, (replay.index,)
+        Code.REPLAY_DIVERGED, fact, f"ask {run.author} and {examiner} to explain the difference", run, (index,)
     )
 
 
-def finding(
-    claims: Claims, code: Code, suspect: Claim[Predicate], result: Claim[GradedFinding], *, is_declared: bool
-) -> Objection:
-    """A test links the model or one of its sources to something else."""
-    reference = result.predicate.reference.name
+def finding(claims: Claims, about: Claim[Predicate], link: WeighedFinding, *, is_former: bool) -> Objection:
+    """A test links the model or one of its sources to an earlier work or to a watermark."""
+    index, earlier = link.claim.index, link.earlier
+    other = quote_title(earlier.name, earlier.version) if link.key is None else f"a watermark of {link.owner}"
     fact = (
-        f"a test by {result.author} links {_describe_work(claims, suspect)} to "
-        f"{'another model or dataset' if reference is None else quote_name(reference)} (log index {result.index}), "
-        f"which is {'a lead, not proof' if code is Code.LEAD else 'graded as evidence'}"
+        f"a test by {link.claim.author} links {_describe_work(claims, about)} to {other} (log index {index}), "
+        f"which is {'a lead, not proof' if link.grade == 'lead' else 'graded as evidence'}"
     )
-    if is_declared:
-        fact += "; the lineage declares that relation"
-    elif code is Code.RELATED_RESULT:
-        fact += "; the lineage does not cite that attestation"
+    code = Code.LEAD if link.grade == "lead" else Code.EVIDENCE if link.flags else Code.RELATED_RESULT
     step = "read the finding in the model's assessment, and ask the publisher" if code is Code.EVIDENCE else ""
-    return Objection(code, fact, step, suspect, (result.index,))
+    return Objection(code, _qualify(fact, link, is_former=is_former), step, about, (index,))
 
 
 def pins_disagree(pin: Claim[Pin], other: Claim[Pin], files: Sequence[str]) -> Objection:

@@ -6,7 +6,7 @@ The steps are those of the specification, in its order:
 2. Is the signature in doubt: disowned, made with a compromised key, or under a compromised or suspended name?
 3. Did the name and version already stand for other files?
 4. Did the author of a cited source withdraw it, or is that source's signature in doubt?
-5. Did a member's replay diverge, or does a member's test link the model or a source to something else?
+5. Did an examiner's replay diverge, or does an examiner's test link the model or a source to something else?
 6. What else should a user know: other withdrawals of the sources, and other claims on the weights?
 
 A pin has no version, so step 3 asks instead whether another pin of its commit has other bytes. Its sources are the
@@ -24,13 +24,14 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import cast
 
+from glasslog.claims.disputes.examiners import Weight
+from glasslog.claims.disputes.result_weighing import weigh_results
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.compromised_keys import list_compromises
-from glasslog.claims.index.examiner_checks import list_linking_findings, list_replays
 from glasslog.claims.index.file_listing import NO_DOWNLOAD, Listing, LocalFiles
 from glasslog.claims.index.logged_pins import LoggedPin, compare_pins, list_observations
 from glasslog.claims.index.logged_releases import LoggedRelease, have_same_files, list_version, pair_release
-from glasslog.claims.index.typed_attestation import Claim, digest_of
+from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.index.unreadable_withdrawals import list_lasting_unreadable, list_own_unreadable
 from glasslog.claims.index.weights_attribution import is_searchable, list_claimants
 from glasslog.claims.index.weights_identity import Weights
@@ -48,6 +49,7 @@ from glasslog.claims.index.withdrawals import (
     list_withdrawals,
     stands,
 )
+from glasslog.claims.lineage.declared_bases import name_entry
 from glasslog.claims.lineage.lineage_parts import Link, Part, PartKind, group_cited, list_links, select_parts
 from glasslog.claims.lineage.pinned_sources import (
     PinnedSource,
@@ -59,7 +61,7 @@ from glasslog.claims.verdict import objections
 from glasslog.claims.verdict.objections import Code, Level, Objection
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.field_types import PUBLISHER, RECORDS, TENSORS
+from glasslog.predicates.field_types import PUBLISHER, RECORDS
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.publishers import Admission
@@ -330,10 +332,7 @@ def _check_lineage(
     yield from of_sources
     yield from _check_unreadable_sources(claims, work, parts, relied_on)
 
-    # An author cannot escape a test result by withdrawing the tested run or model as an error (Q14).
-    retracted = select_parts(_list_distinct_links(own.logged, kind, digest)) if own.has_errors else []
-    itself = Part(kind, digest, (cast("Claim[Model | Dataset]", work),), is_cited=True)
-    yield from _check_tests(claims, [itself, *parts, *retracted], pinned)
+    yield from _check_tests(claims, work, digest)
 
     reported = {index for objection in (*earlier, *of_sources) for index in objection.indices}
     sources = [part for part in parts if part.digest != digest]
@@ -409,36 +408,19 @@ def _find_refusal(found: Iterable[Objection]) -> Objection | None:
     return next((objection for objection in found if objection.level is Level.REFUSAL), None)
 
 
-def _check_tests(claims: Claims, parts: Sequence[Part], pinned: Sequence[PinnedSource]) -> Iterator[Objection]:
-    """Report members' and the author's own tests. Only those about the model and its cited parts can warn."""
-    declared: set[bytes | None] = {part.digest for part in parts}
-    declared |= {LoggedPin(pin).root for source in pinned for pin in source.pins} - {None}
-    cited = {part.digest for part in parts if part.is_cited}
-    attested: dict[bytes, Part] = {}
-    for part in sorted(parts, key=lambda part: not part.is_cited):
-        if part.attestations:
-            attested.setdefault(part.digest, part)
-    for digest, part in attested.items():
-        tested = part.attestations[0]
-        if part.kind is TrainingRun:
-            code = Code.REPLAY_DIVERGED if digest in cited else Code.RELATED_RESULT
-            for replay in list_replays(claims, digest):
-                if replay.predicate.worst_outcome == "diverged":
-                    yield objections.replay_diverged(claims, code, tested, replay)
-            continue
-        for finding in list_linking_findings(claims, part.algorithm, digest):
-            from glasslog.detection.grading import grade_logged  # only a verdict with a finding rests on it
-
-            grade = grade_logged(finding.predicate, claims.labels, finding.index).grade
-            reference = finding.predicate.reference
-            linked_to = digest_of(reference, TENSORS) or digest_of(reference, RECORDS) or digest_of(reference, "sha256")
-            # Any member can prove that a fine-tune resembles its declared base, and that must not count against it.
-            is_declared = linked_to != digest and linked_to in declared
-            if grade == "lead":
-                yield objections.finding(claims, Code.LEAD, tested, finding, is_declared=is_declared)
-            elif grade == "evidence":
-                code = Code.EVIDENCE if digest in cited and not is_declared else Code.RELATED_RESULT
-                yield objections.finding(claims, code, tested, finding, is_declared=is_declared)
+def _check_tests(
+    claims: Claims, work: Claim[Predicate], digest: bytes, card_bases: Sequence[PinnedSource] = ()
+) -> Iterator[Objection]:
+    """Report the diverged replays, and the links that point at the work or a source. Only those that count can warn."""
+    roots = frozenset(LoggedPin(pin).root for source in card_bases for pin in source.pins)
+    results = weigh_results(claims, name_entry(claims, digest, work), roots)
+    for replay in results.replays:
+        if replay.outcome == "diverged":
+            yield objections.replay_diverged(claims, replay, is_former=replay.claim.index in results.former)
+    for finding in results.findings:
+        if finding.is_adverse and finding.weight is not Weight.ITSELF:
+            about = work if finding.work.digest == digest or finding.work.entry is None else finding.work.entry
+            yield objections.finding(claims, about, finding, is_former=finding.claim.index in results.former)
 
 
 def _list_uncited_withdrawals(
@@ -491,7 +473,7 @@ def _check_pin(claims: Claims, pin: Claim[Pin], accepted: Collection[str], local
 
     root = LoggedPin(pin).root
     if root is not None:
-        yield from _check_tests(claims, [Part(Model, root, (cast("Claim[Model]", pin),), is_cited=True)], bases)
+        yield from _check_tests(claims, pin, root, bases)
 
 
 def _check_released_sources(

@@ -1,0 +1,85 @@
+"""Word a weighed finding or replay. A link has the same sentences on the pages of both works (disputes.md, DS2)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import cast
+
+from glasslog.claims.disputes.examiners import QUOTED, Weight
+from glasslog.claims.disputes.finding_weighing import WeighedFinding, marks_records
+from glasslog.claims.disputes.replay_weighing import WeighedReplay
+from glasslog.claims.disputes.result_weighing import WeighedResults
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.lineage.declared_bases import LoggedWork
+from glasslog.detection.finding_text import NamedSide, name_side, name_test, summarize_link
+from glasslog.detection.grading import grade_logged
+from glasslog.predicates.examiner_results import KEYLESS_TEST, WATERMARK_TEST, WEIGHT_WATERMARK_TEST, GradedFinding
+from glasslog.text.sentences import say
+
+_NAMES_MAX = 8  # in one sentence
+
+
+def name_work(work: LoggedWork) -> str:
+    """Return a work's logged name with its version and author."""
+    return name_side(NamedSide(work.name, work.author, work.version))
+
+
+def join_names(names: Sequence[str]) -> str:
+    """Return the first names, and count the others."""
+    shown, left = ", ".join(names[:_NAMES_MAX]), len(names) - _NAMES_MAX
+    return say("model.card.and", names=shown, count=left) if left > 0 else shown
+
+
+def name_works(works: Sequence[LoggedWork]) -> str:
+    """Return the names of several works."""
+    return join_names([name_work(work) for work in works])
+
+
+def name_pair(finding: WeighedFinding) -> dict[str, str]:
+    """Return the placeholders of a sentence about a finding. They do not depend on which work the examiner tested."""
+    is_of_records = marks_records(finding.key)
+    earlier = say("finding.records", owner=finding.owner) if is_of_records else name_work(finding.earlier)
+    test = "" if finding.test is None else name_test(finding.test, marks_records=is_of_records)
+    return {"author": finding.claim.author, "suspect": name_work(finding.later), "reference": earlier, "test": test}
+
+
+def describe_link(claims: Claims, finding: WeighedFinding) -> list[str]:
+    """Return a link with its grade, its figure and its caveats."""
+    claim, graded = finding.claim, cast("GradedFinding", finding.claim.predicate)
+    tested, sought = finding.later, finding.earlier
+    if finding.test in (WATERMARK_TEST, WEIGHT_WATERMARK_TEST, KEYLESS_TEST):  # these measure only one of the two
+        tested, sought = finding.suspect, finding.reference
+    owner = sought.author if finding.key is None else finding.owner
+    suspect = NamedSide(tested.name, tested.author, tested.version)
+    reference = NamedSide(sought.name, owner, sought.version, marks_records(finding.key))
+    link = summarize_link(graded, claim.author, grade_logged(graded, claims.labels, claim.index), suspect, reference)
+    figure = [say("finding.figure", figure=link.figure)] if link.figure else []
+    return [link.headline, *figure, *link.caveats]
+
+
+def describe_replay(replay: WeighedReplay) -> str:
+    """Return what a replay's author says. An examiner's numbers are those of the segments in the log."""
+    stated = replay.claim.predicate
+    count, total = len(stated.sampled), stated.eligible or stated.segments
+    if replay.weight is not Weight.UNTRUSTED:
+        total = replay.total
+    if replay.matches and replay.weight not in QUOTED:
+        count = len(replay.list_heads("exact", "within-tolerance"))
+    return say(f"model.replay.{replay.outcome}", author=replay.claim.author, count=count, segments=total)
+
+
+def mark_former(results: WeighedResults, result: WeighedFinding | WeighedReplay) -> list[str]:
+    """Return the sentence that marks a result as being about earlier weights of the model's name, if it is."""
+    former = results.former.get(result.claim.index)
+    return [] if former is None else [say("headline.former", model=name_work(former), digest=former.digest.hex()[:16])]
+
+
+def explain_weight(result: WeighedFinding | WeighedReplay) -> list[str]:
+    """Return why a result does not count; nothing if it does."""
+    if result.weight is Weight.COUNTS:
+        return []
+    reason: str = result.weight.value
+    if result.weight is Weight.FAULTY:
+        is_replay = isinstance(result, WeighedReplay)
+        reason += f".{result.fault or 'segment'}" if is_replay else ".key"
+    return [say(f"headline.discounted.{reason}", author=result.claim.author)]
