@@ -60,6 +60,7 @@ from support.audit_ledger import LAB, OTHER_LAB, START, World, make_keys, make_s
 
 HOUR = 3_600_000
 DAY = 24
+EXAMINER = "institute-0.example"  # a validator, so its results count
 SECRET = b"\x21" * 32
 
 LAB_ORG = Organisation(name="Lab One", domain=LAB, jurisdiction="US")
@@ -105,7 +106,7 @@ class Story:
         self.ids: dict[str, bytes] = {}
         self.indices: dict[str, int] = {}
         self.roots: dict[str, bytes] = {}
-        self.world = World()
+        self.world = World(speak=True)
         self.gap = ""  # the rule that a tampering leaves undetermined
 
     # --- changing ---------------------------------------------------------------------------------
@@ -491,7 +492,7 @@ HONEST: dict[str, Step] = {
     "secret-result": Step(LAB, secret_result),
     "summary": Step(LAB, summary),
     "release": Step(LAB, release, 7 * DAY),
-    "replay": Step(OTHER_LAB, replay),
+    "replay": Step(EXAMINER, replay),
     "agreement": Step(LAB, agreement),
     "usage": Step(LAB, usage("provider"), 10 * DAY),
     "usage-there": Step(OTHER_LAB, usage("user")),

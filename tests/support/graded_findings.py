@@ -20,10 +20,22 @@ from glasslog.predicates.examiner_results import (
 )
 from glasslog.predicates.field_types import RECORDS, SEALED, TENSORS, Organisation, Resource
 from glasslog.predicates.watermark import WatermarkCommitment, WatermarkPlan
-from support.audit_ledger import LAB, OTHER_LAB, World, make_author
-from support.claims_ledger import BUILD, Said, Step, Story, dataset, fixes, model, names, run, segment, subject
+from support.audit_ledger import LAB, OTHER_LAB
+from support.claims_ledger import (
+    BUILD,
+    EXAMINER,
+    Said,
+    Step,
+    Story,
+    dataset,
+    fixes,
+    model,
+    names,
+    run,
+    segment,
+    subject,
+)
 
-EXAMINER = "examiner.example"
 EXAMINER_ORG = Organisation(name="Institute for Examinations", jurisdiction="CH")
 TRIES = (
     Tries(what="coins statements", count="1"),
@@ -135,7 +147,6 @@ def make_leak() -> Story:
 def make_story() -> Story:
     """Lab 1's answers, lab 2's student, and nothing tested yet. The student's run is on data that lab 2 gathered."""
     story = Story()
-    story.world = World(authors=[make_author(LAB), make_author(OTHER_LAB), make_author(EXAMINER)])
     story.add("plan", Step(LAB, plan)).add("coins", Step(LAB, coins))
     story.add("harvest", Step(OTHER_LAB, dataset("harvest")))
     build = replace(BUILD, resolved_dependencies=())

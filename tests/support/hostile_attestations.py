@@ -27,7 +27,7 @@ STRANGER = "stranger.example"
 def make_unspoilt() -> Story:
     """The honest history, with more of lab 1: a withdrawal, data that it does not describe, and an unrelated model."""
     story = Story()
-    story.world = World(authors=[make_author(LAB), make_author(OTHER_LAB), make_author(STRANGER)])
+    story.world = World(authors=[make_author(LAB), make_author(OTHER_LAB), make_author(STRANGER)], speak=True)
     story.change("tune-run", datasets=(names(RECORDS, "corpus"), names(RECORDS, "own data")))
     story.add("aside-run", Step(LAB, run("aside-run", "chance", datasets=(names(RECORDS, "holdout"),))))
     story.add("aside-1", Step(LAB, segment("aside-1", "aside-run", 1, (1, 2), "aside-run", "aside", closed="finished")))

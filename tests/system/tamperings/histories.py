@@ -181,7 +181,7 @@ DISHONEST: tuple[History, ...] = (
               "opening", "bar-changed unopened-seals"),
     # --- major
     History("an author relies on entries it signed after the key was reported stolen", "signed-after-compromise",
-              lambda s: s.change("notice", last_trusted_entry=1), "finding notice overlap"),
+              lambda s: s.change("notice", last_trusted_entry=0), "finding notice overlap"),
     History("an entry was signed after the date of its key's suspected compromise", "signed-after-compromise",
               lambda s: s.change("notice", last_trusted_entry=None, since="2027-02-02T00:00:00Z"),
               "usage-there finding notice overlap"),
@@ -197,8 +197,8 @@ DISHONEST: tuple[History, ...] = (
               lambda s: s.about("release", subject(TENSORS, "found")).change("release", runs=()), "release",
               "release-unevaluated"),
     History("an examiner finds a model derived from another, and nobody declared it", "undeclared-derivation",
-              lambda s: s.add("foreign", Step(OTHER_LAB, told.model("foreign")), after="tuned").add(
-                  "finding", Step(OTHER_LAB, told.evidence("tuned", "foreign"))), "tuned finding"),
+              lambda s: s.add("foreign", Step(OTHER_LAB, told.model("foreign")), after="corpus").add(
+                  "finding", Step(told.EXAMINER, told.evidence("tuned", "foreign"))), "tuned finding"),
     History("a dataset is committed to after the run on it began", "data-committed-late",
               lambda s: s.move("corpus", after="tuned"), "base-run tune-run corpus"),
     History("a model is trained on data whose terms forbid it", "licence-forbids", other_terms, "no base-run tune-run"),
@@ -281,7 +281,7 @@ DISHONEST: tuple[History, ...] = (
     History("the summary of training content gives too early a data cut-off", "summary-mismatch",
               lambda s: s.change("corpus", collected=Period(start="2026-01-01", end="2026-12-31")), "corpus summary"),
     History("the beacon that selected the segments to replay was known before the last segment", "beacon-early",
-              lambda s: s.change("replay", beacon=early_beacon), "tune-2 replay"),
+              lambda s: s.change("replay", beacon=early_beacon), "replay"),
     # --- minor and notes
     History("a finding claims evidence that its own numbers do not support", "overstated-finding",
               lambda s: s.change("overlap", outcome="linked", grade="evidence"), "overlap"),
