@@ -142,7 +142,7 @@ def show_claims(lineage: Lineage, report: Report) -> ShownClaims | None:
         if place < CLAIMS_MAX or claimant.author == publisher
     ]
     heading, shown = say("model.claims.heading", count=len(claimants)), say("model.claims.shown", author=publisher)
-    return ShownClaims(heading, tuple(notes), tuple(rows), shown, bool(conflicts))
+    return ShownClaims(heading, tuple(notes), tuple(rows), shown, lineage.is_contested)
 
 
 def _show_claimant(claimant: Claimant, date: DateOf) -> ShownClaim:

@@ -11,7 +11,6 @@ from glasslog.claims.index.weights_attribution import (
     find_cited,
     list_claimants,
     list_conflicts,
-    list_contesting,
     resolve,
 )
 from glasslog.claims.index.withdrawals import stands
@@ -64,7 +63,7 @@ def list_weights_claims(claims: Claims, released: LoggedRelease) -> tuple[tuple[
         )
         for claimant in claimants
     )
-    return described, bool(list_conflicts(list_contesting(claims, claimants, released.author)))
+    return described, bool(list_conflicts(claimants))
 
 
 def summarize(claims: Claims, released: LoggedRelease) -> ReleaseFacts:

@@ -164,7 +164,7 @@ def assess(
     documented = tuple((requirement, requirement.check(own, lineage)) for requirement in profile)
     judgement = replace(
         check_cases(claims, report, cases),
-        contested=(root,) if publisher is None and lineage.conflicts else (),
+        contested=(root,) if publisher is None and lineage.is_contested else (),
         has_gaps=bool(lineage.missing) or any(answer.coverage is Coverage.MISSING for _, answer in documented),
     )
     examinations, terms = tuple(list_examinations(claims, lineage)), list_terms(claims, lineage)

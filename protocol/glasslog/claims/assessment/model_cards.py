@@ -465,7 +465,7 @@ def _name_work(work: Claim[Predicate]) -> str:
 
 
 def _list_contest(lineage: Lineage) -> _Found:
-    if lineage.conflicts:
+    if lineage.is_contested:
         names = ", ".join(claimant.author for claimant in lineage.claimants)
         sentence = f"{say('site.competing.by', names=names)} {say('model.claims.order')}"
         yield "contested", sentence, tuple(claimant.first.index for claimant in lineage.claimants)

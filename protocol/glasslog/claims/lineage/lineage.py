@@ -200,13 +200,18 @@ class Lineage:
     withdrawn: list[AttestationStatus[Predicate]] = field(default_factory=list[AttestationStatus[Predicate]])
     publisher: str | None = None
     claimants: list[Claimant] = field(default_factory=list[Claimant])
-    conflicts: tuple[str, ...] = ()  # why the claim is contested: ``licences``, ``runs``, both or neither
+    is_contested: bool = False  # by an earlier claim, or by one of an author whom the reader trusts
     named: list[NamedSource] = field(default_factory=list[NamedSource])
     publishers: list[PublisherFacts] = field(default_factory=list[PublisherFacts])
     coverage: list[RunCoverage] = field(default_factory=list[RunCoverage])
     unweighed: Unweighed = field(default_factory=Unweighed)
     views: dict[bytes, list[Claims]] = field(default_factory=dict[bytes, list[Claims]], compare=False, repr=False)
     cited: list[tuple[Node, Claims]] = field(default_factory=list[tuple[Node, Claims]], compare=False, repr=False)
+
+    @property
+    def conflicts(self) -> tuple[str, ...]:
+        """The points on which authors' claims about these weights conflict: ``licences``, ``runs``, both or neither."""
+        return list_conflicts(self.claimants)
 
     @property
     def pins(self) -> list[Pin]:
@@ -320,7 +325,7 @@ def trace(claims: Claims, root: bytes, *, publisher: str | None = None) -> Linea
     own = claims.by(publisher or "")
     lineage = follow(own, root)
     lineage.publisher, lineage.claimants = publisher, claimants
-    lineage.conflicts = list_conflicts(list_contesting(claims, claimants, publisher))
+    lineage.is_contested = bool(list_conflicts(list_contesting(claims, claimants, publisher)))
     _mark_withdrawn(own, lineage)
     found = (find_coverage(claims.trusting([run.author]), run) for run in lineage.runs.values())
     lineage.coverage = list(filter(None, found))
