@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from functools import partial
 from typing import NamedTuple
 
 from glasslog.audit import Report, Verdict
@@ -12,13 +13,14 @@ from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.weights_attribution import list_claimants
 from glasslog.claims.lineage.contested_weights import choose_publisher
 from glasslog.predicates.field_types import TENSORS
+from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_api.listed_weights import ListedWeights, find_listed
 from glasslog_api.model_argument_resolution import WeightsIdentity
 from glasslog_host.errors import refuse
 from glasslog_host.shell_commands import format_command
-from glasslog_reader._log_view import LogView
+from glasslog_reader._log_view import AskedModel, LogView
 
 
 class LoggedModel(NamedTuple):
@@ -43,10 +45,19 @@ def read_logged_model(
     Raises:
         OperatingError: ASSESS-02 if no height ends at that size; as ``LogView.read_claims`` and ``find_model``.
     """
-    claims, report = view.read_claims(at, weights.files, trust=trust)
+    read = partial(view.read_claims, at, weights.files, trust=trust)
+    claims, report = read(about=AskedModel(weights.digests, publisher))
     if at is not None and claims.size != at:
         near = f"the previous consensus height ends at size {claims.size}" if claims.size else "none ends before it"
         refuse("ASSESS-02", f"no height ends at size {at}: {near}")
+    found = find_model(claims, report, weights, publisher, view.target)
+    if not view.indexed:
+        return found
+
+    # Only now is it certain whose claim is meant. That need not be the first author, who may have retracted its own.
+    author = found.publisher or choose_publisher(claims, found.root, list_claimants(claims, found.root), None)
+    ids = [claim.id for claim in claims.with_publishers.logged.of(Model, TENSORS, found.root) if claim.author == author]
+    claims, _ = read(about=AskedModel([found.root, *ids[:1]], author))
     return find_model(claims, report, weights, publisher, view.target)
 
 

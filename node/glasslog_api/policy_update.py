@@ -17,9 +17,10 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._log_view import open_lookup
 from glasslog_reader._lookup import Lookup
+from glasslog_reader._pin_search import find_by_members
+from glasslog_reader._searching.query import DIGEST_ROLES
 from glasslog_reader._sources import Upstream, open_source
 from glasslog_reader._sources.entry_reader import SourceReader
-from glasslog_reader._status_search import find_key_notices
 
 
 def follow_epochs(log: str, policy: Policy) -> tuple[list[Epoch], int, int | None]:
@@ -100,7 +101,8 @@ def _find_unsafe(lookup: Lookup) -> dict[int, str]:
     """Return the ended epochs whose keys may have signed, or may yet sign, another history, each with the reason."""
     validators = {member for epoch in lookup.epochs[:-1] for member in epoch.members.validators}
     keys = frozenset(key for member in validators for key in list_online_keys(member))
-    found = find_key_notices(lookup, keys, {member.name for member in validators})
+    limited = lookup.limit_to(member.name for member in validators)
+    found = find_by_members(limited, keys, [CompromiseNotice], DIGEST_ROLES)
     notices = list(make_claims(found).everyone.every(CompromiseNotice))
     reported = {member for member in validators if is_reported(lookup.epochs, member, notices)}
     unsafe: dict[int, str] = {}

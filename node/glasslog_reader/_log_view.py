@@ -14,7 +14,7 @@ from collections.abc import Callable, Collection, Generator, Iterable, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeAlias, TypedDict, Unpack
+from typing import TYPE_CHECKING, NamedTuple, TypeAlias, TypedDict, Unpack
 
 from glasslog.errors import ProtocolError
 from glasslog.trust.policy import Policy, select_validators
@@ -24,6 +24,7 @@ from glasslog_host.shell_commands import format_command
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._searching.newest_checkpoint import open_newest
 from glasslog_reader._searching.query import Query
+from glasslog_reader._searching.relied_authors import rely_on_works
 from glasslog_reader._seen_log import SeenLog
 from glasslog_reader._sources import Upstream, open_side, open_source
 from glasslog_reader._trust_files import load_policy
@@ -41,6 +42,13 @@ Progress: TypeAlias = Callable[[], AbstractContextManager[Callable[[str, int, in
 
 WAIT_SECONDS = 30.0
 UNINDEXED_MAX = 1 << 15  # entries that every search of an indexed question would have to read
+
+
+class AskedModel(NamedTuple):
+    """The model in question: its digests or attestation IDs, and its author, if that is known."""
+
+    digests: Sequence[bytes]
+    author: str | None
 
 
 class LogView(ExitStack):
@@ -171,12 +179,18 @@ class LogView(ExitStack):
     # --- questions, which either audit or use the index ---
 
     def read_claims(
-        self, at: int | None = None, files: Sequence[bytes] = (), *, trust: Collection[str] = ()
+        self,
+        at: int | None = None,
+        files: Sequence[bytes] = (),
+        *,
+        trust: Collection[str] = (),
+        about: AskedModel | None = None,
     ) -> tuple[Claims, Report]:
-        """Return the attestations below log index ``at``, and what was verified. Call this at most once.
+        """Return the attestations below log index ``at``, and what was verified. Without the index, call this once.
 
         ``files`` are the SHA-256 digests of the weights files in question, by which the index finds a model that has no
-        content root. ``trust`` has the examiners whom the reader named. Raises as ``audit`` or as ``lookup``.
+        content root. ``trust`` has the examiners whom the reader named. In an indexed answer ``about`` one model,
+        the authors on whom it does not rely have an allowance (J24). Raises as ``audit`` or as ``lookup``.
         """
         if not self.indexed:
             claims = self.auditor.claims(at)
@@ -187,7 +201,11 @@ class LogView(ExitStack):
         if at not in (None, report.size):
             fact = f"the index answers only for the log's present size, {report.size}"
             refuse("LOOKUP-01", fact, "leave out --at or --indexed")
-        return open_indexed_claims(self.lookup, files, trust), report
+        lookup = self.lookup
+        if about is not None:
+            lookup = lookup.limit_to(trust)
+            rely_on_works(lookup, [*about.digests, *files], about.author)
+        return open_indexed_claims(lookup, files, trust), report
 
     def search(self, search: Search | NameSearch, queries: Iterable[Query]) -> Report:
         """Show a search every entry or, if indexed, those that the queries find. Raises as ``read_claims``."""

@@ -9,13 +9,12 @@ Example::
 
 from __future__ import annotations
 
-import re
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from copy import copy
 from dataclasses import replace
-from functools import cached_property, lru_cache
+from functools import cached_property, partial
 from hashlib import sha256
 from heapq import merge
 from itertools import groupby
@@ -25,7 +24,7 @@ from typing import TYPE_CHECKING, TypeAlias
 
 from glasslog.bundle.builder import DatedBundles, make_publisher_bundle
 from glasslog.bundle.model_proof import TRANSITIONS_MAX
-from glasslog.crypto.tiles import TILE_WIDTH, tile_width
+from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.encoding import codec
 from glasslog.encoding.statement import ENVELOPE_TYPE
 from glasslog.ledger.entry import MEMBERSHIP_START, SEALED_START, STATEMENT_START
@@ -33,19 +32,18 @@ from glasslog.ledger.timestamps import format_timestamp
 from glasslog.light.epoch_transitions import EpochTransitionProof, read_ending
 from glasslog.light.trusted_state import TrustedLog
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.field_types import PUBLISHER
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.publishers.statements import ID_BYTES
 from glasslog.reconfiguration.epoch_history import EpochHistory
 from glasslog.search_index.search_keys import Role, list_words
 from glasslog_host.errors import OperatingError, as_operating, refuse
-from glasslog_host.node_address import UNIX_PREFIX
-from glasslog_host.shell_commands import format_command
 from glasslog_reader._entry_claims import make_claims
+from glasslog_reader._searching.allowance import REVOCATION_TYPES, Allowances, Purpose
 from glasslog_reader._searching.attested_index import AttestedIndex, IndexFiles, prefetch_start
-from glasslog_reader._searching.log_entry import ENTRIES_CACHED, Entry, is_publisher
+from glasslog_reader._searching.log_entry import Entry, is_publisher
 from glasslog_reader._searching.publisher_history import Progress, PublisherRecord, Publishers
-from glasslog_reader._searching.query import DIGEST_ROLES, SUBJECT_ROLES, Query, locate_types
+from glasslog_reader._searching.query import DIGEST_ROLES, SUBJECT_ROLES, Query, read_author
+from glasslog_reader._searching.raw_search import RawSearch
 from glasslog_reader._searching.verified_bundle_reader import ProvedLog
 from glasslog_reader._witnessing.witnessed_log import WitnessedLog
 from glasslog_reader.light._trust_root import follow_log
@@ -62,15 +60,7 @@ Types: TypeAlias = Iterable[type[Predicate] | str]
 
 UNINDEXED_MAX = 1 << 17  # entries of a remote log that are read where the index cannot be used
 BUNDLES_MAX = 4_096  # entry bundles that the index may name for one search of members' entries
-HISTORY_BUNDLES_MAX = 4_096  # entry bundles of a remote log that hold one publisher's credited envelopes
-_NARROWED_ABOVE = 16  # fewer entry bundles cost less to read than the index shards that could rule them out
-_TYPES_KEPT_MAX = 64  # of one entry bundle; an author could otherwise fill the memory with them
 _STREAMED_BUNDLES = 8
-# Every publisher ID and every label in a name, as canonical CBOR. Matches may overlap, so none can hide another.
-_PUBLISHER_TEXTS = (
-    re.compile(PUBLISHER.encode() + rb"(?=\x58\x20(.{32}))", re.DOTALL),
-    re.compile(rb"\x64name(?=(?:[\x60-\x77]|\x78.)([a-z0-9.-]+@))", re.DOTALL),
-)
 _ENVELOPES = frozenset([ENVELOPE_TYPE])
 _LOWER_CASE = str.maketrans(ascii_uppercase, ascii_lowercase)
 
@@ -80,7 +70,7 @@ class Lookup:
 
     Every result is complete for that checkpoint and proved against it, and each entry in it is signed by its author.
     Otherwise an ``OperatingError`` is raised.
-    The exception is a search across all publishers, which is limited and then adds a sentence to ``omitted`` (PB15).
+    The exceptions add a sentence to ``omitted``: a search across all publishers (PB15), and ``limit_to`` (J24).
 
     Attributes:
         size: The checkpoint's number of entries.
@@ -120,12 +110,66 @@ class Lookup:
         self._index = AttestedIndex(self._log, files, validators, UNINDEXED_MAX)
         self._log.may_close = self._index.may_close
         self._bundles = DatedBundles(self._log)
-        self._raw = _RawSearch(self._log, self._index, self.source.label, policy, is_remote=connections is not None)
+        unindexed_max = None if connections is None else UNINDEXED_MAX
+        self._raw = RawSearch(self._log, self._index, self.source.label, policy, unindexed_max=unindexed_max)
         self._publishers = Publishers(self._raw, lambda: self.genesis_hash)
         self._end: int | None = None
         self._added: Sequence[Entry] = ()
         self._tables: dict[Query, EntryTable | None] = {}
         self._expected = 0
+        self._allowances: Allowances | None = None
+
+    def limit_to(self, authors: Iterable[str], omitted: list[str] | None = None) -> Lookup:
+        """Return the lookup for one answer, in which all but these authors and the validators have an allowance.
+
+        Its notes go to ``omitted``, by default to this lookup's.
+        """
+        view = copy(self)
+        view.omitted = self.omitted if omitted is None else omitted
+        view._allowances = Allowances(self.epochs, view.omitted)  # noqa: SLF001  a copy of this object
+        view.rely_on(authors)
+        return view
+
+    def rely_on(self, authors: Iterable[str]) -> None:
+        """Make all further searches complete for these members or publishers, and for their sponsors."""
+        if self._allowances is not None:
+            for author in set(authors) - self._allowances.relied_on:
+                for each in (self.identify(author), *self._publishers.list_sponsors(author)):
+                    self._allowances.rely_on(each)
+
+    @property
+    def relied_on(self) -> list[str]:
+        """The members' names and publishers' IDs that ``limit_to`` and ``rely_on`` have exempted."""
+        return [] if self._allowances is None else sorted(self._allowances.relied_on)
+
+    def is_unlimited(self, entry: Entry) -> bool:
+        """Return whether an entry is read without being charged to an allowance."""
+        return self._allowances is None or self._allowances.is_unlimited(entry.author_key, entry.index)
+
+    def is_exhausted(self, author: str, purpose: Purpose) -> bool:
+        """Return whether an author's allowance may have cut the searches for a purpose short."""
+        return self._allowances is not None and author in self._allowances.exhausted[purpose]
+
+    def select_settled(self, entries: Sequence[Entry]) -> list[Entry]:
+        """Return these entries, except those whose withdrawal an allowance may hide. Errors as ``find``."""
+        if (allowances := self._allowances) is None:
+            return list(entries)
+        limited = (each for each in entries if each.type not in REVOCATION_TYPES and not self.is_unlimited(each))
+        unsettled = {each.index: each for each in limited if each.index not in allowances.settled}
+        self.find_withdrawals(unsettled.values())
+        exhausted = allowances.exhausted[Purpose.REVOCATIONS]
+        allowances.settled.update(index for index, each in unsettled.items() if each.author_key not in exhausted)
+        return [each for each in entries if each.index not in unsettled or each.index in allowances.settled]
+
+    def read_earliest(self, query: Query, end: int) -> Iterator[Entry]:
+        """Yield members' own matches below a log index one by one, without an allowance. Errors as ``find``."""
+        end = end if self._end is None else min(end, self._end)
+        for number in sorted(at for at in set[int]().union(*self.plan(query)) if at * TILE_WIDTH < end):
+            found = self._raw.select(query, [number], lambda index, _: index < end)
+            yield from (entry for entry in found if entry.type != ENVELOPE_TYPE)
+
+    def _admit(self, query: Query, author: str, index: int, leaf: bytes) -> bool:
+        return self._allowances is None or self._allowances.admit(Purpose.of(query), author, index, leaf)
 
     def expect_searches(self, count: int) -> None:
         """Prepare for searches about so many models: read an author's or a type's entries once, if that costs less."""
@@ -143,12 +187,15 @@ class Lookup:
 
             self._tables[wide] = None
             whole = self.view()
-            whole.expect_searches(0)
+            whole._expected, whole._allowances = 0, None  # noqa: SLF001  a copy, whose table serves every answer
             with suppress(OperatingError):  # the narrow search may still succeed, or else reports the error
                 named, _ = whole.plan(wide)
                 if len(named) <= self._expected:
                     self._tables[wide] = EntryTable(whole.stream(wide), self._raw.parse)
-        return None if (table := self._tables[wide]) is None else self._adjust(table.select(query), query)
+        if (table := self._tables[wide]) is None:
+            return None
+        admitted = [each for each in table.select(query) if self._admit(query, each.author_key, each.index, each.leaf)]
+        return self._adjust(admitted, query)
 
     def view(self, *, end: int | None = None, adding: Sequence[Entry] = ()) -> Lookup:
         """Return a lookup whose searches stop before log index ``end``, or also find entries proved elsewhere."""
@@ -255,8 +302,8 @@ class Lookup:
         """Return the attestations that make up the lineage of a content root, in log order (J16).
 
         The part by ``author``, by default the first member to attest the root or else the first publisher, is
-        complete. Other members' attestations, and other publishers' whose envelopes are cited, are included up to a
-        limit; ``omitted`` says if it was reached. Without ``segments``, a run comes with only those segments
+        complete, and so is that of the authors whom it cites. Other authors have an allowance, and
+        ``omitted`` says if it was reached. Without ``segments``, a run comes with only those segments
         that attest a model of the lineage, so that its length costs nothing. Errors as ``find``.
         """
         from glasslog_reader._searching.related_attestations import find_lineage  # imports the custody rules
@@ -299,8 +346,8 @@ class Lookup:
             yield from self.read(query, bundles[start : start + _STREAMED_BUNDLES])
 
     def _limit(self, named: set[int], unindexed: set[int]) -> set[int]:
-        """Return the entry bundles of a plan, unless the index lists too many."""
-        if len(named) > BUNDLES_MAX:
+        """Return the entry bundles of a plan, unless the index lists too many and no allowance limits them."""
+        if len(named) > BUNDLES_MAX and self._allowances is None:
             fact = f"the search matches {len(named):,} entry bundles of {self.origin}, more than {BUNDLES_MAX:,}"
             refuse("LOOKUP-03", fact)
         return named | unindexed
@@ -382,13 +429,13 @@ class Lookup:
     def plan(self, query: Query) -> tuple[set[int], set[int]]:
         """Return the entry bundles that the search index lists for ``read``, and those that are not indexed.
 
-        Callers charge the listed bundles to a budget. A publisher's are therefore read here, and only those with a
-        match are returned: otherwise a third party could spend that budget by mentioning the publisher's ID.
+        Callers limit the listed bundles. A publisher's are therefore read here, and only those with a match are
+        returned: otherwise a third party could reach that limit by mentioning the publisher's ID.
         """
         if (publisher := self._publishers.resolve(query.author)) is not None:
             named, unindexed = self._publishers.plan(query, publisher)
             try:
-                matches = self._publishers.read(query, publisher, named)
+                matches = self._publishers.read(query, publisher, named, partial(self._admit, query, publisher.hex()))
             except OperatingError as error:
                 if error.code != "LOOKUP-03":
                     raise
@@ -401,8 +448,13 @@ class Lookup:
     def read(self, query: Query, bundles: Iterable[int]) -> list[Entry]:
         """Return the matches in these entry bundles: those of the query's publisher, or else members' own."""
         if (publisher := self._publishers.resolve(query.author)) is not None:
-            return self._adjust(self._publishers.read(query, publisher, bundles), query)
-        return self._adjust([entry for entry in self._raw.select(query, bundles) if entry.type != ENVELOPE_TYPE], query)
+            admit = partial(self._admit, query, publisher.hex())
+            return self._adjust(self._publishers.read(query, publisher, bundles, admit), query)
+        if self._allowances is None:
+            found = self._raw.select(query, bundles)
+        else:
+            found = self._raw.select_within(self._allowances, query, bundles)
+        return self._adjust([entry for entry in found if entry.type != ENVELOPE_TYPE], query)
 
     def bundle(self, index: int, *, as_logged: bool = False) -> bytes:
         """Return the dated proof bundle of an entry, under this lookup's checkpoint.
@@ -438,11 +490,18 @@ class Lookup:
 
     def sample_publishers(self, query: Query, outer: Query | None = None) -> tuple[list[Entry], bool]:
         """Return the earliest matches among all envelopes or those that match ``outer``, and whether they are all."""
-        found, is_complete = self._publishers.sample(query, outer or query.for_envelopes())
+        rejected: list[int] = []
+
+        def admit(index: int, leaf: bytes) -> bool:  # only the sponsor is known before an envelope is decoded
+            if not (is_admitted := self._admit(query, f"publishers of {read_author(leaf)}", index, leaf)):
+                rejected.append(index)
+            return is_admitted
+
+        found, is_complete = self._publishers.sample(query, outer or query.for_envelopes(), admit)
         about = f" for {min(query.digests).hex()[:16]}" if len(query.digests) == 1 else ""
         sentence = f"the search{about} reached its limit on publishers' entries; some may be left out"
         self.note_omitted([] if is_complete else [sentence])
-        return found, is_complete
+        return found, is_complete and not rejected
 
     def find_height_end(self, index: int) -> int | None:
         """Return the log index of the leaf that ends an entry's height; None if there is none. Errors as ``find``."""
@@ -452,81 +511,6 @@ class Lookup:
         """Return the time of the height that contains an entry, in milliseconds since 1970."""
         with as_operating():
             return read_ending(self._log.ending_of(index)).time
-
-
-class _RawSearch:
-    """Searches that see an envelope as the index does: as its sponsor's entry."""
-
-    def __init__(
-        self, log: ProvedLog, index: AttestedIndex, label: str, policy: Path | None, *, is_remote: bool
-    ) -> None:
-        self._log, self._index, self._label, self._policy, self._is_remote = log, index, label, policy, is_remote
-        self.parse = lru_cache(ENTRIES_CACHED)(Entry.parse)  # one verdict finds the same entries many times
-        self._types: dict[int, dict[bytes, bytearray]] = {}  # by entry bundle, so that searches skip most leaves
-        self.limit: tuple[int, str] | None = None  # the unindexed entries that a search may read, and the next step
-        if is_remote:
-            step = "use a node or mirror that serves an index (a node needs explorer.index = true), or "
-            self.limit = UNINDEXED_MAX, step + self._suggest_copy()
-        self._signed: set[int] = set()  # the log indices whose signatures are verified
-        self._scanned: set[int] = set()
-        self._places: dict[bytes, list[int]] = defaultdict(list)  # the scanned bundles with each ID and label
-
-    def plan(self, query: Query, authors: Collection[str] | None = None) -> tuple[set[int], set[int]]:
-        """Return the entry bundles that the search index lists for a query, and those that are not indexed.
-
-        Of many listed bundles, those are left out that have no entry of the query's types by one of ``authors``.
-        """
-        (named, unindexed), size = self._index.search(query), self._log.checkpoint.size
-        count = sum(tile_width(size, 0, number) for number in unindexed)
-        if self.limit is not None and count > self.limit[0]:
-            causes = "; ".join(list(dict.fromkeys(self._index.problems))[:3])
-            fact = f"{count:,} of the {size:,} items at {self._label} have no usable search index"
-            refuse("LOOKUP-01", f"{fact} ({causes or 'the index is behind the log'})", self.limit[1])
-        if authors is not None and len(named) > _NARROWED_ABOVE:
-            by_authors = set[int]()
-            for author in authors:
-                by_authors.update(*self._index.search(Query(types=query.types, author=author)))
-            named &= by_authors
-        return named, unindexed
-
-    def select(self, query: Query, bundles: Iterable[int]) -> Iterator[Entry]:
-        possible = (at for at in bundles if at not in self._types or query.list_positions(self._types[at]))
-        for number, leaves in self._log.read_bundles(sorted(possible), query.may_match):
-            if len(types := self._types.get(number) or locate_types(leaves)) <= _TYPES_KEPT_MAX:
-                self._types[number] = types
-            candidates = ((number * TILE_WIDTH + at, leaves[at]) for at in query.list_positions(types))
-            for entry in query.select(candidates, self.parse):
-                if entry.index not in self._signed:
-                    self._log.read_signed(entry.index)
-                    self._signed.add(entry.index)
-                yield entry
-
-    def find(
-        self, query: Query, within: range | None = None, authors: Collection[str] | None = None
-    ) -> Iterator[Entry]:
-        planned = self.plan(query, authors)
-        named, unindexed = ({at for at in found if within is None or at in within} for found in planned)
-        return self.select(query, named | (self._scan(unindexed, query.text) if query.text else unindexed))
-
-    def check_history(self, bundles: int) -> None:
-        if bundles > HISTORY_BUNDLES_MAX and self._is_remote:
-            fact = f"a publisher's own attestations fill more than {HISTORY_BUNDLES_MAX:,} entry bundles"
-            refuse("LOOKUP-03", fact, self._suggest_copy())
-
-    def _scan(self, bundles: set[int], text: bytes) -> set[int]:
-        """Return the entry bundles that have a publisher's ID or label. Each is scanned once for all publishers."""
-        for number, leaves in self._log.read_bundles(sorted(bundles - self._scanned)):
-            data = b"".join(leaves)
-            for found in {each for pattern in _PUBLISHER_TEXTS for each in pattern.findall(data)}:
-                self._places[found].append(number)
-            self._scanned.add(number)
-        return bundles.intersection(self._places.get(text, ()))
-
-    def _suggest_copy(self) -> str:
-        if self._label.startswith(UNIX_PREFIX):
-            return "give the node's data folder as the log"
-        copy = format_command("log", "mirror", "sync", self._label, "log-copy", site=True, policy=self._policy)
-        return f"download the log with `{copy}` and give log-copy as the log"
 
 
 def query_name(name: str, types: frozenset[str], author: str | None) -> Query:

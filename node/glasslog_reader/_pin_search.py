@@ -6,7 +6,6 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from glasslog.claims.index.typed_attestation import digest_of
 from glasslog.claims.lineage.pinned_sources import digest_base
-from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import GIT_COMMIT, STATEMENT, TENSORS, Resource
@@ -20,7 +19,6 @@ from glasslog_reader._searching.query import SUBJECT_ROLES, Query
 from glasslog_reader._weights_search import complete_works
 
 SOURCES_MAX = 1_024  # repositories that model cards lead to from one model
-MEMBERS_BUNDLES_MAX = 256  # entry bundles that are read for the pins of members whom the reader did not name
 
 
 def find_pins_of_source(lookup: Lookup, source: str, author: str) -> list[Entry]:
@@ -35,14 +33,11 @@ def complete_pins(lookup: Lookup, entries: Iterable[Entry]) -> list[Entry]:
 
 def find_by_members(
     lookup: Lookup, digests: Iterable[bytes], types: Iterable[type[Predicate]], roles: frozenset[Role] = SUBJECT_ROLES
-) -> list[Entry] | None:
-    """Return all members' attestations with these digests in these roles; None if there are too many to read."""
+) -> list[Entry]:
+    """Return all members' attestations with these digests in these roles, as far as the lookup admits them."""
     uris = frozenset(kind.type_uri() for kind in types)
     query = Query(frozenset(digests), roles, types=uris, members_only=True)
-    if not query.digests:
-        return []
-    is_large = lookup.size > MEMBERS_BUNDLES_MAX * TILE_WIDTH
-    return None if is_large and len(lookup.plan(query)[0]) > MEMBERS_BUNDLES_MAX else lookup.search(query)
+    return lookup.search(query) if query.digests else []
 
 
 def find_pinned_sources(lookup: Lookup, entries: Sequence[Entry], pinners: Collection[str]) -> tuple[list[Entry], bool]:

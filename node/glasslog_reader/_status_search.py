@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.compromised_keys import find_signing_key
@@ -11,7 +11,6 @@ from glasslog.claims.index.file_listing import NO_DOWNLOAD, LocalFiles
 from glasslog.claims.index.typed_attestation import digest_of, list_mentions
 from glasslog.claims.index.weights_identity import Weights
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.examiner_results import GradedFinding, Replay
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.predicates.model import Model
 from glasslog.predicates.network_members import CompromiseNotice
@@ -20,13 +19,14 @@ from glasslog.predicates.publishers import Admission
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog_host.errors import OperatingError
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._pin_search import complete_pins, find_by_members, find_pinned_sources
+from glasslog_reader._searching.allowance import RESULT_TYPES
 from glasslog_reader._searching.log_entry import Entry, is_publisher, select
 from glasslog_reader._searching.query import DIGEST_ROLES, Query
 from glasslog_reader._searching.related_attestations import find_origins
+from glasslog_reader._searching.relied_authors import rely_on_lineage
 from glasslog_reader._weights_search import (
     KINDS,
     complete_weights,
@@ -40,7 +40,6 @@ from glasslog_reader._weights_search import (
 _WORKS = (Model, Release, Dataset, TrainingRun, Pin)
 _WEIGHTS_AND_DATA = (Model, Release, Dataset, Pin)
 _SOURCES = ("base_model", "parent", "datasets", "generated_by", "derived_from")
-_TESTS = frozenset([*Replay.type_uris(), *GradedFinding.type_uris()])
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +49,7 @@ class StatusEvidence:
     Attributes:
         claims: All that was found.
         lineage: The entries of the releases' lineage, in log order.
-        is_complete: False if a search limit hid a cited source or a test result. Refusals never depend on those.
+        is_complete: False if a search limit hid a cited source. Refusals never depend on that.
     """
 
     claims: Claims
@@ -82,6 +81,7 @@ def search_status(
     Raises:
         OperatingError: as ``Lookup.find``.
     """
+    lookup = lookup.limit_to([author, *accepted, *trust])
     found, origins, is_complete = _find_lineage(lookup, works, author, accepted, local, segments=segments)
     found += find_versions(lookup, _list_names(works), author)
     return _conclude(lookup, found, works, [author, *trust], origins, is_complete=is_complete)
@@ -96,7 +96,7 @@ def _find_lineage(
     lineage = [*works, *origins.entries]
     pins, has_all_pins = find_pinned_sources(lookup, lineage, [author, *accepted])
     sources = _list_source_digests(lineage) - {digest for work in works for digest in work.content_digests}
-    found = [*lineage, *pins, *complete_pins(lookup, find_by_members(lookup, sources, [Pin]) or ())]
+    found = [*lineage, *pins, *complete_pins(lookup, find_by_members(lookup, sources, [Pin]))]
     found += _find_accepted(lookup, sources, [each for each in accepted if each != author])
     found += complete_works(lookup, [entry for entry, _ in select(lineage, Model)])
     weights = [*list_weights([*lineage, *pins]), Weights(frozenset(sources)), Weights.of_download(local)]
@@ -121,6 +121,8 @@ def search_pin_status(
         OperatingError: as ``Lookup.find``.
     """
     authors = list(dict.fromkeys([author, *accepted]))
+    lookup = lookup.limit_to([*authors, *releasers, *trust])
+    rely_on_lineage(lookup, pins)
     commits = {bytes.fromhex(pin.commit) for _, pin in select(pins, Pin) if pin.commit is not None}
     same_weights = [entry for entry, _ in select(find_same_weights(lookup, list_weights(pins), author), Pin)]
     bases, has_all_bases = find_pinned_sources(lookup, [*pins, *same_weights], authors)
@@ -128,10 +130,10 @@ def search_pin_status(
     observations = find_by_members(lookup, commits, [Pin])
     # Other members' attestations of the same weights give notes, which may be left out.
     subjects, anywhere = split_keys(list_weights(pins))
-    of_members = [*(find_by_members(lookup, subjects, KINDS) or ())]
-    of_members += find_by_members(lookup, anywhere, KINDS, DIGEST_ROLES) or ()
-    found = [*pins, *(observations or ())]
-    unsearched = [each for each in authors if is_publisher(each) or observations is None]
+    of_members = find_by_members(lookup, subjects, KINDS)
+    of_members += find_by_members(lookup, anywhere, KINDS, DIGEST_ROLES)
+    found = [*pins, *observations]
+    unsearched = [each for each in authors if is_publisher(each)]
     found += [*complete_pins(lookup, found), *bases, *_find_accepted(lookup, commits, unsearched)]
     found += complete_weights(lookup, of_members)
     found += _find_weights(lookup, [*list_weights([*pins, *bases]), Weights.of_download(local)], authors)
@@ -142,9 +144,7 @@ def search_pin_status(
             found += sources
             has_all_bases &= is_complete
     found += _find_unreadable(lookup, found, [Weights.of_download(local)], authors)
-    return _conclude(
-        lookup, found, pins, [author, *trust], pins, is_complete=has_all_bases and observations is not None
-    )
+    return _conclude(lookup, found, pins, [author, *trust], pins, is_complete=has_all_bases)
 
 
 def _select_released(entries: Iterable[Entry], author_key: str, weights: Sequence[Weights]) -> list[Entry]:
@@ -202,9 +202,8 @@ def _conclude(
     is_complete: bool,
 ) -> StatusEvidence:
     """Add what others say about the attestations that were found, and about their signers."""
-    tests, has_all_tests = _find_tests(lookup, found, examiners)
-    found += tests
-    found += _find_successors(lookup, found)
+    found += _find_tests(lookup, found, examiners)
+    found = lookup.select_settled([*found, *_find_successors(lookup, found)])
 
     signed = [entry for entry in found if isinstance(entry.predicate, _WORKS) and entry.index < lookup.size]
     records = _find_publisher_records(lookup, [*signed, *works])
@@ -215,7 +214,7 @@ def _conclude(
     times = {entry.index: lookup.time_of(entry.index) for entry in signed} if notices else {}
     claims = make_claims([*found, *records, *notices], times, lookup.genesis_hash)
     claims.epoch_history = lookup.epochs
-    return StatusEvidence(claims, lineage, is_complete and has_all_tests)
+    return StatusEvidence(claims, lineage, is_complete)
 
 
 def _list_names(works: Iterable[Entry]) -> set[str]:
@@ -231,21 +230,16 @@ def find_versions(lookup: Lookup, names: Iterable[str], author: str) -> list[Ent
     return complete_weights(lookup, models)
 
 
-def _find_tests(lookup: Lookup, entries: Sequence[Entry], examiners: Collection[str]) -> tuple[list[Entry], bool]:
-    """Return members' and these examiners' tests of these works with their withdrawals, and whether those are all."""
+def _find_tests(lookup: Lookup, entries: Sequence[Entry], examiners: Collection[str]) -> list[Entry]:
+    """Return members' and these examiners' tests of these works, with their withdrawals."""
     works = [entry for entry in entries if isinstance(entry.predicate, _WORKS)]
     digests = frozenset(digest for work in works for digest in work.content_digests)
     if not digests:
-        return [], True
-    try:
-        tests = lookup.search(Query(digests, types=_TESTS, members_only=True))
-        for publisher in filter(is_publisher, examiners):
-            tests += lookup.search(Query(digests, types=_TESTS, author=publisher))
-        return [*tests, *lookup.find_withdrawals(tests)], True
-    except OperatingError as error:
-        if error.code != "LOOKUP-03":
-            raise
-        return [], False  # a member who floods the log with tests causes a warning, but cannot block the verdict
+        return []
+    tests = lookup.search(Query(digests, types=RESULT_TYPES, members_only=True))
+    for publisher in filter(is_publisher, examiners):
+        tests += lookup.search(Query(digests, types=RESULT_TYPES, author=publisher))
+    return [*tests, *lookup.find_withdrawals(tests)]
 
 
 def _find_successors(lookup: Lookup, entries: Sequence[Entry]) -> list[Entry]:
@@ -269,18 +263,4 @@ def _find_compromise_notices(lookup: Lookup, entries: Sequence[Entry]) -> list[E
     """Return all members' notices about the keys with which members signed these entries."""
     signed = [entry for entry in entries if entry.credit is None]
     keys = frozenset(filter(None, (find_signing_key(lookup.epochs, entry.author, entry.index) for entry in signed)))
-    return find_key_notices(lookup, keys, {entry.author for entry in signed})
-
-
-def find_key_notices(lookup: Lookup, keys: frozenset[bytes], owners: Collection[str]) -> list[Entry]:
-    """Return the compromise notices about keys with these SHA-256 digests, at least those of owners and validators."""
-    query = Query(keys, types=frozenset([CompromiseNotice.type_uri()]), members_only=True)
-    try:
-        return lookup.search(query) if keys else []
-    except OperatingError as error:
-        if error.code != "LOOKUP-03":
-            raise
-    # Somebody has flooded the log with notices. Only the signers' and the validators' can count, so search for those.
-    validators = {validator.name for epoch in lookup.epochs for validator in epoch.members.validators}
-    authors = sorted(validators.union(owners))
-    return [notice for author in authors for notice in lookup.search(replace(query, author=author))]
+    return find_by_members(lookup, keys, [CompromiseNotice], DIGEST_ROLES)

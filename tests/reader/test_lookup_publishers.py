@@ -20,7 +20,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_reader import _lookup as lookup_module
 from glasslog_reader._log_view import open_lookup
 from glasslog_reader._lookup import Progress
-from glasslog_reader._searching import publisher_history, related_attestations
+from glasslog_reader._searching import allowance, publisher_history, raw_search
 from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._searching.query import Query
 from glasslog_reader._status_search import search_status
@@ -164,14 +164,14 @@ def test_one_publisher_costs_only_its_own_entry_bundles(story):
 
 
 def test_a_long_history_needs_a_copy_and_fails_no_lookup_of_a_member_who_does_not_cite_it(story, lookup, monkeypatch):
-    monkeypatch.setattr(lookup_module, "HISTORY_BUNDLES_MAX", 0)
+    monkeypatch.setattr(raw_search, "HISTORY_BUNDLES_MAX", 0)
     assert indices(lookup.find([ROOT], types=[Model], author=MOVED)) == [story.needle]
     with serve_folder(story.site) as served, open_lookup(served.url, story.policy) as remote:
         with pytest.raises(OperatingError, match=r"LOOKUP-03.*log mirror sync"):
             remote.find([ROOT], author=MOVED)
         assert indices(remote.lineage(ROOT, LAB)) == [story.restated]
         assert indices(remote.lineage(root("tuned"), OTHER_LAB)) == [story.restated, story.tuned]
-        assert remote.omitted == [f"{LAB} has too many related attestations; some are left out"]
+        assert remote.omitted == [f"the log has too many related attestations by {LAB}; some are left out"]
 
 
 @pytest.fixture(scope="module")
@@ -197,10 +197,10 @@ def mentioned(tmp_path_factory):
 
 @pytest.mark.parametrize("is_remote", [True, False], ids=["remote", "local copy"])
 def test_attack_entries_that_mention_a_publisher_spend_none_of_its_limits(mentioned, monkeypatch, is_remote):
-    for limit in ("BUNDLES_MAX", "HISTORY_BUNDLES_MAX", "_NARROWED_ABOVE"):
-        monkeypatch.setattr(lookup_module, limit, 2)
-    monkeypatch.setattr(related_attestations, "OTHERS_BUNDLES_MAX", 4)
-    monkeypatch.setattr(related_attestations, "CITED_FACTOR", 1)
+    monkeypatch.setattr(lookup_module, "BUNDLES_MAX", 2)
+    for limit in ("HISTORY_BUNDLES_MAX", "_NARROWED_ABOVE"):
+        monkeypatch.setattr(raw_search, limit, 2)
+    monkeypatch.setattr(allowance, "ENTRIES_MAX", 1)
     acme, own = mentioned.acme, [mentioned.needle, mentioned.withdrawn]
     with (
         serve_folder(mentioned.site) as served,
@@ -218,7 +218,7 @@ def test_attack_entries_that_mention_a_publisher_spend_none_of_its_limits(mentio
 
 
 def test_a_publishers_own_client_reads_only_new_envelopes_and_has_no_limit(mentioned, monkeypatch):
-    monkeypatch.setattr(lookup_module, "HISTORY_BUNDLES_MAX", 0)
+    monkeypatch.setattr(raw_search, "HISTORY_BUNDLES_MAX", 0)
     acme, key = mentioned.acme, mentioned.acme.key().public
     later = Progress(mentioned.needle + 1, {key: 1})
     with (

@@ -2,7 +2,6 @@
 
 import pytest
 
-from api.test_verify_publishers import make_replay, plan
 from explorer.indexed_logs import bundles_of, export, grow, vouch
 from glasslog.ledger.entry import number_entry
 from glasslog.predicates.base import statement_id
@@ -15,7 +14,7 @@ from glasslog_reader._log_view import open_lookup
 from glasslog_reader._searching.query import Query
 from support.audit_ledger import LAB, OTHER_LAB, World, make_keys, make_statement
 from support.command_line import run_cli
-from support.published_models import train
+from support.flooded_logs import Victim
 from support.publisher_log import PublisherLog
 from support.publishers import FakePublisher
 
@@ -33,27 +32,30 @@ def add_unsigned(world, author, statement):
 def trained(tmp_path_factory):
     with pytest.MonkeyPatch.context() as patch:
         patch.chdir(top := tmp_path_factory.mktemp("trained"))
-        folder = top / train("trained")
-        return folder, plan(folder, run=None)
+        return Victim(top)
 
 
-def write_log(statements, unsigned, folder):
+def write_log(trained, unsigned, folder):
     """Log a release and another member's exact replay. The attestations of one type are not signed."""
     log = PublisherLog()
-    (run,) = (each for each in statements if "training-run" in each["predicateType"])
-    for author, statement in [*((LAB, each) for each in statements), (OTHER_LAB, make_replay(run))]:
+
+    def add(author, statement):
         if f":{unsigned}:" in statement["predicateType"]:
             add_unsigned(log.world, author, statement)
         else:
             log.add(author, statement)
+
+    for statement in trained.statements:
+        add(LAB, statement)
+    add(OTHER_LAB, trained.replay(log))
     site, policy = log.write(folder)
     return "--log", site, "--policy", policy
 
 
 @pytest.mark.parametrize("unsigned", [None, "replay", "training-run", "training-segment", "model", "release"])
 def test_commands_that_do_not_audit_refuse_an_unsigned_entry(unsigned, trained, tmp_path):
-    model, statements = trained
-    options = write_log(statements, unsigned, tmp_path)
+    model = trained.folder
+    options = write_log(trained, unsigned, tmp_path)
     verify = ("verify", model, "--publisher", LAB, "--require", "replay")
     for command in (verify, ("model", "assess", model, "--indexed"), ("log", "list")):
         outcome = run_cli(*command, *options, "--json")
@@ -64,8 +66,8 @@ def test_commands_that_do_not_audit_refuse_an_unsigned_entry(unsigned, trained, 
 
 @pytest.mark.parametrize("command", ["model assess", "model lineage", "log search"])
 def test_commands_that_audit_fail_on_an_unsigned_entry(command, trained, tmp_path):
-    model, statements = trained
-    assert run_cli(*command.split(), model, *write_log(statements, "replay", tmp_path)).returncode == 1
+    model = trained.folder
+    assert run_cli(*command.split(), model, *write_log(trained, "replay", tmp_path)).returncode == 1
 
 
 @pytest.mark.parametrize(
@@ -88,7 +90,7 @@ def test_every_way_to_an_entry_verifies_it(read, tmp_path):
 
 
 def test_an_admission_that_the_sponsor_did_not_sign_credits_nothing(trained, tmp_path):
-    log, release = PublisherLog(), trained[1][-1]
+    log, release = PublisherLog(), trained.statements[-1]
     acme = FakePublisher(f"acme@{LAB}", log.genesis_hash)
     log.add(LAB, acme.key_set())
     add_unsigned(log.world, LAB, acme.admission())

@@ -20,7 +20,14 @@ from urllib.parse import quote, urljoin, urlsplit
 from weakref import WeakSet
 
 from glasslog_host.http.http_connection import Connection, Request
-from glasslog_host.http.http_messages import REDIRECTS, TEMPORARY, BrokenOffError, HttpResponse, NoResponseError
+from glasslog_host.http.http_messages import (
+    REDIRECTS,
+    TEMPORARY,
+    BrokenOffError,
+    Condense,
+    HttpResponse,
+    NoResponseError,
+)
 from glasslog_host.http.http_routes import Route, encode_login, find_route, load_authorities
 from glasslog_host.node_address import UNIX_PREFIX
 
@@ -94,6 +101,7 @@ class ConnectionPool:
         body: bytes | None = None,
         ends: float | None = None,
         tries: int = TRIES,
+        condense: Condense | None = None,
     ) -> HttpResponse:
         """Send a request as ``send`` does, and retry broken connections and temporary statuses.
 
@@ -107,7 +115,7 @@ class ConnectionPool:
             pause = PAUSE_SECONDS * 2 ** (attempt - 1) * random.uniform(0.75, 1.25)  # noqa: S311 - no secret
             answer: HttpResponse | NoResponseError
             try:
-                answer = self.send(path, size_max=size_max, headers=headers, body=body, ends=ends)
+                answer = self.send(path, size_max=size_max, headers=headers, body=body, ends=ends, condense=condense)
             except BrokenOffError as error:
                 answer = error
             else:
@@ -131,6 +139,7 @@ class ConnectionPool:
         body: bytes | None = None,
         ends: float | None = None,
         silence: float | None = None,
+        condense: Condense | None = None,
     ) -> HttpResponse:
         """Send a GET, or a POST of ``body``, once, and return the response with any status.
 
@@ -141,6 +150,7 @@ class ConnectionPool:
             body: What to post.
             ends: A deadline on the monotonic clock.
             silence: The longest wait for a single byte, in seconds.
+            condense: Replaces the body of a response with status 200, to which ``size_max`` then does not apply.
 
         Raises:
             NoResponseError: no complete response arrived in time.
@@ -149,7 +159,7 @@ class ConnectionPool:
         sent = self._usual_headers | {name.lower(): value for name, value in headers.items()} | self._login
         silence = SILENCE_SECONDS if silence is None else silence
         ends = time.monotonic() + silence + ANSWER_SECONDS if ends is None else ends
-        request = Request(body, sent, size_max, ends, silence, self._is_secret or "authorization" in sent)
+        request = Request(body, sent, size_max, ends, silence, self._is_secret or "authorization" in sent, condense)
         route = None
         try:
             for _ in range(_REDIRECTS_MAX + 1):

@@ -15,7 +15,7 @@ from email.utils import parsedate_to_datetime
 from typing import TYPE_CHECKING, NamedTuple, cast
 
 from glasslog_host.http.admin_socket import shorten_socket_path
-from glasslog_host.http.http_messages import REDIRECTS, HttpResponse
+from glasslog_host.http.http_messages import REDIRECTS, Condense, HttpResponse
 from glasslog_host.http.http_routes import Route
 from glasslog_host.node_address import UNIX_PREFIX
 
@@ -34,6 +34,7 @@ class Request(NamedTuple):
         ends: The deadline, on the monotonic clock.
         silence: The longest wait for a single byte, in seconds.
         is_secret: Whether the address or the headers contain credentials.
+        condense: Reads the body of a response with status 200, without a size limit.
     """
 
     body: bytes | None
@@ -42,6 +43,7 @@ class Request(NamedTuple):
     ends: float
     silence: float
     is_secret: bool
+    condense: Condense | None = None
 
 
 class _Limits:
@@ -156,7 +158,7 @@ class Connection(http.client.HTTPConnection):
                 self._limits.watch(self.sock)
             self._send(target, request)
             with self.getresponse() as response:
-                answer = _read(response, url, request.size_max, self.route.proxy)
+                answer = _read(response, url, request, self.route.proxy)
                 self._limits.find_timeout()  # an abort may have truncated the body
                 self.is_reusable = response.isclosed() and not response.will_close
             return answer
@@ -179,22 +181,40 @@ class Connection(http.client.HTTPConnection):
             yield body[start : start + _PART_BYTES]
 
 
-def _read(response: http.client.HTTPResponse, url: str, size_max: int, proxy: str | None) -> HttpResponse:
+def _read(response: http.client.HTTPResponse, url: str, request: Request, proxy: str | None) -> HttpResponse:
     headers, announced = {name.lower(): value for name, value in response.getheaders()}, response.length
     if response.status in REDIRECTS:
         if announced is not None and announced <= _PART_BYTES:  # another body may be endless
             response.read()
         return HttpResponse(url, response.status, b"", None, proxy, 0, headers)
+    encoding = headers.get("content-encoding", "")
+    condense = request.condense if response.status == http.client.OK else None
     try:
-        body = read_encoded(response, headers.get("content-encoding", ""), size_max)
+        if condense is None:
+            body = read_encoded(response, encoding, request.size_max)
+        else:
+            body = condense(_read_parts(response, encoding))
     except ValueError:
         _require_whole(response)  # report truncation rather than corruption
         raise
-    if len(body) <= size_max:
+    if condense is None and len(body) <= request.size_max:
         _require_whole(response)
     head = len(f"HTTP/1.1 200 {response.reason}\r\n\r\n") + sum(len(f"{k}: {v}\r\n") for k, v in headers.items())
     received = head + (len(body) if announced is None else announced)
     return HttpResponse(url, response.status, body, read_retry_after(headers), proxy, received, headers)
+
+
+def _read_parts(response: http.client.HTTPResponse, encoding: str) -> Iterator[bytes]:
+    """Yield a body in parts, decompressed if its Content-Encoding is gzip. Raises ValueError if that is damaged."""
+    from gzip import GzipFile  # few commands stream a response
+
+    body = GzipFile(fileobj=response, mode="rb") if encoding.strip().lower() in ("gzip", "x-gzip") else response
+    try:
+        while part := body.read(_PART_BYTES):
+            yield part
+    except (EOFError, zlib.error) as error:
+        raise ValueError(f"the response's gzip stream is damaged: {error}") from error
+    _require_whole(response)
 
 
 def _require_whole(response: http.client.HTTPResponse) -> None:

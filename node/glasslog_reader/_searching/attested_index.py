@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from hashlib import sha256
 from typing import TypeAlias
 
@@ -31,23 +31,27 @@ from glasslog.search_index.shard_and_list_parser import (
     SHARD_BYTES_MAX,
     Shard,
     agree_on_ranges,
+    condense_shard,
     parse_list,
     shard_number,
+    verify_condensed,
     verify_shard,
 )
 from glasslog.search_index.shards import LARGE, SMALL, Range
 from glasslog.trust.policy import Bft
 from glasslog_host.errors import refuse
-from glasslog_reader._searching.query import Query
+from glasslog_reader._searching.query import Query, read_author
 from glasslog_reader._searching.verified_bundle_reader import ProvedLog
 
 ReadFile: TypeAlias = Callable[[str, int], bytes | None]
 """A function from a path and a size limit to the file's bytes, or None if there is no such file."""
+StreamFile: TypeAlias = Callable[[str, Callable[[Iterable[bytes]], bytes]], bytes]
+"""A function that passes the parts of the file at a path to another function, and returns its result."""
 
 _ENVELOPE_TAG = make_key(Role.TYPE, ENVELOPE_TYPE.encode())[:TYPE_BYTES]
 _WORDS_MAX = 4
 _SHARDS_AHEAD = 32
-_SHARDS_PER_BUNDLE = 16  # an entry bundle is at least as large as this many ordinary shards
+SHARDS_PER_BUNDLE = 16  # an entry bundle is at least as large as this many ordinary shards
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +61,7 @@ class IndexFiles:
     label: str
     head: IndexHead | None
     read: ReadFile
+    stream: StreamFile
     prefetch: Callable[[Iterable[tuple[str, int]]], None]
 
 
@@ -106,6 +111,7 @@ class AttestedIndex:
         self._unindexed_max = unindexed_max
         self._lists: dict[int, bytes | None] = {}
         self._shards: dict[str, Shard | None] = {}
+        self._streamed: dict[str, dict[bytes, Shard]] = {}  # of each oversized shard, the rows of the keys so far
 
     @cached_property
     def ranges(self) -> dict[Range, RangeSummary]:
@@ -149,16 +155,17 @@ class AttestedIndex:
     def _add_attesters(self, names: Iterable[str]) -> None:
         self.attesters = sorted({*self.attesters, *names})
 
-    def search(self, query: Query) -> tuple[set[int], set[int]]:
+    def search(self, query: Query, within: set[int] | None = None) -> tuple[set[int], set[int]]:
         """Return the entry bundles that may contain matches, and those that the index says nothing about.
 
         Envelopes are listed only if the query has their type, so that publishers add nothing to a member's search.
+        ``within`` has the only entry bundles that matter to the caller.
 
         Raises:
             OperatingError: LOOKUP-02, a shard does not lead to its range's root, or an attestation is not signed.
         """
         tags = {make_key(Role.TYPE, uri.encode())[:TYPE_BYTES] for uri in query.types}
-        candidates = {span: set(span.bundles) for span in self.ranges}
+        candidates = {span: set(span.bundles) if within is None else within & {*span.bundles} for span in self.ranges}
         for index in self._unverified:  # only now, because finding the authors' keys uses the ranges
             self._log.read_signed(index)
         self._unverified.clear()
@@ -194,28 +201,43 @@ class AttestedIndex:
         """Return whether a search term's index shards cost less to fetch than the entry bundles they could rule out."""
         shards = {_shard_path(span, key) for key in term.keys} - self._shards.keys()
         unread = sum(not self._log.is_in_memory(number) for number in bundles)
-        return len(shards) <= unread * _SHARDS_PER_BUNDLE
+        return len(shards) <= unread * SHARDS_PER_BUNDLE
 
     def _load(self, needed: Iterable[tuple[Range, bytes]]) -> None:
-        places = {_shard_path(span, key): (span, shard_number(span, key)) for span, key in needed}
-        paths = [path for path in places if path not in self._shards]
-        for at, path in enumerate(paths):
+        wanted = defaultdict[tuple[str, Range, int], set[bytes]](set)
+        for span, key in needed:
+            path = _shard_path(span, key)
+            if path not in self._shards and key not in self._streamed.get(path, ()):
+                wanted[path, span, shard_number(span, key)].add(key)
+        paths = [path for path, _, _ in wanted]
+        for at, ((path, span, number), keys) in enumerate(wanted.items()):
             if at % _SHARDS_AHEAD == 0:
-                self._files.prefetch((ahead, SHARD_BYTES_MAX) for ahead in paths[at : at + 2 * _SHARDS_AHEAD])
-            data = self._files.read(path, SHARD_BYTES_MAX)
-            span, number = places[path]
-            if data is None:
-                self.problems.append(f"{path} is missing")
+                ahead = paths[at : at + 2 * _SHARDS_AHEAD]
+                self._files.prefetch((each, SHARD_BYTES_MAX) for each in ahead if each not in self._streamed)
             try:
-                self._shards[path] = None if data is None else verify_shard(data, span, number, self.ranges[span].root)
+                self._read_shard(path, span, number, keys)
             except ProtocolError as error:
                 refuse("LOOKUP-02", f"{path} of {self._files.label} does not match the index's list: {error.fact}")
+
+    def _read_shard(self, path: str, span: Range, number: int, keys: set[bytes]) -> None:
+        """Keep a shard, or only the rows of these keys if it is oversized: any member can fill a shard."""
+        root = self.ranges[span].root
+        if path not in self._streamed:
+            data = self._files.read(path, SHARD_BYTES_MAX)
+            if data is None:
+                self.problems.append(f"{path} is missing")
+            if data is None or len(data) <= SHARD_BYTES_MAX:
+                self._shards[path] = None if data is None else verify_shard(data, span, number, root)
+                return
+        rows = verify_condensed(self._files.stream(path, partial(condense_shard, span, keys)), span, number, root)
+        self._streamed.setdefault(path, {}).update(dict.fromkeys(keys, rows))
 
     def _list_bundles(self, span: Range, term: _Term, tags: Collection[bytes]) -> set[int] | None:
         """Return the entry bundles that the index lists for a search term; None if an index shard is missing."""
         found = set[int]()
         for key in term.keys:
-            shard = self._shards[_shard_path(span, key)]
+            path = _shard_path(span, key)
+            shard = self._streamed[path][key] if path in self._streamed else self._shards[path]
             if shard is None:
                 return None
             for row in shard.find(key):
@@ -280,16 +302,17 @@ class AttestedIndex:
             return sorted(usable, key=lambda hint: (hint.size, hint.index), reverse=True)
 
         start = size - size % SMALL if self._tail is None else self._tail.span.end
-        yield from select([*named, *self._read_attestations(start, size)])
+        yield from select([*named, *self._read_attestations(validators, start, size)])
         is_head_ahead = any(hint.index >= size for hint in named)
         while is_head_ahead and start > max(count_covered(), size - self._unindexed_max):
             start, end = (start - 1) // SMALL * SMALL, start
-            yield from select(self._read_attestations(start, end))
+            yield from select(self._read_attestations(validators, start, end))
 
-    def _read_attestations(self, start: int, end: int) -> Iterator[IndexAttestation]:
+    def _read_attestations(self, validators: Collection[str], start: int, end: int) -> Iterator[IndexAttestation]:
         query = Query(types=frozenset([SearchIndex.type_uri()]))
         for number, leaves in self._log.read_bundles(range(start // TILE_WIDTH, -(-end // TILE_WIDTH))):
-            for entry in query.select(enumerate(leaves, number * TILE_WIDTH)):
+            numbered = enumerate(leaves, number * TILE_WIDTH)
+            for entry in query.select((index, leaf) for index, leaf in numbered if read_author(leaf) in validators):
                 if (stated := read_index_attestation(entry.index, entry.leaf)) is not None:
                     yield stated
 

@@ -1,13 +1,14 @@
 """A claim store that searches the attested index when it is asked, so that the rules need no audit (search.md, J23).
 
-The rules are those of an audit, and nothing here knows which entries they need. Each query is complete for all members,
-and for every publisher that the answer has met. Of other publishers it has the earliest matches (PB15).
+The rules are those of an audit, and nothing here knows which entries they need. Each query is complete for all members
+and for every publisher that the answer has met, within the lookup's allowances (J24). Of other publishers it has the
+earliest matches (PB15).
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from glasslog.claims.index.attestation_index import Claims
@@ -16,6 +17,7 @@ from glasslog.claims.index.claim_store import RETRACTED_KEY, Digest, Height, Mem
 from glasslog.claims.index.result_cache import ResultCache
 from glasslog.claims.index.typed_attestation import TITLE_KEY, digest_of
 from glasslog.claims.index.weights_identity import WEIGHTS_KEY, digest_variant
+from glasslog.encoding import codec
 from glasslog.predicates.examiner_results import Replay
 from glasslog.predicates.field_types import HEAD, SEALED, TENSORS
 from glasslog.predicates.model import Model
@@ -40,11 +42,11 @@ _ID, _SUBJECT, _MENTION = (frozenset([role]) for role in (Role.ID, Role.SUBJECT,
 _WITHDRAWAL = frozenset([Withdrawal.type_uri()])
 
 
-def open_indexed_claims(lookup: Lookup, files: Sequence[bytes], trust: Collection[str] = ()) -> Claims:
+def open_indexed_claims(lookup: Lookup, files: Sequence[bytes], trust: Iterable[str] = ()) -> Claims:
     """Return a log's attestations, which are read when they are needed. Every query raises as ``Lookup.find``."""
     cache = ResultCache()
     store = IndexedClaimStore(lookup, cache)
-    for publisher in filter(None, map(lookup.find_holder, trust)):
+    for publisher in filter(None, map(lookup.find_holder, [*trust, *lookup.relied_on])):
         store.follow_publisher(publisher)
     for digest in files:
         store.about(("sha256", digest))
@@ -146,7 +148,7 @@ class IndexedClaimStore(MemoryClaimStore):
         digests = frozenset([value])
         anywhere, as_subject = Query(digests, types=types), Query(digests, _SUBJECT, types=types)
         if kind == TITLE_KEY:
-            yield query_name(value.decode(), types, None)
+            yield replace(query_name(title := value.decode(), types, None), fragments=frozenset([codec.encode(title)]))
         elif kind == UNREADABLE_KEY:
             yield from (Query(digests, types=_WITHDRAWAL), replace(as_subject, type_prefix=WITHDRAWAL_PREFIX))
         elif kind == WEIGHTS_KEY and value in self._weights_roots and self._is_popular(anywhere):
@@ -181,7 +183,7 @@ class IndexedClaimStore(MemoryClaimStore):
 
     def _load(self, entries: Iterable[Entry]) -> None:
         reader = ClaimsReader(genesis_hash=self._lookup.genesis_hash)
-        for entry in entries:
+        for entry in self._lookup.select_settled([each for each in entries if each.index not in self._loaded]):
             if entry.index in self._loaded:
                 continue
             self._loaded.add(entry.index)

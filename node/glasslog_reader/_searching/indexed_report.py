@@ -21,6 +21,7 @@ def describe_checkpoint(lookup: Lookup) -> Report:
     policies = (epoch.policy for epoch in reversed(lookup.trusted.epochs))
     validators = next(policy for policy in policies if policy.evaluate(note).satisfied).bft()
     signers = read_finalizers(note, validators)
+    lookup = lookup.limit_to((each.name for epoch in lookup.epochs for each in epoch.members.validators), [])
     declared = lookup.search(Query(types=frozenset([ValidatorRules.type_uri()]), members_only=True))
     declarations = sorted({(each.index, each.leaf) for each in (*declared, *lookup.find_withdrawals(declared))})
     with as_operating():

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager, ExitStack, closing, nullcontext, suppress
+from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from glasslog.errors import DecodeError
 from glasslog.search_index.attested_index_lists import HEAD_BYTES_MAX, HEAD_PATH, IndexHead
 from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.files.file_io import cannot_read
 from glasslog_host.files.static_log_files import LogFolder
 from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
 from glasslog_host.on_demand_node import is_in_use
@@ -22,8 +25,10 @@ from glasslog_reader._witnessing.witnessed_log import WitnessedLog, limit_to_wit
 
 if TYPE_CHECKING:
     from glasslog_host.http.http_client import ConnectionPool
+    from glasslog_reader._sources.http_log import LogAddress
 
 _POLL_SECONDS = 0.1
+_PART_BYTES = 64 << 10
 
 
 def _resolve(log: str | Path) -> str:
@@ -89,7 +94,8 @@ def open_newest(
         source, witnessed, later_size = reopen()
         if later_size < size:
             refuse("LOOKUP-04", f"the log at {target} shrank after publishing {size:,} items")
-    files = IndexFiles(witnessed.source.label, head, _find_index(source, target), witnessed.source.prefetch)
+    stream = partial(_stream_index, source, target)
+    files = IndexFiles(witnessed.source.label, head, _find_index(source, target), stream, witnessed.source.prefetch)
     return witnessed, files, connections
 
 
@@ -107,5 +113,20 @@ def _find_index(source: Upstream, target: str) -> ReadFile:
     """Return the reader of a source's index files. A node's store has them in the folder next to it."""
     if isinstance(source, TlogSource):
         return lambda path, size_max: source.read(path, size_max=size_max)
-    data = Path(target).resolve()
-    return LogFolder(data.with_name(f"{data.name}.site")).read
+    return LogFolder(_locate_site(target)).read
+
+
+def _locate_site(store: str) -> Path:
+    data = Path(store).resolve()
+    return data.with_name(f"{data.name}.site")
+
+
+def _stream_index(source: Upstream, target: str, name: str, condense: Callable[[Iterable[bytes]], bytes]) -> bytes:
+    if _is_address(target):
+        return cast("LogAddress", source).stream(name, condense)
+    path = (Path(target) if isinstance(source, TlogSource) else _locate_site(target)) / name
+    try:
+        with path.open("rb") as file:
+            return condense(iter(partial(file.read, _PART_BYTES), b""))
+    except OSError as error:
+        raise cannot_read(path, error) from error

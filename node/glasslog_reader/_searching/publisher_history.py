@@ -23,13 +23,14 @@ from glasslog.publishers.statements import ADMISSION_TYPE, KEY_SET_TYPE, OUTER_T
 from glasslog.search_index.search_keys import Role, list_words
 from glasslog_host.errors import refuse
 from glasslog_reader._searching.log_entry import ENTRIES_CACHED, Entry, is_publisher
-from glasslog_reader._searching.query import Query
+from glasslog_reader._searching.query import Query, read_author
 
 # The limits of one search across all publishers
 SAMPLE_BUNDLES_MAX = 32
 SAMPLE_ENTRIES_MAX = 32
 SAMPLE_HISTORY_MAX = 128  # entry bundles with these publishers' earlier envelopes, key sets and admissions
 
+Admit: TypeAlias = Callable[[int, bytes], bool]  # whether the leaf at a log index may be decoded
 _Outcome: TypeAlias = Credit | str | None  # an envelope's credit, or the reason to reject an entry
 
 _CACHED = 4_096  # publishers and names
@@ -47,7 +48,7 @@ class RawSearcher(Protocol):
         """
         ...
 
-    def select(self, query: Query, bundles: Iterable[int]) -> Iterator[Entry]:
+    def select(self, query: Query, bundles: Iterable[int], admit: Admit | None = None) -> Iterator[Entry]:
         """Yield the entries in the given entry bundles that match a query."""
         ...
 
@@ -109,6 +110,10 @@ class Publishers:
         names = self._history(publisher).listed_names
         return publisher if names and (author in names or sponsor_of(author) is None) else None
 
+    def list_sponsors(self, author: str) -> Collection[str]:
+        """Return the sponsors of the names in a publisher's key sets; none for any other author."""
+        return () if (publisher := self.resolve(author)) is None else self._history(publisher).sponsors
+
     def record(self, name_or_id: str) -> PublisherRecord | None:
         """Return a publisher's record; None if the name was never admitted, or the log has nothing about the ID."""
         if (publisher := self.look_up(name_or_id)) is None:
@@ -160,15 +165,20 @@ class Publishers:
         """Return the listed and the unindexed entry bundles that can have one publisher's matching attestations."""
         return self.log.plan(query.for_envelopes(publisher), self._history(publisher).sponsors)
 
-    def read(self, query: Query, publisher: bytes, bundles: Iterable[int]) -> list[Entry]:
+    def read(self, query: Query, publisher: bytes, bundles: Iterable[int], admit: Admit) -> list[Entry]:
         """Return one publisher's matching attestations in these entry bundles."""
-        history, envelopes = self._history(publisher), self.log.select(query.for_envelopes(publisher), bundles)
+        history = self._history(publisher)
+        envelopes = self.log.select(
+            query.for_envelopes(publisher),
+            bundles,
+            lambda index, leaf: read_author(leaf) in history.sponsors and admit(index, leaf),
+        )
         found = (
             history.credit(entry) for entry in envelopes if history.may_count(entry) and query.may_match_inside(entry)
         )
         return [entry for entry in found if entry.credit is not None and query.matches(entry)]
 
-    def sample(self, query: Query, outer: Query) -> tuple[list[Entry], bool]:
+    def sample(self, query: Query, outer: Query, admit: Admit) -> tuple[list[Entry], bool]:
         """Return the earliest matches among the envelopes that match ``outer``, and whether there are no others.
 
         The work is bounded, because anybody can become a publisher and add envelopes about any digest.
@@ -177,7 +187,7 @@ class Publishers:
         found: list[Entry] = []
         histories: set[int] = set()
         is_complete, left = len(named) <= SAMPLE_BUNDLES_MAX, SAMPLE_ENTRIES_MAX
-        for entry in self.log.select(outer, {*sorted(named)[:SAMPLE_BUNDLES_MAX], *unindexed}):
+        for entry in self.log.select(outer, {*sorted(named)[:SAMPLE_BUNDLES_MAX], *unindexed}, admit):
             if not (query.matches(entry) or query.may_match_inside(entry)):
                 continue
             if (left := left - 1) < 0:

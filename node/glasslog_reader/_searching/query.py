@@ -23,6 +23,14 @@ _TYPE_START_BYTES = 64
 _AFTER_TYPE_KEY = re.compile(codec.encode("predicateType") + b"(?=(.{0,%d}))" % _TYPE_START_BYTES, re.DOTALL)
 
 
+def read_author(leaf: bytes) -> str:
+    """Return the member in an attestation's prefix, without decoding the rest; empty for any other leaf."""
+    if not leaf.startswith(STATEMENT_START):
+        return ""
+    _, length, at = codec.read_head(leaf, len(STATEMENT_START))
+    return leaf[at : at + length].decode(errors="replace")
+
+
 def locate_types(leaves: Sequence[bytes]) -> dict[bytes, bytearray]:
     """Return the positions of an entry bundle's leaves by the first bytes of their types, or of text that looks so."""
     positions = defaultdict[bytes, bytearray](bytearray)
@@ -119,7 +127,7 @@ class Query:
 
     def _may_have_digest(self, leaf: bytes) -> bool:
         """Filter a leaf cheaply by its raw bytes, so that most non-matching leaves are never decoded."""
-        if not self.digests or self._contains_digest(leaf):
+        if not self.digests or (self.roles != {Role.ID} and self._contains_digest(leaf)):
             return True
         if Role.ID not in self.roles:
             return False

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Generator, Iterable, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import product
-from typing import Protocol
+from typing import TYPE_CHECKING
 
 from glasslog.claims.index.typed_attestation import list_mentions
 from glasslog.crypto.tiles import TILE_WIDTH
@@ -20,14 +20,16 @@ from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.search_index.search_keys import Role
 from glasslog_host.errors import OperatingError
+from glasslog_reader._searching.allowance import Purpose, describe_omission
 from glasslog_reader._searching.log_entry import Entry, is_publisher
 from glasslog_reader._searching.query import DIGEST_ROLES, Query
+from glasslog_reader._searching.relied_authors import rely_on_lineage, rely_on_works
 
-OTHERS_BUNDLES_MAX = 32  # entry bundles read for all uncited authors' attestations together
-OTHERS_ENTRIES_MAX = 4_096
-OTHERS_DIGESTS_MAX = 128
-CITED_FACTOR = 32  # cited authors have limits of their own, this many times as high, because a verdict rests on them
-EARLIEST_BUNDLES = 4  # read for one search across all authors
+if TYPE_CHECKING:
+    from glasslog_reader._lookup import Lookup
+
+SEGMENT_BUNDLES_MAX = 32  # for other authors' runs, which no verdict needs and which would fill a proof file
+EARLIEST_BUNDLES = 4  # read for one search across all authors, unless it is for a verdict
 EARLIEST_ENTRIES = 16  # kept of each type and subject from such a search
 
 
@@ -45,30 +47,6 @@ _BASES = ("parent", "base_model")  # fields in which even a Hub base may have be
 _SUBJECT, _ID = frozenset([Role.SUBJECT]), frozenset([Role.ID])
 
 
-class Searcher(Protocol):
-    """The part of ``Lookup`` that is used here."""
-
-    def search(self, query: Query) -> list[Entry]:
-        """Return every log entry that matches a query."""
-        ...
-
-    def plan(self, query: Query) -> tuple[set[int], set[int]]:
-        """Return the entry bundles that the search index lists for a query, and the bundles that are not indexed."""
-        ...
-
-    def read(self, query: Query, bundles: Iterable[int]) -> list[Entry]:
-        """Return the entries in the given entry bundles that match a query."""
-        ...
-
-    def find_envelopes(self, ids: Iterable[bytes]) -> list[Entry]:
-        """Return the entries whose envelopes have these ids."""
-        ...
-
-    def identify(self, author: str) -> str:
-        """Return a publisher's hexadecimal ID, or any other author unchanged."""
-        ...
-
-
 @dataclass(frozen=True, slots=True)
 class RelatedEntries:
     """Entries in log order. ``omitted`` is empty unless a limit on other authors' attestations was reached.
@@ -81,15 +59,14 @@ class RelatedEntries:
     has_all_cited: bool = True
 
 
-def find_lineage(log: Searcher, root: bytes, author: str | None, *, segments: bool) -> RelatedEntries:
+def find_lineage(log: Lookup, root: bytes, author: str | None, *, segments: bool) -> RelatedEntries:
     """Return the attestations in a content root's lineage.
 
     ``author`` defaults to the first member who attested the root, and if there is none, to the first publisher.
     """
     for types in (_MODEL, _ORIGINS | _RESULTS) if author is None else ():
         query = Query(frozenset([root]), _SUBJECT, types=types)
-        named, unindexed = log.plan(query)
-        first = next((entry for number in sorted(named | unindexed) for entry in log.read(query, [number])), None)
+        first = next(log.read_earliest(query, log.size), None)
         if first is not None:
             author = first.author
             break
@@ -98,16 +75,20 @@ def find_lineage(log: Searcher, root: bytes, author: str | None, *, segments: bo
         author = author or next((entry.author_key for entry in log.search(query)), None)
     if author is None:
         return RelatedEntries([], [])
+    log = log.limit_to([author])
+    rely_on_works(log, [root], author)
     walk = _Walk(log, author, segments=segments)
     walk.start([root])
     return walk.finish()
 
 
-def find_origins(log: Searcher, works: Sequence[Entry], author: str, *, segments: bool) -> RelatedEntries:
+def find_origins(log: Lookup, works: Sequence[Entry], author: str, *, segments: bool) -> RelatedEntries:
     """Return the lineage of an author's logged or unsubmitted models, with or without a content root.
 
     Unlike ``find_lineage``, this includes the releases of the sources, whose withdrawals a verdict reports.
+    ``log`` is the lookup of that verdict, from ``Lookup.limit_to``.
     """
+    rely_on_lineage(log, works)
     walk = _Walk(log, author, segments=segments, releases=True)
     whole = [entry for entry in works if entry.type not in _SEGMENT]
     walk.start([digest for entry in whole for digest in entry.content_digests])
@@ -116,8 +97,10 @@ def find_origins(log: Searcher, works: Sequence[Entry], author: str, *, segments
     return walk.finish()
 
 
-def find_related(log: Searcher, pending: Sequence[Entry], author: str) -> RelatedEntries:
+def find_related(log: Lookup, pending: Sequence[Entry], author: str) -> RelatedEntries:
     """Return the logged attestations needed to check unsubmitted ones for consistency, and their logged copies."""
+    log = log.limit_to([author], notes := list[str]())
+    rely_on_lineage(log, pending)
     walk = _Walk(log, author, segments=True)
     ids, types = frozenset(entry.id for entry in pending), frozenset(entry.type for entry in pending)
     walk.add(log.search(Query(ids, _ID, types=types, author=author)))
@@ -127,7 +110,8 @@ def find_related(log: Searcher, pending: Sequence[Entry], author: str) -> Relate
         walk.add(log.search(Query(datasets, types=_RUN, author=author)))  # a dataset must precede its runs
     for entry in pending:
         walk.follow(entry, is_pending=True)
-    return walk.finish()
+    found = walk.finish()
+    return replace(found, omitted=[*found.omitted, *notes])
 
 
 @dataclass(slots=True)
@@ -145,28 +129,10 @@ class _Frontier:
     runs: set[bytes] = field(default_factory=set[bytes])
 
 
-@dataclass(slots=True)
-class _Budget:
-    """What a group of authors has used of its limits, which are ``factor`` times those for uncited authors."""
-
-    factor: int
-    bundles: set[int] = field(default_factory=set[int])
-    entries: int = 0
-    digests: int = 0
-
-    @property
-    def bundles_left(self) -> int:
-        return self.factor * OTHERS_BUNDLES_MAX - len(self.bundles)
-
-    def may_search(self, digests: int) -> bool:
-        self.digests += digests
-        return self.digests <= self.factor * OTHERS_DIGESTS_MAX
-
-
 class _Walk:
-    """A traversal that collects one author's attestations completely, and other authors' up to fixed limits."""
+    """A traversal that collects one author's attestations completely, and others' as far as the lookup admits."""
 
-    def __init__(self, log: Searcher, author: str, *, segments: bool, releases: bool = False) -> None:
+    def __init__(self, log: Lookup, author: str, *, segments: bool, releases: bool = False) -> None:
         self._log = log
         self._wants_segments, self._wants_releases = segments, releases
         self._author = author = log.identify(author)
@@ -182,7 +148,7 @@ class _Walk:
         self._asked: set[tuple[Query, bytes]] = set()
         self._omitted: list[str] = []
         self._has_all_cited = True
-        self._others_budget, self._cited_budget = _Budget(1), _Budget(CITED_FACTOR)  # no third party spends the second
+        self._segment_bundles: set[int] = set()
 
     def start(self, subjects: Sequence[bytes]) -> None:
         """Start the traversal at these models or datasets, and also collect their evaluations and fingerprints."""
@@ -231,7 +197,9 @@ class _Walk:
         """Follow all references, then add the withdrawals of what was found."""
         while self._waiting:
             author = next(name for name in (*self._cited, *self._waiting) if name in self._waiting)
-            if (frontier := self._waiting.pop(author)) != _Frontier():
+            frontier = self._waiting.pop(author)
+            # The references of an author beyond its allowance are not followed.
+            if frontier != _Frontier() and not self._log.is_exhausted(author, Purpose.WORKS):
                 self._expand(author, frontier)
         for author in self._cited if self._wants_releases else ():
             self._add_same_files(author)
@@ -285,15 +253,12 @@ class _Walk:
         for digests, roles, types in searches:
             for digest in sorted(digests):
                 if query := self._new_query([digest], roles, types, None):
-                    self.add(self._search_earliest(query, author))
+                    self.add(self._search_others(query))
         self._add_publishers_works(frontier.shared, _SUBJECT, _WORKS, author)
         unknown_ids = {digest for digest in ids if (STATEMENT, digest) not in self._known}
         self._add_publishers_works(unknown_ids, _ID, _ORIGINS, author)
         unknown = (digest for digest in ids if (STATEMENT, digest) not in self._known)
         if query := self._new_query(unknown, _ID, _ENVELOPE, None):
-            if author not in self._cited and not self._others_budget.may_search(len(query.digests)):
-                self._omit(author)
-                return
             with self._omitting_long_histories(author):
                 self.add(self._log.find_envelopes(query.digests))
 
@@ -304,7 +269,7 @@ class _Walk:
         publishers = [each for each in self._cited if each != referrer and is_publisher(each)]
         for publisher, digest in product(publishers if self._wants_releases else (), sorted(digests)):
             if query := self._new_query([digest], roles, types, publisher):
-                self.add(self._search_earliest(query, referrer))
+                self.add(self._search_others(query))
 
     def _new_query(
         self, digests: Iterable[bytes], roles: frozenset[Role], types: frozenset[str], author: str | None
@@ -329,24 +294,20 @@ class _Walk:
         if query.author == self._author:
             return self._log.search(query)
         author = str(query.author)
-        is_decisive = author in self._cited and query.types != _SEGMENT
-        budget = self._cited_budget if is_decisive else self._others_budget
-        is_withdrawal = query.types == _WITHDRAWAL  # no member can use up what another's withdrawals need
-        if is_withdrawal or budget.may_search(len(query.digests)):
-            named, unindexed = self._log.plan(query)
-            if len(named - budget.bundles) <= max(budget.bundles_left, EARLIEST_BUNDLES if is_withdrawal else 0):
-                budget.bundles |= named
-                with self._omitting_long_histories(author):
-                    found = self._log.read(query, named | unindexed)
-                    if len(found) <= OTHERS_ENTRIES_MAX - (0 if is_withdrawal else budget.entries):
-                        budget.entries += len(found)
-                        return found
-        self._omit(author, is_decisive=is_decisive)
+        if query.types == _SEGMENT:
+            bundles = self._segment_bundles | self._log.plan(query)[0]
+            if len(bundles) > SEGMENT_BUNDLES_MAX:
+                self._omit(author)
+                return None
+            self._segment_bundles = bundles
+        with self._omitting_long_histories(author):
+            found = self._log.search(query)
+            return None if self._log.is_exhausted(author, Purpose.of(query)) else found
         return None
 
     def _omit(self, author: str, *, is_decisive: bool = False) -> None:
         self._has_all_cited &= not is_decisive
-        self._omitted.append(f"{self._names.get(author, author)} has too many related attestations; some are left out")
+        self._omitted.append(describe_omission(self._names.get(author, author)))
 
     @contextmanager
     def _omitting_long_histories(self, author: str) -> Generator[None]:
@@ -358,18 +319,13 @@ class _Walk:
                 raise
             self._omit(author, is_decisive=author in self._cited)
 
-    def _search_earliest(self, query: Query, referrer: str) -> list[Entry]:
-        """Return the earliest matches by any author: the first attester matters, and anybody can add later ones."""
-        # Only a search by id finds what the referrer cites. Anybody can add matches to the other searches.
-        is_decisive = referrer in self._cited and query.roles == _ID
-        budget = self._cited_budget if is_decisive else self._others_budget
-        if referrer != self._author and not (budget.bundles_left > 0 and budget.may_search(1)):
-            self._omit(referrer, is_decisive=is_decisive)
-            return []
+    def _search_others(self, query: Query) -> list[Entry]:
+        """Return any author's matches. A proof file or a precheck gets only the earliest, to stay small."""
         named, unindexed = self._log.plan(query)
+        if self._wants_releases:
+            return self._log.read(query, named | unindexed)
         known = {index // TILE_WIDTH for index in self._entries}
         unread = sorted(named - known)
-        budget.bundles.update(unread[:EARLIEST_BUNDLES] if referrer != self._author else ())
         found = self._log.read(query, {*unread[:EARLIEST_BUNDLES], *(named & known), *unindexed})
         by_type: dict[str, list[Entry]] = defaultdict(list)
         for entry in found:

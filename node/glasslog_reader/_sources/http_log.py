@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Generator, Iterable
+from contextlib import contextmanager
 from time import monotonic
 
 from glasslog.crypto.tiles import TILE_WIDTH
@@ -10,7 +11,7 @@ from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX
 from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog_host.errors import OperatingError
 from glasslog_host.http.http_client import ConnectionPool
-from glasslog_host.http.http_messages import HttpResponse, NoResponseError, blame_proxy
+from glasslog_host.http.http_messages import Condense, HttpResponse, NoResponseError, blame_proxy
 from glasslog_host.http.http_prefetch import CONNECTIONS_MAX, File, Prefetcher
 from glasslog_host.http.http_routes import hide_login
 from glasslog_reader._sources.git_checkout import require_unaltered
@@ -110,16 +111,8 @@ class LogAddress(TlogSource):
             OperatingError: SOURCE-02, the request failed; SOURCE-05, it timed out; SOURCE-06, the file is compressed.
         """
         url = f"{self.label}/{path}"
-        try:
+        with self._explaining_failure(url):
             answer = self._files.get((path, size_max))
-        except NoResponseError as error:
-            if self._ends is not None and monotonic() >= self._ends:
-                fact = f"{self.label} took more than {self._patience:g} seconds to answer"
-                raise OperatingError("SOURCE-05", fact) from error
-            cause = error.explain()
-            raise OperatingError(
-                "SOURCE-02", f"{url} cannot be read: {cause.fact}", cause.next_step or _NEXT
-            ) from error
         if answer.status in _MISSING and (path != _CHECKPOINT or answer.status != 403):
             return None
         if answer.status != 200:
@@ -135,6 +128,28 @@ class LogAddress(TlogSource):
         led = "" if answer.url == url else f" from {answer.url}"
         fact = f"{url} answered with a web page{led} ({answer.page}), not with a file of a log"
         raise _refuse(fact, answer, "open the address in a browser to see the page")
+
+    def stream(self, path: str, condense: Condense) -> bytes:
+        """Return what ``condense`` makes of a file that is too large to keep. Raises as ``read``."""
+        url = f"{self.label}/{path}"
+        with self._explaining_failure(url):
+            answer = self._pool.ask(path, size_max=0, headers=_HEADERS, ends=self._ends, condense=condense)
+        if answer.status != 200:
+            raise _refuse(f"{url} answered {answer.status}{_describe_retry(answer)}", answer, _NEXT)
+        return answer.body
+
+    @contextmanager
+    def _explaining_failure(self, url: str) -> Generator[None]:
+        try:
+            yield
+        except NoResponseError as error:
+            if self._ends is not None and monotonic() >= self._ends:
+                fact = f"{self.label} took more than {self._patience:g} seconds to answer"
+                raise OperatingError("SOURCE-05", fact) from error
+            cause = error.explain()
+            raise OperatingError(
+                "SOURCE-02", f"{url} cannot be read: {cause.fact}", cause.next_step or _NEXT
+            ) from error
 
 
 def _may_miss(path: str) -> bool:

@@ -120,7 +120,7 @@ def _has_content(entry: Entry, pin: Pin, download: SearchKeys) -> bool:
 def reject_unpinned(lookup: Lookup, keys: Sequence[bytes], pinners: Sequence[str], source: str | None) -> NoReturn:
     """Refuse a model that none of the pinners has pinned, and say if another member has. ``keys`` find its pins."""
     wanted, what = " or ".join(pinners), source or "this model"
-    found = (entry for entry, _ in select(find_by_members(lookup, keys, [Pin]) or (), Pin))
+    found = (entry for entry, _ in select(find_by_members(lookup.limit_to((), []), keys, [Pin]), Pin))
     others = dict.fromkeys(entry.author for entry in found if not any(is_by(entry, each) for each in pinners))
     if others:
         fact = f"the log shows a pin of {what} by {', '.join(list(others)[:_NAMES_SHOWN])}, not by {wanted}"
