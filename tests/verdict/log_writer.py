@@ -58,8 +58,8 @@ class Publisher:
 class LogWriter:
     """Logs each attestation in a height of its own, a minute after the last. `entries` is the record."""
 
-    def __init__(self):
-        self.log = PublisherLog(authors=[make_author(name) for name in LABS], governs=True)
+    def __init__(self, labs=LABS):
+        self.log = PublisherLog(authors=[make_author(name) for name in labs], governs=True)
         self.world = self.log.world
         self.entries = []
         self.publishers = {}  # by ID
@@ -268,7 +268,7 @@ def _make_segment(body):
         run=_commit(HEAD, body.run),
         previous_head=_commit(HEAD, body.previous or body.run),
         closed="finished" if body.is_last else "checkpoint",
-        seams=(Seam(kind="gap", step=2, lost=0, reason=body.gap),) if body.gap else (),
+        seams=(Seam(kind="gap", step=steps[0] + 1, lost=0, reason=body.gap),) if body.gap else (),
         head=_commit(HEAD, head),
         params_root=_commit(TENSORS, body.output),
     )

@@ -91,7 +91,7 @@ class Run:
 
 @dataclass(frozen=True)
 class Segment:
-    """Nine steps of a run, which end in the weights `output`. `gap` is the reason of a gap before step 2."""
+    """Nine steps of a run, which end in the weights `output`. `gap` is the reason of a gap after the first."""
 
     run: bytes
     output: bytes

@@ -1,0 +1,134 @@
+"""Ask the real readers about a model in a story. Answers cite moves, because log indices differ between stories."""
+
+import os
+from dataclasses import dataclass
+from functools import cached_property
+from typing import NamedTuple
+from unittest.mock import patch
+
+import glasslog
+from explorer.javascript import ask
+from verdict.disputes import read_page_headline
+from verdict.rivals import moves as m
+from verdict.rivals.story import Story
+from verdict.rivals.writer import StoryLog, download_of, root_of
+
+EXPLORER, AUDIT, STRICT, REQUIRE_REPLAY = "explorer", "audit", "verify --strict", "verify --require replay"
+ASSESS = {"assess": {}, "assess --indexed": {"indexed": True}}
+VERIFY = {"verify": {}, STRICT: {"strict": True}, REQUIRE_REPLAY: {"require": "replay"}}
+PAGES = (*ASSESS, EXPLORER)
+READERS = (*PAGES, *VERIFY, AUDIT)
+ADVERSE = frozenset({"evidence", "diverged", "lead"})
+_BATCH_SECONDS = 600
+
+
+class Question(NamedTuple):
+    story: Story
+    model: str
+
+    @property
+    def publisher(self):
+        """The author whose claim is meant. In half of the stories, a member that was first is left as the default."""
+        story, model = self
+        owner, claims = story.truth(model).owner, m.select(story.moves, m.Attest, work=model)
+        if not story.list_own(m.Attest, model):
+            return None
+        is_default = claims[0].by == owner and "@" not in owner and story.is_owner_first(model)
+        is_retracted = m.select(story.moves, (m.Withdraw, m.Disown), by=owner)
+        return None if is_default and not is_retracted and story.seed % 2 else owner
+
+
+@dataclass(frozen=True)
+class Answer:
+    """`verdict` has everything that a program may act on. `flags` and `points` pair a kind or sentence with a move."""
+
+    verdict: dict
+    headline: dict | None = None
+    flags: frozenset = frozenset()
+    points: frozenset = frozenset()
+
+    @property
+    def kind(self):
+        return self.headline and self.headline["kind"]
+
+    @cached_property
+    def adverse_flags(self):
+        return {kind for kind, _ in self.flags} & ADVERSE
+
+    def list_sentences(self, move):
+        return {sentence for sentence, cited in self.points if cited == move}
+
+
+class Mirror:
+    """A story's log on disk, and its readers."""
+
+    def __init__(self, story, folder, *, has_index):
+        log = StoryLog(story)
+        self._folder, self._moves_at = folder, log.moves_at
+        self.opened = log.export(folder, has_index=has_index)
+        self._now = log.world.state.time / 1_000 + 60  # the log's clock is fixed, so the readers' clock is too
+        self._options = {"log": folder / "site", "policy": folder / "policy"}
+        if story.trust:
+            self._options["trust"] = list(story.trust)
+
+    def read(self, reader, question):
+        # Generated logs share an origin and keys, so a reader would take one for a fork of the last that it saw.
+        state = patch.dict(os.environ, XDG_STATE_HOME=str(self._folder / "state"))
+        with state, patch("time.time", lambda: self._now):
+            if reader in ASSESS:
+                return self._assess(question, ASSESS[reader])
+            owner = question.story.truth(question.model).owner
+            return self._audit(owner) if reader == AUDIT else self._verify(question.model, owner, VERIFY[reader])
+
+    def _assess(self, question, options):
+        root = root_of(question.model).hex()
+        result = glasslog.assess(root, publisher=question.publisher, **self._options, **options)
+        assert result.verdicts["ledger"] != "broken"
+        flags = [(notice.kind, notice.indices) for notice in result.details.assessment.notices]
+        objections = [each for release in result.release_status for each in release["objections"]]
+        verdict = {"status": result.status, "result": result.result, "objections": _list_codes(objections)}
+        return self.make_answer(verdict, result.details.value["headline"], flags)
+
+    def _verify(self, model, owner, options):
+        files = download_of(model).write(self._folder.parent / "downloads")
+        try:
+            verified = glasslog.verify(files, publisher=owner, **self._options, **options)
+        except glasslog.VerificationError as error:
+            reasons = {reason.code for reason in error.reasons}
+            return Answer({"status": error.status, "objections": reasons | _list_codes(error.objections)})
+        return Answer({"status": 0, "objections": {warning.code for warning in verified.warnings}})
+
+    @cached_property
+    def _judgement(self):
+        result = glasslog.audit(processes=1, **self._options)
+        assert result.verdict == "intact", result.summary
+        return result.details.judgement
+
+    def _audit(self, author):
+        charged = [(each.rule.name, one) for each in self._judgement.weighing for one in each.kept]
+        return Answer({"rules": {f"{rule} {one.outcome.value}" for rule, one in charged if one.author == author}})
+
+    def make_answer(self, verdict, headline, flags):
+        points = [(point["sentence"], point["indices"]) for point in headline["points"]] if headline else []
+        return Answer(verdict | {"flags": {kind for kind, _ in flags}}, headline, self._cite(flags), self._cite(points))
+
+    def _cite(self, pairs):
+        return frozenset((text, self._moves_at.get(index)) for text, indices in pairs for index in indices or [None])
+
+
+def _list_codes(objections):
+    return {each["code"] for each in objections if each["level"] != "note"}
+
+
+def ask_explorer(asked):
+    """Return the answer for each pair of a mirror and a question, from one Node.js process."""
+    logs = []
+    for mirror, question in asked:
+        address = "/".join(filter(None, [root_of(question.model).hex(), question.publisher]))
+        logs.append(mirror.opened | {"questions": [("model", address)]})
+    answers = []
+    for (mirror, _), [reply] in zip(asked, ask("claims", {"logs": logs}, _BATCH_SECONDS)["logs"], strict=True):
+        page = reply["told"] or {}
+        flags = [(each["kind"], each["indices"]) for each in page.get("warnings", ())]
+        answers.append(mirror.make_answer({}, read_page_headline(page) if page.get("headline") else None, flags))
+    return answers
