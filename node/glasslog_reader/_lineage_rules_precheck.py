@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, cast
 
 from glasslog.claims import CUSTODY_RULES, Claims, Outcome, Question, Severity
+from glasslog.claims.index.allowance import LimitedClaims
 from glasslog.claims.rules.rule_engine import Case, CustodyRule, RuleInstance
 from glasslog.encoding.statement import ENVELOPE_TYPE, Statement, decode_statement, encode_statement
 from glasslog.ledger.entry import number_entry
@@ -149,9 +150,17 @@ def _run_rules(claims: Claims) -> Iterator[tuple[CustodyRule, RuleInstance]]:
     for severity in Severity:
         for rule in CUSTODY_RULES.values():
             if rule.severity is severity and rule.question is Question.CLAIMS and rule.name not in _SKIPPED:
-                for instance in dict.fromkeys(rule.check(case)):
+                for instance in () if _passes_within_allowance(rule, case) else dict.fromkeys(rule.check(case)):
                     if instance.outcome in (Outcome.FAIL, Outcome.UNABLE):
                         yield rule, instance
+
+
+def _passes_within_allowance(rule: CustodyRule, case: Case) -> bool:
+    """Return whether a rule certainly has no problem. This takes linear time even if works are attested many times."""
+    limited = LimitedClaims.over(case.claims)
+    limited.cache.overflows.clear()
+    outcomes = (instance.outcome for instance in rule.check(replace(case, claims=limited)))
+    return {Outcome.FAIL, Outcome.UNABLE}.isdisjoint(outcomes) and not limited.cache.overflows
 
 
 def _is_decided(rule: CustodyRule, instance: RuleInstance) -> bool:

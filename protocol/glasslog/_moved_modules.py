@@ -35,7 +35,7 @@ _MOVED_INTO = {
     "glasslog.claims.disputes": """
         finding_descriptions headline headline_points replay_coverage result_weighing watermark_test_inputs
     """,
-    "glasslog.claims.rules": "check_dependencies repeated_attestations rule_engine single_pass verdicts",
+    "glasslog.claims.rules": "check_dependencies rule_engine single_pass verdicts",
     "glasslog.claims.assessment": """
         compliance_profiles lineage_pins mistaken_digests model_assessment model_cards model_summary
     """,

@@ -11,6 +11,10 @@ from dataclasses import dataclass, replace
 from functools import cache, partial
 from itertools import permutations
 
+from glasslog.claims import Claims, ClaimsReader
+from glasslog.claims.index.claim_store import Height, MemoryClaimStore
+from glasslog.encoding.statement import encode_statement
+from glasslog.ledger.entry import number_entry
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Commitment, Quantity, Resource
 from glasslog.predicates.pin import Pin
@@ -273,3 +277,31 @@ def draw_floods(seed, count, kinds=KINDS):
     chance = random.Random(seed)
     pairs = chance.sample(list(permutations(kinds, 2)), count)
     return [Flood(pair, chance.random() < 0.5, chance.random() < 0.5) for pair in pairs]
+
+
+@cache
+def tell_story():
+    """Return the honest history and its judgement."""
+    story = Story()
+    return story, story.tell()
+
+
+def collect(entries):
+    """Return the honest history followed by pairs of author and statement. Signing them would add only time."""
+    story, told = tell_story()
+    leaves, reader = list(story.world.leaves), ClaimsReader(genesis_hash=story.world.membership.genesis_hash)
+    for author, statement in entries:
+        leaves.append(number_entry(author, len(leaves), encode_statement(statement)))
+    for index, leaf in enumerate(leaves):
+        reader.take_entry(index, leaf)
+        reader.batch.heights.append(Height(index + 1, told.claims.time_of(index), _list_roots().get(index + 1, b"")))
+    claims = Claims(MemoryClaimStore())
+    claims.add(reader.batch)
+    claims.epoch_history = told.claims.epoch_history
+    return claims
+
+
+@cache
+def _list_roots():
+    story, told = tell_story()
+    return {told.claims.size_at(each): each for each in story.roots.values()}

@@ -17,8 +17,9 @@ from support.paths import ROOT
 from support.released_sources import unpack_sources
 from support.waiting import PATIENCE
 
-# Internal names that were deleted or moved with the retry policies of 0.6.0. No release has promised them.
+# Internal names that were deleted or moved since 0.6.0. No release has promised them.
 REMOVED = {
+    "glasslog.claims.attestation_index": {"extend_view"},
     "glasslog.consensus.block_download": {
         "FORGIVEN_MS",
         "INITIAL_RATE",
@@ -75,6 +76,7 @@ def test_every_module_of_0_6_0_imports_with_the_same_names(tmp_path):
     released = json.loads(run_python(LIST_NAMES, cwd=release, env=environment))
     assert released.keys() > CURRENT_PATHS.keys()
     assert "hash_leaf" in released["glasslog.merkle"]
+    del released["glasslog.claims.repeated_attestations"]  # internal, and replaced by the allowance
     for path, names in released.items():
         module = import_module(path)
         assert {name for name in names if not hasattr(module, name)} == REMOVED.get(path, set()), path

@@ -2,39 +2,29 @@
 
 import cProfile
 from dataclasses import replace
-from functools import cache
 from itertools import combinations
 
 import pytest
 
-from glasslog.claims import Claims, ClaimsReader, Outcome, check_claims
+from glasslog.claims import Outcome, check_claims
 from glasslog.claims.assessment.model_assessment import assess
-from glasslog.claims.index.claim_store import Height, MemoryClaimStore
 from glasslog.claims.index.weights_attribution import resolve
-from glasslog.claims.rules import CUSTODY_RULES
-from glasslog.claims.rules.rule_engine import KEPT_MAX, Case, Result
-from glasslog.encoding.statement import encode_statement
-from glasslog.ledger.entry import number_entry
+from glasslog.claims.rules.rule_engine import KEPT_MAX
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Quantity, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.withdrawal import Withdrawal
 from support.audit_ledger import LAB, OTHER_LAB
-from support.claims_ledger import Story, evidence, fixes, names, root, subject
+from support.claims_ledger import evidence, fixes, names, root, subject
+from support.floods import collect, tell_story
 
 FEW = 34
 
 
-@cache
-def tell():
-    story = Story()
-    return story, story.tell()
-
-
 def repeat(step, number, about=None, **changes):
     """Return another attestation like one of the honest history, with an ID of its own."""
-    story, told = tell()
+    story, told = tell_story()
     claim = told.claims.at(story.indices[step])
     return replace(claim.predicate, **changes).statement(about or replace(claim.subjects[0], name=f"copy {number}"))
 
@@ -56,7 +46,7 @@ def descendant(number, base):
 
 
 def finding(number):
-    predicate, about = evidence("tuned", "base")(tell()[0])
+    predicate, about = evidence("tuned", "base")(tell_story()[0])
     return predicate.statement(replace(about, name=str(number)))
 
 
@@ -87,7 +77,7 @@ def pipeline(number):
 def release_run(number, *, has_base=True):
     """Release the first author's weights as the output of a run that no other release names."""
     step = "tuned" if has_base else "base"
-    changes = {"version": str(number), "model": tell()[0].ref(step), "runs": (names(HEAD, number),)}
+    changes = {"version": str(number), "model": tell_story()[0].ref(step), "runs": (names(HEAD, number),)}
     return repeat("release", number, subject(TENSORS, step), **changes)
 
 
@@ -137,24 +127,13 @@ FLOODS = {
 
 
 def flood(make, count):
-    """Return the honest history followed by a flood from two authors. Signing it would add only time."""
-    story, told = tell()
-    leaves, reader = list(story.world.leaves), ClaimsReader()
-    for number in range(count):
-        for statement in make(number):
-            leaves.append(number_entry((LAB, OTHER_LAB)[number % 2], len(leaves), encode_statement(statement)))
-    for index, leaf in enumerate(leaves):
-        reader.take_entry(index, leaf)
-        reader.batch.heights.append(Height(index + 1, told.claims.time_of(index), b""))
-    claims = Claims(MemoryClaimStore())
-    claims.add(reader.batch)
-    claims.epoch_history = told.claims.epoch_history
-    return claims
+    """Return the honest history followed by a flood from two authors."""
+    return collect(((LAB, OTHER_LAB)[number % 2], each) for number in range(count) for each in make(number))
 
 
 def count_calls(read, claims):
     with cProfile.Profile() as profile:
-        read(claims, tell()[1].report)
+        read(claims, tell_story()[1].report)
     return sum(entry.callcount for entry in profile.getstats())
 
 
@@ -163,8 +142,6 @@ READERS = {"audit": check_claims, "assess": lambda claims, report: assess(claims
 
 # An assessment traces the lineage as it was before each finding, and checks every attested run for each release.
 ONLY_AUDITED = ("claims with findings", "releases of different runs", "own runs")
-# Here each reference has a problem with every attestation, and its cost grows until it lists `KEPT_MAX` of them.
-SMALLEST = {"own runs": 2 * KEPT_MAX}
 
 
 @pytest.mark.parametrize(
@@ -176,18 +153,17 @@ SMALLEST = {"own runs": 2 * KEPT_MAX}
     ],
 )
 def test_each_further_attestation_costs_no_more_than_the_earlier_ones(name, reader):
-    READERS[reader](flood(FLOODS[name], 2), tell()[1].report)  # fills the caches of the modules
-    count = SMALLEST.get(name, FEW)
-    few, more, most = (count_calls(READERS[reader], flood(FLOODS[name], count * times)) for times in (1, 2, 4))
+    READERS[reader](flood(FLOODS[name], 2), tell_story()[1].report)  # fills the caches of the modules
+    few, more, most = (count_calls(READERS[reader], flood(FLOODS[name], FEW * times)) for times in (1, 2, 4))
     assert most - more <= 1.1 * 2 * (more - few)
 
 
 def test_every_differing_pair_of_usage_reports_is_counted_although_few_are_listed():
     def judge(count):
-        results = check_claims(flood(lambda n: [report_usage(n)], count), tell()[1].report).results
+        results = check_claims(flood(lambda n: [report_usage(n)], count), tell_story()[1].report).results
         return next(result for result in results if result.rule.name == "terms-breached")
 
-    story, told = tell()
+    story, told = tell_story()
     honest = [told.claims.at(story.indices[step]).predicate for step in ("usage", "usage-there")]
     reports = [(side, int(each.volumes[0].amount)) for side, each in enumerate(honest)]
     reports += [(number % 2, 500 + number) for number in range(FEW)]
@@ -195,21 +171,6 @@ def test_every_differing_pair_of_usage_reports_is_counted_although_few_are_liste
     result = judge(FEW)
     assert result.counts[Outcome.FAIL] == sum(100 * abs(one - other) > max(one, other) for one, other in pairs)
     assert [len(instance.indices) for instance in result.kept] == [2] * KEPT_MAX
-
-
-@pytest.mark.extended
-@pytest.mark.parametrize("name", ["licence-widened", "licence-forbids"])
-def test_counting_equal_attestations_gives_the_same_result_as_checking_each(name):
-    def make(number):
-        licence = {0: "MIT", 2: "LicenseRef-own"}.get(number % 16, "CC-BY-NC-ND-4.0")
-        attested = [] if number % 2 else [repeat("tuned", number, license=licence)]
-        return attested + ([descendant(number, TUNED)] if number % 33 == 1 else [])
-
-    claims, report = flood(make, 3 * KEPT_MAX).effective(), tell()[1].report
-    rule = CUSTODY_RULES[name]
-    each = Result.of(rule, rule.check(Case(claims, report, scope=list(claims.all()))))
-    assert each.counts[Outcome.FAIL] > KEPT_MAX
-    assert Result.of(rule, rule.check(Case(claims, report))) == each
 
 
 def test_a_reference_to_many_attestations_ignores_what_their_author_logs_later():
@@ -225,7 +186,7 @@ def test_a_reference_to_many_attestations_ignores_what_their_author_logs_later()
 
 
 def test_a_repeated_run_that_is_named_by_a_segment_counts_each_attestation_once():
-    claims, indices = flood(lambda n: [repeat("tune-run", n)], 6).effective(), tell()[0].indices
+    claims, indices = flood(lambda n: [repeat("tune-run", n)], 6).effective(), tell_story()[0].indices
     by_segment = Resource(digest={HEAD: claims.at(indices["tune-2"]).digest(HEAD)})
     (found,) = resolve(claims, claims.at(indices["release"]), TrainingRun, by_segment).candidates
     assert len(found.attestations) == 1 + 3

@@ -27,7 +27,7 @@ from glasslog.predicates.network_members import CompromiseNotice, SearchIndex, V
 from glasslog.predicates.publishers import Admission
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.usage_terms_and_reports import Rights
-from glasslog.predicates.withdrawal import Key, UnreadableWithdrawal, Withdrawal, list_keys, list_targets, reaches
+from glasslog.predicates.withdrawal import Key, UnreadableWithdrawal, Withdrawal, list_targets, reaches
 from glasslog.publishers.registry import Registry
 from glasslog.publishers.statements import sponsor_of, unwrap
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, epoch_at
@@ -279,7 +279,7 @@ class Claims(Listener):
         return limit is None or index < limit
 
     def _view(self, author: str | None, before: int | None) -> Claims:
-        view = object.__new__(Claims)
+        view = object.__new__(type(self))
         vars(view).update(vars(self))
         view.author, view.before = author, before
         if self._publishers is not None and self.author and author != self.author and sponsor_of(self.author):
@@ -304,15 +304,15 @@ class Claims(Listener):
             return not self._is_effective
         if not self._is_effective:
             return True
-        ends = (claim.disowned_at, self._find_retraction(claim)) if self.has_errors or claim.credit else ()
+        ends = (claim.disowned_at, self.find_retraction(claim)) if self.has_errors or claim.credit else ()
         return not any(index is not None and self._reaches(index) for index in ends) or _is_irrevocable(claim.predicate)
 
-    def _find_retraction(self, claim: Claim[Predicate]) -> int | None:
+    def find_retraction(self, claim: Claim[Predicate]) -> int | None:
         """Return the log index at which an attestation's author first withdrew it as an error."""
         if not self.store.has_retractions:
             return None
         if (place := (claim.index, claim.id)) not in self._retracted_at:
-            found = (_list_retractions(self._whole, key).get(claim.author, ()) for key in _list_keys(claim))
+            found = (_list_retractions(self._whole, key).get(claim.author, ()) for key in claim.withdrawal_keys)
             later = (
                 indices[bisect_right(indices, claim.index)]
                 for indices in found
@@ -422,12 +422,16 @@ class Claims(Listener):
         """Return the attestations of any type that refer to this digest, in log order."""
         return self._find((algorithm, digest), (None,), is_subject=False)
 
+    def limit(self, find: Callable[..., Iterable[Claim[Any]]], *arguments: Hashable) -> list[Claim[Any]]:
+        """Return ``find(self, *arguments)``, some attestations of one work. Only ``LimitedClaims`` omits any."""
+        return list(find(self, *arguments))
+
     def withdrawing(self, claim: Claim[Predicate]) -> list[Claim[Withdrawal]]:
         """Return the withdrawals that name an attestation (Q14), in log order. See also ``list_withdrawals``."""
         own = self.trusting([claim.author])
         found = {
             withdrawal.index: withdrawal
-            for key in _list_keys(claim)
+            for key in claim.withdrawal_keys
             for withdrawal in (*own.of(Withdrawal, *key), *own.mentioning(Withdrawal, *key))
             if withdrawal.author == claim.author
             and withdrawal.disowned_at is None
@@ -453,13 +457,12 @@ class Claims(Listener):
 
     def is_retracted(self, claim: Claim[Predicate]) -> bool:
         """Return whether an attestation was disowned or withdrawn as an error, so that it no longer counts."""
-        index = self._find_retraction(claim) if self.author in (None, claim.author) else None
+        index = self.find_retraction(claim) if self.author in (None, claim.author) else None
         return claim.disowned_at is not None or (index is not None and self._reaches(index))
 
     def find_pin(self, author: str, root: bytes) -> tuple[Claim[Predicate], PinnedBase] | None:
         """Return an author's first run or model with a Hub reference to a content root, and that reference (Q13)."""
-        references = _list_hub_references(self._whole.with_publishers, root).get(author, ())
-        return next((found for found in references if self.counts(found[0])), None)
+        return _find_hub_reference(self, self._whole, author, root)
 
     def all(self) -> Iterator[Claim[Predicate]]:
         """Yield every attestation in this view, in log order."""
@@ -538,28 +541,6 @@ class Claims(Listener):
         return claim
 
 
-def extend_view(view: Claims, kind: type[Predicate], algorithm: str, digest: bytes) -> Claims:
-    """Return a view that has the same attestations of a digest as this one, and possibly later ones.
-
-    Views that end between the same two retractions of those attestations get equal results, and so share cached values.
-    """
-    counts = (len(view.store.about((algorithm, digest), each)) for each in kind.type_uris())
-    if view.before is None or sum(counts) < COSTLY_READS:
-        return view
-    whole = view._view(view.author, None)  # pyright: ignore[reportPrivateUsage]  # noqa: SLF001 - of this module
-    ends = _list_ends(whole.logged, kind, algorithm, digest) if view.has_errors else ()
-    place = bisect_left(ends, view.before)
-    return whole.by(view.author, ends[place]) if place < len(ends) else whole
-
-
-@cached
-def _list_ends(logged: Claims, kind: type[Predicate], algorithm: str, digest: bytes) -> Sequence[int]:
-    """Return the sorted log indices at which attestations of a digest were retracted or disowned."""
-    retracted_at = logged._find_retraction  # pyright: ignore[reportPrivateUsage]  # noqa: SLF001 - of this module
-    ends = {end for work in logged.of(kind, algorithm, digest) for end in (work.disowned_at, retracted_at(work))}
-    return sorted(end for end in ends if end is not None)
-
-
 @cached
 def _list_retractions(claims: Claims, target: Key) -> Mapping[str, Sequence[int]]:
     """Return the log indices of each author's withdrawals of a target as an error."""
@@ -576,6 +557,14 @@ def _list_retractions(claims: Claims, target: Key) -> Mapping[str, Sequence[int]
 
 
 @cached
+def _find_hub_reference(
+    view: Claims, whole: Claims, author: str, root: bytes
+) -> tuple[Claim[Predicate], PinnedBase] | None:
+    references = _list_hub_references(whole.with_publishers, root).get(author, ())
+    return next((found for found in references if view.counts(found[0])), None)
+
+
+@cached
 def _list_hub_references(claims: Claims, root: bytes) -> Mapping[str, list[tuple[Claim[Predicate], PinnedBase]]]:
     """Return each author's runs and models with a Hub reference to a content root, in log order."""
     runs, models = claims.mentioning(TrainingRun, TENSORS, root), claims.mentioning(Model, TENSORS, root)
@@ -586,12 +575,6 @@ def _list_hub_references(claims: Claims, root: bytes) -> Mapping[str, list[tuple
         if (pin := read_pin(base)) is not None and pin.root == root:
             found[claim.author].append((claim, pin))
     return found
-
-
-def _list_keys(claim: Claim[Predicate]) -> list[Key]:
-    """Return the digests by which a withdrawal can name an attestation."""
-    identifiers = filter(None, (claim.id, claim.envelope))
-    return list(dict.fromkeys(key for each in identifiers for key in list_keys(claim.predicate, each, claim.subjects)))
 
 
 def _is_irrevocable(predicate: Predicate) -> bool:

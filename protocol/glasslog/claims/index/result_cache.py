@@ -16,22 +16,35 @@ _COUNTED_MAX = 1 << 18
 _QUERIES_MAX = 256  # of one result; every check that uses the result would have to save them all
 
 
+class Overflow(NamedTuple):
+    """The log index of the first attestation of some work that exceeds its author's allowance."""
+
+    at: int
+    author: str
+
+
 class _Cached(NamedTuple):
     value: object
     reads: int
     queries: set[StoreQuery]
+    overflows: set[Overflow]
+    sources: set[tuple[str, str]]
 
 
 class ResultCache:
     """The cache that all views of a log's attestations share.
 
-    ``reads`` counts the attestations read, and ``queries`` are those that a ``RecordingStore`` has answered. A cached
-    result adds to both what its computation added, so a caller can tell what its own result depends on.
+    ``reads`` counts the attestations read, and ``queries`` are those that a ``RecordingStore`` has answered.
+    ``overflows`` are those that ``LimitedClaims`` has met. ``sources`` pairs each author with the authors that its
+    references have resolved to. A cached result adds to all four what its computation added, so a caller can tell what
+    its own result depends on.
     """
 
     def __init__(self) -> None:
         self.reads = 0
         self.queries = set[StoreQuery]()
+        self.overflows = set[Overflow]()
+        self.sources = set[tuple[str, str]]()
         self._recent = OrderedDict[Hashable, _Cached]()
         self._lasting = dict[Hashable, _Cached]()
         self._computed = Counter[int]()
@@ -48,16 +61,22 @@ class ResultCache:
         if (cached := self._recent.get(key) or self._lasting.get(key)) is not None:
             self.reads += cached.reads
             self.queries |= cached.queries
+            self.overflows |= cached.overflows
+            self.sources |= cached.sources
             return cast("_T", cached.value)
-        earlier_reads, outer = self.reads, self.queries
-        self.queries = queries = set[StoreQuery]()
+        earlier_reads, outer = self.reads, (self.queries, self.overflows, self.sources)
+        self.queries, self.overflows, self.sources = set(), set(), set()
         try:
             value = compute(*arguments)
         finally:
-            outer |= queries
-            self.queries = outer
+            queries, overflows, sources = self.queries, self.overflows, self.sources
+            self.queries, self.overflows, self.sources = outer
+            self.queries |= queries
+            self.overflows |= overflows
+            self.sources |= sources
         if (reads := self.reads - earlier_reads) >= COSTLY_READS:
-            self._keep(key, _Cached(value, reads, queries if len(queries) <= _QUERIES_MAX else {WHOLE_LOG}))
+            kept = queries if len(queries) <= _QUERIES_MAX else {WHOLE_LOG}
+            self._keep(key, _Cached(value, reads, kept, overflows, sources))
         return value
 
     def _keep(self, key: Hashable, cached: _Cached) -> None:

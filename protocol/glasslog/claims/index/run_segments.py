@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from bisect import bisect_left
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import reduce
+from typing import TypeVar
 
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.typed_attestation import Claim, digest_of
@@ -16,10 +18,20 @@ from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.text.quoting import truncate
 from glasslog.text.sentences import say
 
+_T = TypeVar("_T")
 
-def list_segments(claims: Claims, run: Claim[TrainingRun]) -> list[Claim[TrainingSegment]]:
+
+def list_segments(claims: Claims, run: Claim[TrainingRun]) -> Sequence[Claim[TrainingSegment]]:
     """Return a run's distinct segments, sorted by number and log index. Only the run's author can attest them."""
-    return list(_find_segments(claims.by(run.author), run.digest(HEAD)))
+    return _find_segments(claims.by(run.author), run.digest(HEAD))
+
+
+def summarise_segments(
+    claims: Claims, run: Claim[TrainingRun], summarise: Callable[[Sequence[Claim[TrainingSegment]]], _T]
+) -> _T:
+    """Return a module-level function's result for a run's segments. It is cached, because no allowance limits them."""
+    own = claims.by(run.author)
+    return own.cache.get((summarise, own.identity, run.digest(HEAD)), lambda: summarise(list_segments(own, run)))
 
 
 @cached
@@ -54,12 +66,14 @@ def _find_outputs(own: Claims, head: bytes | None) -> frozenset[bytes]:
     for segment in segments:
         found |= {digest_of(segment.predicate.params_root, TENSORS), digest_of(segment.predicate.checkpoint, TENSORS)}
         found |= set(segment.digests(TENSORS))
-    for model in own.mentioning(Model, HEAD, head):
-        for state in model.predicate.recorded:
-            root = digest_of(state.params_root, TENSORS)
-            is_new = root not in found and digest_of(state.run, HEAD) == head
-            if is_new and any(segment.predicate.may_commit(state.step) for segment in segments):
-                found.add(root)
+    recorded = (state for model in own.mentioning(Model, HEAD, head) for state in model.predicate.recorded)
+    states = sorted((state for state in recorded if digest_of(state.run, HEAD) == head), key=lambda state: state.step)
+    place = 0
+    for stated in sorted((segment.predicate for segment in segments), key=lambda stated: stated.first_step):
+        place = bisect_left(states, stated.first_step, place, key=lambda state: state.step)
+        while place < len(states) and stated.may_commit(states[place].step):
+            found.add(digest_of(states[place].params_root, TENSORS))
+            place += 1
     return frozenset(root for root in found if root is not None)
 
 

@@ -24,7 +24,7 @@ from glasslog.predicates.files_digest import find_files_digest
 from glasslog.predicates.model import read_pin
 from glasslog.predicates.registry import BY_TYPE
 from glasslog.predicates.schema import ListKind, RecordKind, list_members, rebuild_record
-from glasslog.predicates.withdrawal import read_unreadable
+from glasslog.predicates.withdrawal import Key, list_keys, read_unreadable
 from glasslog.publishers.registry import Credit
 from glasslog.publishers.statements import unwrap
 
@@ -91,6 +91,12 @@ class Claim(Generic[P_co]):
     def weights(self) -> bytes | None:
         """The digest that identifies the weights of a model or release: the content root, or else the files digest."""
         return next(iter(self.identities(TENSORS)), None)
+
+    @property
+    def withdrawal_keys(self) -> list[Key]:
+        """The digests by which a withdrawal can name the attestation."""
+        ids = filter(None, (self.id, self.envelope))
+        return list(dict.fromkeys(key for each in ids for key in list_keys(self.predicate, each, self.subjects)))
 
 
 def read_claim(index: int, leaf: bytes, time: int, attribution: Attribution | None = None) -> Claim[Predicate]:

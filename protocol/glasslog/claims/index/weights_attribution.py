@@ -6,13 +6,12 @@ reference is resolved from the citing author's side.
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
 from typing import Any, Generic, TypeVar, cast
 
-from glasslog.claims.index.attestation_index import Claims, cached, extend_view
+from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.root_commitments import group_commitments, only_dates
 from glasslog.claims.index.run_segments import find_runs, is_first_state, list_outputs
 from glasslog.claims.index.typed_attestation import Claim, P, P_co, digest_of
@@ -79,6 +78,13 @@ def resolve(claims: Claims, by: Claim[Predicate], kind: type[Work], reference: o
 
     Other authors' attestations count only if logged before ``by``, so that nothing they log later changes the result.
     """
+    found = _resolve(claims, by, kind, reference)
+    if len(found.candidates) == 1:
+        claims.cache.sources.add((by.author, found.candidates[0].author))
+    return found
+
+
+def _resolve(claims: Claims, by: Claim[Predicate], kind: type[Work], reference: object) -> Resolution[Work]:
     algorithm, own, earlier = ALGORITHMS[kind], claims.by(by.author), claims.by(None, by.index)
     digest, identifier = digest_of(reference, algorithm), digest_of(reference, STATEMENT)
     pin = read_pin(reference) if kind is Model and isinstance(reference, Resource) else None
@@ -115,10 +121,8 @@ def resolve(claims: Claims, by: Claim[Predicate], kind: type[Work], reference: o
 def _find_candidates(view: Claims, kind: type[Work], digest: bytes, by: Claim[Predicate]) -> tuple[Candidate[Any], ...]:
     """Return each author's attestations of a digest, except ``by``."""
     found: list[Candidate[Any]] = []
-    for each in _group_works(extend_view(view, kind, ALGORITHMS[kind], digest), kind, digest):
+    for each in _group_works(view, kind, digest):
         works = each.attestations
-        if view.before is not None:
-            works = works[: bisect_left(works, view.before, key=lambda work: work.index)]
         if isinstance(by.predicate, kind) and digest in by.identities(ALGORITHMS[kind]):
             works = tuple(work for work in works if work.index != by.index)
         if works:
@@ -166,9 +170,7 @@ def find_cited(claims: Claims, by: Claim[Predicate], kind: type[P], reference: o
     return None
 
 
-def list_run_references(
-    own: Claims, root: bytes, releases: Iterable[Claim[Release]] | None = None
-) -> list[tuple[object, Claim[Predicate]]]:
+def list_run_references(own: Claims, root: bytes) -> list[tuple[object, Claim[Predicate]]]:
     """Return one author's references to runs that produced the weights, each with the attestation that makes it.
 
     That attestation is a segment, a release, or a model whose recorded state the run reached.
@@ -176,7 +178,7 @@ def list_run_references(
     named: list[tuple[object, Claim[Predicate]]] = [
         (seg.predicate.run, seg) for seg in own.of(TrainingSegment, TENSORS, root)
     ]
-    releases = own.of(Release, TENSORS, root) if releases is None else releases
+    releases = own.of(Release, TENSORS, root)
     named += [(run, release) for release in releases for run in release.predicate.runs]
     for model in own.of(Model, TENSORS, root):
         for state in model.predicate.recorded:
@@ -193,26 +195,11 @@ def list_producing_runs(own: Claims, root: bytes) -> Sequence[tuple[Resolution[T
     Only a release can name another author's run.
     """
     found: dict[bytes | None, tuple[Resolution[TrainingRun], Claim[Predicate]]] = {}
-    releases = list[Claim[Release]]()
-    for alike in _group_by_runs(own.everyone.by(own.author).logged, root):  # cached for views of any length
-        for release in filter(own.counts, alike):
-            releases.append(release)
-            if all(resolve(own, release, TrainingRun, run).binds for run in release.predicate.runs):
-                break  # the later ones add no run
-    for reference, by in list_run_references(own, root, sorted(releases, key=lambda release: release.index)):
+    for reference, by in list_run_references(own, root):
         run = resolve(own, by, TrainingRun, reference)
         if run.candidates and (isinstance(by.predicate, Release) or run.candidates[0].author == by.author):
             found.setdefault(run.candidates[0].attestations[0].digest(HEAD), (run, by))
     return list(found.values())
-
-
-@cached
-def _group_by_runs(own: Claims, root: bytes) -> Sequence[Sequence[Claim[Release]]]:
-    groups: dict[object, list[Claim[Release]]] = {}
-    for release in own.of(Release, TENSORS, root):
-        runs = tuple((digest_of(run, HEAD), digest_of(run, STATEMENT)) for run in release.predicate.runs)
-        groups.setdefault((release.author, runs), []).append(release)
-    return list(groups.values())
 
 
 # --- competing claims on the same weights ---

@@ -379,14 +379,6 @@ def follow_all(own: Claims, root: bytes, begin: PartKind) -> Lineage:
     return follow(own, root, begin, every_candidate=True)
 
 
-@cached
-def _list_derived(own: Claims, root: bytes) -> Sequence[Claim[_Work]]:
-    """Return an author's attestations of a dataset that name inputs. Every lineage through the dataset needs them."""
-    return [
-        each for each in own.of(Dataset, RECORDS, root) if each.predicate.generated_by or each.predicate.derived_from
-    ]
-
-
 class _Visit(NamedTuple):
     """A lineage node to visit, with the ``view`` of one author's attestations; None if no author was resolved."""
 
@@ -471,7 +463,7 @@ class _Walk:
         return [*runs]
 
     def _list_references(self, node: Node, view: Claims, works: list[Claim[_Work]]) -> Iterator[_Reference]:
-        for work in _list_derived(view, node.digest) if node.kind is PartKind.DATASET and len(works) > 1 else works:
+        for work in works:
             models: list[tuple[str, Resource]] = []
             datasets: list[tuple[str, Resource]] = []
             match predicate := work.predicate:
@@ -565,8 +557,8 @@ class _Walk:
         if node.leaf is not None or node.pin is not None or node.digest in self._filled:
             return
         everyone, values = self._own.everyone.with_publishers, {"digest": node.digest.hex()[:16]}
-        about = everyone.logged.about(node.kind.algorithm, node.digest)
-        entered = [claim for claim in about if isinstance(claim.predicate, Model | Dataset)]
+        about = (everyone.logged.of(kind, node.kind.algorithm, node.digest) for kind in (Model, Dataset))
+        entered = sorted((claim for found in about for claim in found), key=lambda claim: claim.index)
         author = next((edge.author for edge in lineage.edges if edge.index == visit.named_at), self._own.author)
         if node.candidates:
             fact = say("lineage.missing.ambiguous", author=author, authors=", ".join(node.candidates), **values)

@@ -267,7 +267,7 @@ def file_drawer(case: Case) -> Iterator[RuleInstance]:
     for bar in case.ever(EvaluationBar):
         if bar.predicate.due is None or bar.predicate.sealed is not None:
             continue
-        answers = [result.index for result in claims.by(bar.author).mentioning(Evaluation, STATEMENT, bar.id)]
+        answers = _list_results(claims.by(bar.author), bar.id)
         if answers or bar.predicate.due >= today:
             yield passed(bar.index, *answers[:1])
         else:
@@ -285,6 +285,11 @@ def file_drawer(case: Case) -> Iterator[RuleInstance]:
             )
         else:
             yield passed(sealed.leaf)
+
+
+@cached
+def _list_results(own: Claims, threshold: bytes) -> Sequence[int]:
+    return [result.index for result in own.mentioning(Evaluation, STATEMENT, threshold)]
 
 
 @rule(

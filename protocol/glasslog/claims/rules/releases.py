@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
 
 from glasslog.claims.index.attestation_index import Claims
-from glasslog.claims.index.run_segments import is_closed, lacks_segments, list_outputs, list_segments
+from glasslog.claims.index.run_segments import (
+    is_closed,
+    lacks_segments,
+    list_outputs,
+    list_segments,
+    summarise_segments,
+)
 from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.index.weight_derivations import derives
 from glasslog.claims.index.weights_attribution import Candidate, resolve
 from glasslog.claims.lineage.lineage import Lineage, follow
 from glasslog.claims.lineage.lineage_parts import PartKind
-from glasslog.claims.rules.repeated_attestations import check_each, select_matching
 from glasslog.claims.rules.rule_engine import (
     Case,
     Outcome,
@@ -27,9 +32,9 @@ from glasslog.claims.rules.rule_engine import (
     undetermined,
 )
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS
+from glasslog.predicates.field_types import RECORDS, TENSORS
 from glasslog.predicates.release import ContentSummary, Release, Source
-from glasslog.predicates.training import TrainingRun
+from glasslog.predicates.training import TrainingRun, TrainingSegment
 
 THRESHOLDS = {
     10**23: "10^23, above which a model counts as general-purpose",
@@ -68,14 +73,7 @@ def output_mismatch(case: Case, release: Claim[Release]) -> Iterator[RuleInstanc
 def _check_output(
     case: Case, release: Claim[Release], root: bytes, named: Candidate[TrainingRun]
 ) -> list[RuleInstance]:
-    check = partial(_check_run, case.claims, release, root, named.view)
-    if named.digest not in named.attestations[0].digests(HEAD):  # named by a segment, and so not in log order
-        return list(map(check, named.attestations))
-    return check_each(case, named, _head_of, check)
-
-
-def _head_of(run: Claim[TrainingRun]) -> bytes | None:
-    return run.digest(HEAD)
+    return [_check_run(case.claims, release, root, named.view, run) for run in named.attestations]
 
 
 def _check_run(
@@ -92,7 +90,7 @@ def _check_run(
         return undetermined(why, *at, *path.indices)
     if not is_closed(segments):
         return undetermined("the run is not closed, so its final weights are not in the log", *at)
-    if lacks_segments(segments):
+    if summarise_segments(view, run, lacks_segments):
         return undetermined("a segment of the run is not in the log, and may state these tensors", *at)
     if not outputs:
         return undetermined("the run's segments state no parameters", *at)
@@ -107,13 +105,18 @@ def count_flop(claims: Claims, lineage: Lineage) -> tuple[int, list[str]]:
     for head, run in lineage.runs.items():
         if head not in limits:
             continue
-        segments = list_segments(claims.by(None, limits[head]), run)
-        total += sum(int(segment.predicate.flop) for segment in segments if segment.predicate.flop is not None)
-        if not segments or lacks_segments(segments) or any(segment.predicate.flop is None for segment in segments):
-            gaps.append(f"run {run.predicate.name} does not state the FLOP of every segment")
-        elif not is_closed(segments):
-            gaps.append(f"run {run.predicate.name} is not closed")
+        flop, gap = summarise_segments(claims.by(None, limits[head]), run, _add_flop)
+        total += flop
+        if gap is not None:
+            gaps.append(f"run {run.predicate.name} {gap}")
     return total, gaps
+
+
+def _add_flop(segments: Sequence[Claim[TrainingSegment]]) -> tuple[int, str | None]:
+    total = sum(int(segment.predicate.flop) for segment in segments if segment.predicate.flop is not None)
+    if not segments or lacks_segments(segments) or any(segment.predicate.flop is None for segment in segments):
+        return total, "does not state the FLOP of every segment"
+    return total, None if is_closed(segments) else "is not closed"
 
 
 @rule(
@@ -170,13 +173,13 @@ def summary_mismatch(case: Case, summary: Claim[ContentSummary]) -> Iterator[Rul
         lineage = follow(own, root)
         cited = {(node.digest, view.author) for node, view in lineage.cited}
         for used in _list_datasets(lineage):
-            for instance in _compare_all(summary, None, used):
+            for instance in _compare(summary, None, used):
                 note = f"{instance.fact}, according to an attestation of {used.author} that is not cited"
                 found.append(instance if (used.digest, used.author) in cited else out_of_scope(note, *instance.indices))
     for source in summary.predicate.sources:
         for reference in source.datasets:
             named = resolve(own, summary, Dataset, reference)
-            found += check_candidates(named, partial(_compare_all, summary, source))
+            found += check_candidates(named, partial(_compare, summary, source))
             if named.digest is not None and not named.candidates:
                 fact = f"dataset {named.digest.hex()[:16]}, which the summary lists, is not in the log"
                 found.append(undetermined(fact, summary.index))
@@ -192,25 +195,10 @@ def _list_datasets(lineage: Lineage) -> Iterator[Candidate[Dataset]]:
                 yield Candidate(view, digest, tuple(datasets))
 
 
-def _compare_all(
-    summary: Claim[ContentSummary], source: Source | None, used: Candidate[Dataset]
-) -> Iterator[RuleInstance]:
-    compare = partial(_compare, summary, source)
-    return compare(select_matching(used, _list_compared_fields, lambda dataset: any(compare([dataset]))))
-
-
-def _list_compared_fields(dataset: Claim[Dataset]) -> Hashable:
-    """Return all that decides whether ``_compare`` finds a contradiction."""
-    stated = dataset.predicate
-    return stated.source_category, stated.languages, stated.collected and stated.collected.end
-
-
-def _compare(
-    summary: Claim[ContentSummary], source: Source | None, datasets: Iterable[Claim[Dataset]]
-) -> Iterator[RuleInstance]:
+def _compare(summary: Claim[ContentSummary], source: Source | None, used: Candidate[Dataset]) -> Iterator[RuleInstance]:
     """Yield the contradictions between a summary and datasets: those listed under ``source``, or else the lineage's."""
     declared = summary.predicate
-    for dataset in datasets:
+    for dataset in used.attestations:
         name, at = dataset.predicate.name, (summary.index, dataset.index)
         left_out = set(dataset.predicate.source_category) - {listed.category for listed in declared.sources}
         if source is None and left_out:

@@ -8,14 +8,20 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from itertools import chain
 from typing import NamedTuple
 
+from glasslog.claims.index.allowance import ALLOWANCE, LimitedClaims
+from glasslog.claims.index.result_cache import Overflow, ResultCache
 from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.lineage.contested_weights import is_contesting
 from glasslog.claims.rules.rule_engine import KEPT_MAX, Case, CustodyRule, EachCheck, Outcome, Result, RuleInstance
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.release import Release
+
+_EXCUSABLE = ("parent-mismatch", "output-mismatch", "undeclared-data", "licence-forbids", "compute-mismatch")
+"""The rules whose failure one more attestation can remove, such as a derivation or a contract."""
 
 
 class Checked(NamedTuple):
@@ -68,11 +74,20 @@ class _Part(NamedTuple):
     kind: type[Predicate]
 
 
+def _find_overflow(cache: ResultCache, claim: Claim[Predicate]) -> Overflow | None:
+    """Return a check's first overflow by the attestation's author, or an earlier one by an author of its sources."""
+    authors = {claim.author}
+    while added := {source for user, source in cache.sources if user in authors} - authors:
+        authors |= added
+    relevant = (each for each in cache.overflows if each.author in authors)
+    return min((each for each in relevant if each.author == claim.author or each.at < claim.index), default=None)
+
+
 class SinglePass:
-    """The rules' results for a whole log. They are the same as if each rule had read the log by itself."""
+    """The rules' results for a whole log, as if each rule had read the log by itself, within the allowance."""
 
     def __init__(self, case: Case, rules: Iterable[CustodyRule]) -> None:
-        self._case, self._rules = case, list(rules)
+        self._case, self._rules = replace(case, claims=LimitedClaims.over(case.claims)), list(rules)
         checks = [(rule, rule.check) for rule in self._rules if isinstance(rule.check, EachCheck)]
         by_type = [(rule, check, kind) for rule, check in checks for kind in check.kinds]
         self._parts = [_Part(number, *part) for number, part in enumerate(by_type)]
@@ -83,10 +98,26 @@ class SinglePass:
         claims, instances = self._case.claims, list[tuple[int, RuleInstance]]()
         counts = claims.counts(claim)
         for part in self._list_parts(type(claim.predicate)):
-            if (counts or part.check.includes_retracted) and (found := list(part.check.check_one(self._case, claim))):
+            if (counts or part.check.includes_retracted) and (found := self._apply(part, claim)):
                 instances += ((part.number, instance) for instance in _Summary(found))
         root = claim.weights if counts and is_contesting(claims, claim) else None
         return Checked(claim.index, instances, None if root is None else (isinstance(claim.predicate, Release), root))
+
+    def _apply(self, part: _Part, claim: Claim[Predicate]) -> list[RuleInstance]:
+        """Apply one rule, which does not pass if it may have missed an attestation that counts for this one."""
+        cache = self._case.claims.cache
+        cache.overflows, cache.sources = set(), set()
+        found = list(part.check.check_one(self._case, claim))
+        is_result = part.check.select is Case.checks  # an overflow must not weaken a replay or a finding
+        if is_result or not cache.overflows or (overflow := _find_overflow(cache, claim)) is None:
+            return found
+        fact = (
+            f"{overflow.author} has more than {ALLOWANCE} different attestations of one work that this check reads, "
+            "and an audit does not compare them all"
+        )
+        are_certain = part.rule.name not in _EXCUSABLE or claim.index < overflow.at  # a flood erases no older failure
+        failures = [each for each in found if each.outcome is Outcome.FAIL and are_certain]
+        return [*failures, RuleInstance(Outcome.UNABLE, tuple(dict.fromkeys((claim.index, overflow.at))), fact)]
 
     def conclude(self, checked: Iterable[Checked]) -> tuple[list[Result], list[bytes]]:
         """Return each rule's result and the contested content roots, from all attestations' results in log order.

@@ -2,22 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
-from itertools import takewhile
 
 from glasslog.claims.disputes.examiners import Weight
 from glasslog.claims.disputes.replay_weighing import WeighedReplay
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.attestation_reader import ORDER_KEY
 from glasslog.claims.index.examiner_checks import list_replays
-from glasslog.claims.index.run_segments import is_closed, list_segments
+from glasslog.claims.index.run_segments import is_closed, list_segments, summarise_segments
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.weight_derivations import derive_start
-from glasslog.claims.index.weights_attribution import Basis, Candidate, resolve
+from glasslog.claims.index.weights_attribution import Basis, Candidate, Resolution, resolve
 from glasslog.claims.index.withdrawals import list_withdrawals
-from glasslog.claims.rules.repeated_attestations import has_key
 from glasslog.claims.rules.rule_engine import (
     Case,
     RuleInstance,
@@ -80,8 +78,8 @@ def step_gap(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstance]:
     """Check that a run's segments chain by number, head and step, allowing for declared resumes and rollbacks."""
     segments = list_segments(case.claims, run)
     at = (run.index, *(segment.index for segment in segments[-1:]))
-    if (found := find_break(run, segments)) is not None:
-        yield found
+    if (found := summarise_segments(case.claims, run, _find_break)) is not None:
+        yield replace(found, indices=(run.index, *found.indices))
     elif is_closed(segments):
         yield passed(*at)
     else:
@@ -91,10 +89,17 @@ def step_gap(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstance]:
 
 def find_break(run: Claim[TrainingRun], segments: Sequence[Claim[TrainingSegment]]) -> RuleInstance | None:
     """Return the first contradiction between a run's segments, else the first gap in them, else None."""
-    number, head, step = 0, run.digest(HEAD), 0
+    found = _find_break(segments)
+    return found and replace(found, indices=(run.index, *found.indices))
+
+
+def _find_break(segments: Sequence[Claim[TrainingSegment]]) -> RuleInstance | None:
+    if not segments:
+        return None
+    number, head, step = 0, digest_of(segments[0].predicate.run, HEAD), 0
     gaps: list[RuleInstance] = []
     for segment in segments:
-        current, at = segment.predicate, (run.index, segment.index)
+        current, at = segment.predicate, (segment.index,)
         lost = next((seam for seam in current.seams if seam.kind == "gap"), None)
         if current.number == number:
             return failed(f"the run has two different segments with number {number}", *at)
@@ -136,7 +141,6 @@ def undeclared_data(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstanc
     """Compare a run's data order, consumed batches and dataset dependencies with its declared datasets (C6)."""
     claims = case.claims
     declared = [resolve(claims, run, Dataset, reference) for reference in run.predicate.datasets]
-    sources = [each for found in declared for each in found.candidates]
     roots = {found.digest for found in declared}
     hidden = [
         root
@@ -145,12 +149,12 @@ def undeclared_data(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstanc
     ]
     order = digest_of(run.predicate.data_order, ORDER) or digest_of(run.predicate.data_order, "sha256")
     at = (run.index, *(found.candidates[0].attestations[0].index for found in declared if found.binds))
-    is_own_order = order is not None and any(has_key(source, _order_of, order) for source in sources)
+    is_own_order = order is not None and any(_has_order(found, order) for found in declared)
     other = None
     if order is not None and not is_own_order:
         other = _find_ordered(claims.by(run.author), order)
     is_own_order = is_own_order or other is not None
-    segments = [segment.predicate for segment in list_segments(claims, run)]
+    segments = summarise_segments(claims, run, _select_by_batches)
     if hidden:
         yield failed(f"dataset {hidden[0].hex()[:16]} is a dependency of the run but is not declared", *at)
     elif other is not None and roots.isdisjoint(other.digests(RECORDS)):
@@ -169,8 +173,32 @@ def undeclared_data(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstanc
         )
 
 
+def _select_by_batches(segments: Sequence[Claim[TrainingSegment]]) -> Sequence[TrainingSegment]:
+    """Return one segment for each way in which a run's segments commit to their batches."""
+    stated = (segment.predicate for segment in segments)
+    return list(
+        {(each.consumed and bool(each.consumed.shuffled), _lacks_batches(each)): each for each in stated}.values()
+    )
+
+
+def _lacks_batches(segment: TrainingSegment) -> bool:
+    return segment.coverage is not None and segment.coverage.steps > (
+        segment.consumed.batches if segment.consumed else 0
+    )
+
+
 def _order_of(dataset: Claim[Dataset]) -> bytes | None:
     return digest_of(dataset.predicate.order_root, ORDER)
+
+
+def _has_order(declared: Resolution[Dataset], order: bytes) -> bool:
+    """Return whether a declared dataset is attested with this order of its records."""
+    datasets = [each for source in declared.candidates for each in source.attestations]
+    for source in declared.candidates if declared.basis is not Basis.ID else ():  # the allowance ignores the order
+        datasets += (
+            each for each in source.view.of(Dataset, ORDER_KEY, order) if source.digest in each.digests(RECORDS)
+        )
+    return order in map(_order_of, datasets)
 
 
 def _find_ordered(own: Claims, order: bytes) -> Claim[Dataset] | None:
@@ -187,7 +215,7 @@ def _check_consumed(
     at: tuple[int, ...],
 ) -> RuleInstance:
     """Pass a run once a replay that counts has reproduced sampled batches from the ``declared`` datasets."""
-    if any(s.coverage and s.coverage.steps > (s.consumed.batches if s.consumed else 0) for s in segments):
+    if any(map(_lacks_batches, segments)):
         return undetermined("some of the run's steps commit to no batch, so their data cannot be checked", *at)
     if not run.predicate.datasets:
         return undetermined("order committed, but the run declares no dataset to compare it with", *at)
@@ -304,22 +332,35 @@ def withdrawn_used(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstance
     for kind, reference in (*used, (Model, run.predicate.parent)):
         found = resolve(claims, run, kind, reference)
         has_errors = found.basis is Basis.NONE
-        found = resolve(claims.logged, run, kind, reference) if has_errors else found
+        view = claims.logged if has_errors else claims
+        found = resolve(view, run, kind, reference) if has_errors else found
         if found.digest is not None:
-            check = partial(_check_withdrawals, run, found.digest, began, has_errors=has_errors)
+            earlier = partial(resolve, view.by(view.author, began), run, kind, reference)
+            check = partial(_check_withdrawals, run, earlier, began, has_errors=has_errors)
             yield from list(check_candidates(found, check)) or [passed(run.index)]
 
 
 def _check_withdrawals(
-    run: Claim[TrainingRun], digest: bytes, began: int, used: Candidate[Model | Dataset], *, has_errors: bool
+    run: Claim[TrainingRun],
+    earlier: Callable[[], Resolution[Model | Dataset]],
+    began: int,
+    used: Candidate[Model | Dataset],
+    *,
+    has_errors: bool,
 ) -> Iterator[RuleInstance]:
     """Fail if the source's author had withdrawn all the referenced attestations, or all its releases of the source."""
-    view = used.view.by(used.author, began)
-    groups: tuple[Sequence[Claim[Predicate]], ...] = (used.attestations, view.of(Release, TENSORS, digest))
-    for group in groups:
+    view, digest = used.view.by(used.author, began), used.digest
+
+    def list_referenced() -> Iterator[Claim[Predicate]]:
+        yield from (claim for claim in used.attestations if claim.index < began)
+        # Under the allowance, other attestations may have stood for the source when the run began.
+        for source in earlier().candidates if used.attestations[0].index < began else ():
+            yield from filter(used.view.counts, source.attestations)
+
+    for group in (list_referenced(), view.of(Release, TENSORS, digest)):
         withdrawals = (
             next((w for w in list_withdrawals(view, claim) if has_errors or w.predicate.reason != "error"), None)
-            for claim in takewhile(lambda claim: claim.index < began, group)
+            for claim in group
         )
         if (first := next(withdrawals, None)) is not None and None not in withdrawals:
             yield failed(f"{digest.hex()[:16]} had been withdrawn ({first.predicate.reason})", run.index, first.index)
