@@ -120,8 +120,8 @@ def assess(  # noqa: PLR0913 - keyword arguments, one for each option of the com
         policy: The trust policy's file. Default: ``GLASSLOG_POLICY``, then the context. Without one the status is
             never 0.
         publisher: The author whose claim to assess, where several logged the same weights. A publisher can also be
-            given by its ID. Default: the first member, else the first publisher, and conflicting claims make the
-            result ``contested``.
+            given by its ID. Default: the first member, else the first publisher, and a conflicting claim by an
+            author in ``trust`` makes the result ``contested``.
         trust: The members' names and publishers' IDs whose replays and findings count, besides the validators'.
         at: Assess as of this log size. Default: the whole log.
         profile: Also list the documentation that a regulation requires, such as ``eu-gpai``.

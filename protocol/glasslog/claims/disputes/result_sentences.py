@@ -1,4 +1,4 @@
-"""Word a weighed finding or replay. A link has the same sentences on the pages of both works (disputes.md, DS2)."""
+"""Word a weighed finding or replay. A link has the same sentences on the pages of both works (disputes.md, DS1)."""
 
 from __future__ import annotations
 

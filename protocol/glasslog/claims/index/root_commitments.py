@@ -1,4 +1,4 @@
-"""Find who committed to a content root or records root, and when (disputes.md, DS2)."""
+"""Find who committed to a content root or records root, and when (disputes.md, DS1)."""
 
 from __future__ import annotations
 
