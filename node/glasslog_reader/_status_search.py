@@ -6,11 +6,13 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.claim_store import Height
 from glasslog.claims.index.compromised_keys import find_signing_key
 from glasslog.claims.index.file_listing import NO_DOWNLOAD, LocalFiles
 from glasslog.claims.index.typed_attestation import digest_of, list_mentions
 from glasslog.claims.index.weights_identity import Weights
 from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.examiner_results import GradedFinding, Replay
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.predicates.model import Model
 from glasslog.predicates.network_members import CompromiseNotice
@@ -83,8 +85,21 @@ def search_status(
     """
     lookup = lookup.limit_to([author, *accepted, *trust])
     found, origins, is_complete = _find_lineage(lookup, works, author, accepted, local, segments=segments)
-    found += find_versions(lookup, _list_names(works), author)
-    return _conclude(lookup, found, works, [author, *trust], origins, is_complete=is_complete)
+    versions = find_versions(lookup, _list_names(works), author)
+    found += versions
+    if replaced := _select_replaced(works, versions):  # their results follow the name (DS2)
+        found += find_origins(lookup, replaced, author, segments=False).entries
+    runs = [entry for entry, _ in select(origins, TrainingRun)] if segments else []
+    claims = _conclude(lookup, found, works, author, trust, runs)
+    return StatusEvidence(claims, origins, is_complete)
+
+
+def _select_replaced(works: Sequence[Entry], versions: Sequence[Entry]) -> list[Entry]:
+    """Return the releases that have the version of a release of these weights, but other weights."""
+    own = {digest for work in works for digest in work.content_digests}
+    releases = list(select([*works, *versions], Release))
+    used = {release.version for entry, release in releases if not own.isdisjoint(entry.content_digests)}
+    return [entry for entry, release in releases if release.version in used and own.isdisjoint(entry.content_digests)]
 
 
 def _find_lineage(
@@ -144,7 +159,7 @@ def search_pin_status(
             found += sources
             has_all_bases &= is_complete
     found += _find_unreadable(lookup, found, [Weights.of_download(local)], authors)
-    return _conclude(lookup, found, pins, [author, *trust], pins, is_complete=has_all_bases)
+    return StatusEvidence(_conclude(lookup, found, pins, author, trust), pins, has_all_bases)
 
 
 def _select_released(entries: Iterable[Entry], author_key: str, weights: Sequence[Weights]) -> list[Entry]:
@@ -196,13 +211,24 @@ def _conclude(
     lookup: Lookup,
     found: list[Entry],
     works: Sequence[Entry],
-    examiners: Collection[str],
-    lineage: Sequence[Entry],
-    *,
-    is_complete: bool,
-) -> StatusEvidence:
-    """Add what others say about the attestations that were found, and about their signers."""
-    found += _find_tests(lookup, found, examiners)
+    author: str,
+    trust: Collection[str],
+    runs: Sequence[Entry] = (),
+) -> Claims:
+    """Add what others say about the attestations that were found, and about their signers.
+
+    ``runs`` are those whose matching replays the caller weighs too.
+    """
+    tests, beacons = _find_tests(lookup, found, [author, *trust]), list[Height]()
+    found += tests
+    has_link = any(finding.outcome == "linked" for _, finding in select(tests, GradedFinding))
+    replays = list(select(tests, Replay))
+    has_diverged = any(replay.worst_outcome == "diverged" and lookup.is_unlimited(entry) for entry, replay in replays)
+    if has_link or has_diverged or (runs and replays):
+        from glasslog_reader._result_search import find_weighing_inputs  # most verdicts rest on no result
+
+        inputs, beacons = find_weighing_inputs(lookup, works, runs, trust)
+        found += inputs
     found = lookup.select_settled([*found, *_find_successors(lookup, found)])
 
     signed = [entry for entry in found if isinstance(entry.predicate, _WORKS) and entry.index < lookup.size]
@@ -212,9 +238,9 @@ def _conclude(
 
     # Only a compromise notice is compared with a date, and each date costs a read.
     times = {entry.index: lookup.time_of(entry.index) for entry in signed} if notices else {}
-    claims = make_claims([*found, *records, *notices], times, lookup.genesis_hash)
+    claims = make_claims([*found, *records, *notices], times, lookup.genesis_hash, beacons)
     claims.epoch_history = lookup.epochs
-    return StatusEvidence(claims, lineage, is_complete)
+    return claims
 
 
 def _list_names(works: Iterable[Entry]) -> set[str]:

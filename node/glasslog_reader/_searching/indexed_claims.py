@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from itertools import islice
 
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.attestation_reader import ORDER_KEY, UNREADABLE_KEY, ClaimsReader
@@ -18,6 +19,7 @@ from glasslog.claims.index.result_cache import ResultCache
 from glasslog.claims.index.typed_attestation import TITLE_KEY, digest_of
 from glasslog.claims.index.weights_identity import WEIGHTS_KEY, digest_variant
 from glasslog.encoding import codec
+from glasslog.ledger.entry import ENDING_START
 from glasslog.predicates.examiner_results import Replay
 from glasslog.predicates.field_types import HEAD, SEALED, TENSORS
 from glasslog.predicates.model import Model
@@ -35,7 +37,7 @@ from glasslog_reader._weights_search import split_keys
 
 ENTRIES_MAX = 250_000  # that one answer may hold in memory
 _MENTIONING_BUNDLES_MAX = 16  # beyond that, a root is sought only where `verify` seeks it, and not in all fine-tunes
-_SEGMENTS_TRIED = 16
+_SEGMENTS_TRIED, _HEIGHTS_TRIED, _LEAVES_TRIED = 16, 256, 4_096  # to find a beacon
 _HAVE_WEIGHTS = [kind.type_uri() for kind in (Model, Pin, TrainingSegment)]
 _ONLY_BY_FILES = "a model without a content root is found only by its files, and not by the digest that combines them"
 _ID, _SUBJECT, _MENTION = (frozenset([role]) for role in (Role.ID, Role.SUBJECT, Role.MENTION))
@@ -64,12 +66,13 @@ class IndexedClaimStore(MemoryClaimStore):
         super().__init__()
         self.has_publishers, self.has_retractions = lookup.has_envelopes(), True
         self._lookup, self._cache = lookup, cache
-        self._loaded = set[int]()
+        self.loaded = dict[int, Entry]()
+        self._beacons = dict[bytes, Height | None]()
         self._publishers = dict[str, None]()
         self._searched = dict[Query, bool]()  # whether the result is complete for all publishers
         self._aliases = defaultdict[bytes, set[bytes]](set)  # the files that stand for a digest which is not logged
         self._weights_roots = set[bytes]()
-        self._replayed = defaultdict[bytes | None, set[bytes]](set)  # the heads of runs, by beacon
+        self._replayed = defaultdict[bytes | None, dict[bytes, int]](dict)  # by beacon: each run, and its replay
 
     def follow_publisher(self, publisher: bytes) -> None:
         """Make all further answers complete for a publisher."""
@@ -79,8 +82,8 @@ class IndexedClaimStore(MemoryClaimStore):
 
     def has(self, index: int) -> bool:
         """See ``ClaimStore``."""
-        if index not in self._loaded:
-            self._load(filter(None, [self._lookup.entry(index)]))
+        if index not in self.loaded:
+            self.load(filter(None, [self._lookup.entry(index)]))
         return super().has(index)
 
     def every(self, type_uri: str | None = None, publisher: str | None = None) -> Iterator[int]:
@@ -89,13 +92,13 @@ class IndexedClaimStore(MemoryClaimStore):
         query = Query(types=frozenset([type_uri]), author=publisher or None)
         self._search_author(query)
         if publisher is None and self.has_publishers:
-            self._load(self._lookup.search_all_publishers(query))
+            self.load(self._lookup.search_all_publishers(query))
         return iter(sorted(super().every(type_uri, publisher)))
 
     def named(self, statement: bytes) -> Sequence[int]:
         """See ``ClaimStore``."""
         if not self._search(Query(frozenset([statement]), _ID)):
-            self._load(self._lookup.find_envelopes([statement]))
+            self.load(self._lookup.find_envelopes([statement]))
         return sorted(super().named(statement))
 
     def about(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
@@ -135,13 +138,24 @@ class IndexedClaimStore(MemoryClaimStore):
         return None if end is None else Height(end + 1, self._lookup.time_of(end), b"")
 
     def height_with(self, root: bytes) -> Height | None:
-        """Find a replay's beacon where ``glasslog replay`` draws it: at the height of the run's last segment."""
-        for head in self._replayed.get(root, ()):
-            segments = self.mentioning((HEAD, head), TrainingSegment.type_uri())
-            for height in filter(None, map(self.height_of, reversed(segments[-_SEGMENTS_TRIED:]))):
-                if self._lookup.extends(height.size, root):
-                    return height._replace(root=root)
-        return None
+        """Find a replay's beacon among the heights that ``_list_beacon_heights`` yields."""
+        if root not in self._beacons:
+            heights = filter(None, map(self.height_of, self._list_beacon_heights(root)))
+            matching = (each._replace(root=root) for each in heights if self._lookup.extends(each.size, root))
+            self._beacons[root] = next(matching, None)
+        return self._beacons[root]
+
+    @property
+    def beacons(self) -> list[Height]:
+        """The heights that ``height_with`` has found."""
+        return list(filter(None, self._beacons.values()))
+
+    def _list_beacon_heights(self, root: bytes) -> Iterator[int]:
+        """Yield a run's last segments, where ``glasslog replay`` draws its beacon, and the heights before a replay."""
+        for head, replay in list(self._replayed[root].items()):
+            yield from reversed(self.mentioning((HEAD, head), TrainingSegment.type_uri())[-_SEGMENTS_TRIED:])
+            before = reversed(range(max(replay - _LEAVES_TRIED, 0), replay))
+            yield from islice((at for at in before if self._lookup.leaf(at).startswith(ENDING_START)), _HEIGHTS_TRIED)
 
     def _list_queries(self, kind: str, value: bytes, types: frozenset[str]) -> Iterator[Query]:
         """Yield the searches that find what a claim store has under a key."""
@@ -170,7 +184,7 @@ class IndexedClaimStore(MemoryClaimStore):
             self._searched[query] = not self.has_publishers
             if self.has_publishers and query.digests:
                 found, self._searched[query] = self._lookup.sample_publishers(query)
-                self._load(found)
+                self.load(found)
         for publisher in () if self._searched[query] else list(self._publishers):
             self._search_author(replace(query, author=publisher))
         return self._searched[query]
@@ -178,16 +192,17 @@ class IndexedClaimStore(MemoryClaimStore):
     def _search_author(self, query: Query) -> None:
         """Load the matches of the query's publisher, or else of all members."""
         if (query := replace(query, members_only=query.author is None)) not in self._searched:
-            self._load(self._lookup.search(query))
+            self.load(self._lookup.search(query))
             self._searched[query] = True
 
-    def _load(self, entries: Iterable[Entry]) -> None:
+    def load(self, entries: Iterable[Entry]) -> None:
+        """Store these entries. Errors as ``Lookup.find``."""
         reader = ClaimsReader(genesis_hash=self._lookup.genesis_hash)
-        for entry in self._lookup.select_settled([each for each in entries if each.index not in self._loaded]):
-            if entry.index in self._loaded:
+        for entry in self._lookup.select_settled([each for each in entries if each.index not in self.loaded]):
+            if entry.index in self.loaded:
                 continue
-            self._loaded.add(entry.index)
-            if len(self._loaded) > ENTRIES_MAX:
+            self.loaded[entry.index] = entry
+            if len(self.loaded) > ENTRIES_MAX:
                 refuse("LOOKUP-03", f"the answer needs more than {ENTRIES_MAX:,} entries", "leave out --indexed")
             if entry.credit is None:
                 reader.batch.foreign.append(entry.id)  # matters only if it is not stored
@@ -197,7 +212,7 @@ class IndexedClaimStore(MemoryClaimStore):
                 reader.take_entry(entry.index, entry.leaf, entry.credit, entry.disowned_at, entry.ids)
                 self._note_aliases(entry)
             if isinstance(replay := entry.predicate, Replay) and (head := digest_of(replay.run, HEAD)):
-                self._replayed[digest_of(replay.beacon, "sha256")].add(head)
+                self._replayed[digest_of(replay.beacon, "sha256")].setdefault(head, entry.index)
         batch = reader.batch
         batch.statements += (row for admission in batch.relayed if admission.rows for row in admission.rows.statements)
         self.add(batch)

@@ -332,7 +332,7 @@ def _check_lineage(
     yield from of_sources
     yield from _check_unreadable_sources(claims, work, parts, relied_on)
 
-    yield from _check_tests(claims, work, digest)
+    yield from check_tests(claims, work, digest)
 
     reported = {index for objection in (*earlier, *of_sources) for index in objection.indices}
     sources = [part for part in parts if part.digest != digest]
@@ -408,7 +408,7 @@ def _find_refusal(found: Iterable[Objection]) -> Objection | None:
     return next((objection for objection in found if objection.level is Level.REFUSAL), None)
 
 
-def _check_tests(
+def check_tests(
     claims: Claims, work: Claim[Predicate], digest: bytes, card_bases: Sequence[PinnedSource] = ()
 ) -> Iterator[Objection]:
     """Report the diverged replays, and the links that point at the work or a source. Only those that count can warn."""
@@ -473,7 +473,7 @@ def _check_pin(claims: Claims, pin: Claim[Pin], accepted: Collection[str], local
 
     root = LoggedPin(pin).root
     if root is not None:
-        yield from _check_tests(claims, pin, root, bases)
+        yield from check_tests(claims, pin, root, bases)
 
 
 def _check_released_sources(
