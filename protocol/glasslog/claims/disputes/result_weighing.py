@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 
 _R = TypeVar("_R", bound=Replay | GradedFinding | Finding)
 QUOTED_MAX = 4  # results about one work by each author who is no examiner
+PUBLISHERS_ACCUSATIONS_MAX = 16
 EARLIER_VERSIONS_MAX = 4  # whose adverse results a headline mentions
 
 
@@ -72,7 +73,7 @@ def weigh_results(claims: Claims, work: LoggedWork, card_bases: Collection[bytes
 
 
 def weigh_for_headline(claims: Claims, model: LoggedWork) -> WeighedResults:
-    """Like ``weigh_results``, and add what is only mentioned: its watermark's tests, and its earlier versions."""
+    """Like ``weigh_results``, and add its watermark's tests, publishers' accusations and its earlier versions."""
     weighing = _Weighing(claims, model, ())
     weighing.add_mentioned()
     return weighing.finish()
@@ -105,6 +106,12 @@ class _Weighing:
         tests = list_watermark_tests(claims, work.digest, work.author or "")
         of_others = [each for each in tests if stands(claims, each) and work.digest not in each.digests(TENSORS)]
         self._results.findings.extend(self._weigh_findings(of_others, work, work))
+        # Anybody can become a publisher (PB11), so one is quoted only if it accuses on behalf of its own earlier work.
+        accusations = claims.with_publishers.of(Finding, TENSORS, work.digest)
+        by_publishers = [each for each in accusations if not claims.includes(each.author) and stands(claims, each)]
+        for claim in by_publishers[:PUBLISHERS_ACCUSATIONS_MAX]:
+            weighed = self._weigh_findings([claim], work, work)
+            self._results.findings.extend(each for each in weighed if each.owner == claim.author)
         if work.entry is not None and isinstance(work.entry.predicate, Model):
             named = self._own.by(work.author or "", work.entry.index).logged
             versions = {each.weights: each for each in named.of(Model, *key_title(work.entry.predicate.name))}
