@@ -11,7 +11,7 @@ from glasslog.claims.disputes.examiners import Weight, contests, is_on_side_of
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.compromised_keys import find_enough_validators
 from glasslog.claims.index.examiner_checks import list_replays
-from glasslog.claims.index.run_segments import list_segments
+from glasslog.claims.index.run_segments import SegmentNumbers, list_segments, summarise_segments
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.examiner_results import Replay, ReplayedSegment
@@ -66,15 +66,14 @@ class WeighedReplay:
         sampled = [self._find_segment(each) for each in replay.sampled]
         if not sampled or any(segment is None or segment.index > self.claim.index for segment in sampled):
             return "segment"
-        logged = [each for each in list_segments(self._claims.logged, self.run) if each.index < self.claim.index]
-        counted = [each for each in logged if each.predicate.number <= replay.segments]
+        logged = summarise_segments(self._claims.logged, self.run, SegmentNumbers)
         last = max(segment.predicate.number for segment in filter(None, sampled))
-        is_too_few = (replay.eligible or replay.segments) < _count_with_steps(counted)
-        if is_too_few or not last <= replay.segments <= logged[-1].predicate.number:
+        is_too_few = (replay.eligible or replay.segments) < logged.count_with_steps(self.claim.index, replay.segments)
+        if is_too_few or not last <= replay.segments <= logged.find_highest(self.claim.index):
             return "count"
         if self.beacon_size is None:
             return None
-        at_beacon = max((each.predicate.number for each in logged if each.index < self.beacon_size), default=0)
+        at_beacon = logged.find_highest(min(self.beacon_size, self.claim.index))
         if at_beacon < replay.segments or any(each.index >= self.beacon_size for each in filter(None, sampled)):
             return "beacon"
         return "count" if at_beacon > replay.segments else None
@@ -88,7 +87,9 @@ class WeighedReplay:
     def total(self) -> int:
         """The number of the run's segments with steps, whether the log or the examiner counts more."""
         replay = self.claim.predicate
-        return max(replay.eligible or replay.segments, _count_eligible(self._claims.logged, self.run))
+        return max(
+            replay.eligible or replay.segments, summarise_segments(self._claims.logged, self.run, _count_with_steps)
+        )
 
     @property
     def opposed(self) -> list[Sequence[Claim[Replay]]]:
@@ -114,11 +115,6 @@ class WeighedReplay:
 
 def _count_with_steps(segments: Sequence[Claim[TrainingSegment]]) -> int:
     return len({each.predicate.number for each in segments if each.predicate.has_steps})
-
-
-@cached
-def _count_eligible(logged: Claims, run: Claim[TrainingRun]) -> int:
-    return _count_with_steps(list_segments(logged, run))
 
 
 @cached

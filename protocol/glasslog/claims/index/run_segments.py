@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import reduce
+from itertools import accumulate
 from typing import TypeVar
 
 from glasslog.claims.index.attestation_index import Claims, cached
@@ -41,6 +42,34 @@ def _find_segments(own: Claims, head: bytes | None) -> Sequence[Claim[TrainingSe
         if digest_of(claim.predicate.run, HEAD) == head:
             found.setdefault(claim.id, claim)
     return sorted(found.values(), key=lambda claim: (claim.predicate.number, claim.index))
+
+
+class SegmentNumbers:
+    """The numbers of a run's segments as they were at any log index. No query reads all the segments."""
+
+    def __init__(self, segments: Sequence[Claim[TrainingSegment]]) -> None:
+        ordered = sorted(segments, key=lambda segment: segment.index)
+        self._indices = [segment.index for segment in ordered]
+        self._highest = list(accumulate((segment.predicate.number for segment in ordered), max, initial=0))
+        first = dict[int, int]()
+        for segment in ordered:
+            if segment.predicate.has_steps:
+                first.setdefault(segment.predicate.number, segment.index)
+        numbers, self._first_indices = list(first), list(first.values())
+        # A Fenwick tree of sorted lists, because an author can log its segments in any order.
+        self._tree = [sorted(numbers[end & (end - 1) : end]) for end in range(len(numbers) + 1)]
+
+    def find_highest(self, before: int) -> int:
+        """Return the highest number that was logged before a log index; 0 if there is none."""
+        return self._highest[bisect_left(self._indices, before)]
+
+    def count_with_steps(self, before: int, highest: int) -> int:
+        """Count the numbers up to ``highest`` for which a segment with steps was logged before a log index."""
+        count, end = 0, bisect_left(self._first_indices, before)
+        while end:
+            count += bisect_right(self._tree[end], highest)
+            end &= end - 1
+        return count
 
 
 def find_runs(claims: Claims, head: bytes | None) -> list[Claim[TrainingRun]]:

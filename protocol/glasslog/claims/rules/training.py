@@ -8,7 +8,7 @@ from functools import partial
 
 from glasslog.claims.disputes.examiners import Weight
 from glasslog.claims.disputes.replay_weighing import WeighedReplay
-from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.attestation_reader import ORDER_KEY
 from glasslog.claims.index.examiner_checks import list_replays
 from glasslog.claims.index.run_segments import is_closed, list_segments, summarise_segments
@@ -207,6 +207,12 @@ def _find_ordered(own: Claims, order: bytes) -> Claim[Dataset] | None:
     return next((dataset for dataset in found if _order_of(dataset) == order), None)
 
 
+@cached
+def _list_counting(everyone: Claims, run: Claim[TrainingRun]) -> Sequence[Claim[Replay]]:
+    weighed = (WeighedReplay(everyone, replay, run) for replay in list_replays(everyone, run.digest(HEAD)))
+    return [replay.claim for replay in weighed if replay.weight is Weight.COUNTS]
+
+
 def _check_consumed(
     claims: Claims,
     run: Claim[TrainingRun],
@@ -219,9 +225,8 @@ def _check_consumed(
         return undetermined("some of the run's steps commit to no batch, so their data cannot be checked", *at)
     if not run.predicate.datasets:
         return undetermined("order committed, but the run declares no dataset to compare it with", *at)
-    everyone = claims.everyone
-    weighed = (WeighedReplay(everyone, replay, run) for replay in list_replays(everyone, run.digest(HEAD)))
-    replays = [replay.claim for replay in weighed if replay.weight is Weight.COUNTS]
+    first = next(iter(claims.by(run.author).logged.of(TrainingRun, HEAD, run.digest(HEAD))), run)
+    replays = _list_counting(claims.everyone, first)
     for replay in replays:
         if replay.predicate.worst_outcome == "diverged":
             return undetermined(f"order committed, but the replay by {replay.author} diverged", *at, replay.index)

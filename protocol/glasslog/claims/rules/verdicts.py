@@ -13,6 +13,7 @@ from typing import cast
 
 from glasslog.audit.report import Report, Verdict
 from glasslog.bundle.verifier import name_finalizers
+from glasslog.claims.index.allowance import LimitedClaims
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.run_segments import is_first_state, list_segments
 from glasslog.claims.index.typed_attestation import Claim, digest_of
@@ -182,7 +183,7 @@ def check_claims(claims: Claims, report: Report, checked: Iterable[Checked] | No
 
     ``checked`` are the results for all single attestations in log order, if the caller has them already.
     """
-    whole = Case(claims.effective(), report)
+    whole = Case(LimitedClaims.over(claims.effective()), report)
     checks = SinglePass(whole, list_rules())
     results, contested = checks.conclude(map(checks.check, claims.logged.all()) if checked is None else checked)
     attributed = _drop_unused(_attribute(whole.claims, result) for result in results)
