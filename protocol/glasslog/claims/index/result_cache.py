@@ -65,7 +65,7 @@ class ResultCache:
             self.sources |= cached.sources
             return cast("_T", cached.value)
         earlier_reads, outer = self.reads, (self.queries, self.overflows, self.sources)
-        self.queries, self.overflows, self.sources = set(), set(), set()
+        self.queries, self.overflows, self.sources = set[StoreQuery](), set[Overflow](), set[tuple[str, str]]()
         try:
             value = compute(*arguments)
         finally:

@@ -106,7 +106,8 @@ class SinglePass:
     def _apply(self, part: _Part, claim: Claim[Predicate]) -> list[RuleInstance]:
         """Apply one rule, which does not pass if it may have missed an attestation that counts for this one."""
         cache = self._case.claims.cache
-        cache.overflows, cache.sources = set(), set()
+        cache.overflows.clear()
+        cache.sources.clear()
         found = list(part.check.check_one(self._case, claim))
         is_result = part.check.select is Case.checks  # an overflow must not weaken a replay or a finding
         if is_result or not cache.overflows or (overflow := _find_overflow(cache, claim)) is None:
