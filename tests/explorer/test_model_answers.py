@@ -204,11 +204,21 @@ def test_cards_and_notices_are_those_of_assess(told: dict[str, Both], name: str)
             for card in page["cards"]
         ] == [(card.key, card.value, card.detail, card.tag, card.tone, card.indices) for card in assessment.cards]
         kinds = {warning["kind"] for warning in page["warnings"]}
-        kinds |= {"contested"} if page["competing"]["contested"] else set()
+        kinds |= {"contested"} if page["competing"]["isContested"] else set()
         assert kinds == {notice.kind for notice in assessment.notices}
         assert [(each["kind"], ungroup(each["sentence"]), tuple(each["indices"])) for each in page["warnings"]] == [
             (each.kind, ungroup(each.sentence), each.indices) for each in assessment.notices if each.kind != "contested"
         ]
+
+
+@pytest.mark.parametrize("name", STORIES)
+def test_headline_is_that_of_assess(told: dict[str, Both], name: str) -> None:
+    judgement = told[name].judgement
+    for one, page in told[name].pages.items():
+        if (headline := assess(judgement.claims, judgement.report, root(one)).headline) is not None:
+            expected = headline.to_value() | {"sentence": headline.sentence or None}
+            expected["isDisputed"] = expected.pop("is_disputed")
+            assert page["headline"] == expected
 
 
 @pytest.mark.parametrize("name", STORIES)
@@ -240,7 +250,7 @@ def test_cards_have_one_value_and_one_tag_and_the_rights_are_to_the_data(told: d
         "checked": (
             "1 of 2 segments replayed",
             "Second party",
-            f"{OTHER_LAB} says that it got the same result. Other checks: 1.",
+            f"{EXAMINER} says that it got the same result. Other checks: 1.",
         ),
     }
     assert told["honest"].pages["tuned"]["about"]["licences"] == ["Apache-2.0"]
@@ -287,7 +297,7 @@ def test_a_finding_is_one_sentence_and_one_number_under_its_recomputed_grade(tol
     assert (coins["headline"], coins["figure"]) == (
         (
             f"Evidence, says {EXAMINER}: “student” by {OTHER_LAB} correlates with the watermark in outputs of "
-            f"“tuned” by {LAB}."
+            f"“tuned” (version 1) by {LAB}."
         ),
         "At most 1 in 1,000 million by chance",
     )
@@ -389,7 +399,7 @@ def test_withdrawn_release_and_diverged_replay_stand_on_top(told: dict[str, Both
     assert list_said(told["rich"].pages["tuned"]["warnings"]) == [
         f"{LAB} withdrew a release of “tuned” as of 2027-03-01. Reason: error.",
         (
-            f"About the training run “tune-run” of {LAB}: {OTHER_LAB} says that it replayed 1 of 2 segments of the"
+            f"About the training run “tune-run” of {LAB}: {EXAMINER} says that it replayed 1 of 2 segments of the"
             " training run, and that the result diverged."
         ),
         (

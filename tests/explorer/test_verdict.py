@@ -11,11 +11,10 @@ import pytest
 
 from explorer.javascript import ask
 from glasslog.claims.assessment.model_cards import list_notices
-from glasslog.claims.disputes.finding_descriptions import list_examinations
-from glasslog.claims.disputes.headline import decide_headline
+from glasslog.claims.disputes.headline import find_model
+from glasslog.claims.disputes.result_weighing import weigh_for_headline
 from glasslog.claims.lineage.lineage import trace
 from glasslog.claims.verdict.release_status import list_statuses
-from glasslog.ledger.timestamps import Date
 from verdict.generator import make_log
 from verdict.oracle import CODES, NOTES, REFUSALS, WARNINGS, Oracle
 from verdict.oracle_lineage import is_searchable
@@ -137,8 +136,8 @@ def test_a_report_has_the_same_flags_in_the_same_words(cases):
             author, weights = case.oracle.name_author(model.author), model.about[1]
             lineage = trace(claims, weights, publisher=author)
             statuses = list_statuses(claims, author, weights)
-            headline = decide_headline(claims, author, weights, lambda _, time: Date(time, is_bounded=True))
-            notices = list_notices(claims, lineage, list_examinations(claims, lineage), statuses, headline.discounted)
+            results = weigh_for_headline(claims, find_model(claims, author, weights))
+            notices = list_notices(claims, lineage, statuses, results)
             report = [normalize(case, each.kind, each.sentence, each.indices) for each in notices]
             flags = case.answers[question]["warnings"]
             page = [normalize(case, each["kind"], each["sentence"], each["indices"]) for each in flags]

@@ -2,6 +2,7 @@
 
 import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
+import type { Log } from "../verifier/log.ts";
 import { type Artifact, artifactKey, artifactOf, authorOf, findRootless, toArtifactRef } from "./artifact.ts";
 import {
   type Claim,
@@ -21,6 +22,7 @@ import { byStrength, type Examination } from "./findings.ts";
 import {
   describeOrigin,
   displayName,
+  formatEntryDate,
   formatHubReference,
   sentenceKey,
   truncate,
@@ -29,6 +31,8 @@ import {
 import { describeCardLicences, describeGrant, describeLicences, describeSource, listRights } from "./licences.ts";
 import { type Edge, type Lineage, listNodes, type Reference } from "./lineage.ts";
 import { listSponsors } from "./publishers.ts";
+import type { WeighedReplay } from "./replay-weighing.ts";
+import { explainReplay } from "./result-sentences.ts";
 import type { Answer, CitedSentence } from "./types.ts";
 
 export type Check = Claim<"evaluation:v1" | "finding:v1" | "audit-report:v1" | "replay:v1">;
@@ -41,6 +45,10 @@ export interface ModelFacts {
   lineage: Lineage;
   first: Claim;
   stated: Claim[];
+  /** The model and release attestations in `stated`, except those that only date the weights (DS1). */
+  claiming: Claim[];
+  /** Nobody claims the model, so `first` is only the first entry about it. */
+  isUnclaimed: boolean;
   /** The publisher's releases that count (Q14). */
   releases: Claim<"release:v1">[];
   /** The other authors who claim the weights. */
@@ -50,6 +58,8 @@ export interface ModelFacts {
   /** The first withdrawal of each source that the lineage cites. */
   citedWithdrawn: { part: Artifact; withdrawal: Claim<"withdrawal:v1"> }[];
   replays: Claim<"replay:v1">[];
+  /** Those replays, withdrawn or not, as judged against their runs. */
+  weighed: WeighedReplay[];
   /** How often the first runs of the lineage hashed their weights. */
   coverage: Sentence[];
   /** The thresholds that the evaluations in `stated` refer to, by the evaluation's log index. */
@@ -109,9 +119,22 @@ export function answerSame({ lineage, first, others, withdrawals, citedWithdrawn
   return { question: say("model.same"), says, more, indices, isAnswered: true };
 }
 
+/** Like `answerSame`, for a model that nobody claims. */
+export async function answerUnclaimed(log: Log, { stated }: ModelFacts): Promise<Answer> {
+  const dating = filterKinds(stated, "model:v1").slice(0, 1);
+  const more = await Promise.all(
+    dating.map(async ({ author, index }) =>
+      say("model.same.dated", { author, date: formatEntryDate(await log.date(index)) }),
+    ),
+  );
+  const indices = dating.map(({ index }) => index);
+  return { question: say("model.same"), says: say("model.same.unclaimed"), more, indices, isAnswered: true };
+}
+
 /** Return the four standard answers, and a fifth if other models were tested for this model. */
 export function answerAll(known: ModelFacts): Answer[] {
   const { lineage, examinations, rights, isCut } = known;
+  if (known.isUnclaimed) return [answerChecked(known)];
   const lookedFor = examinations.filter(
     (examination) => artifactKey(examination.reference) === artifactKey(lineage.root),
   );
@@ -273,7 +296,7 @@ export function listResults({ first, stated, releases, retracted }: ModelFacts):
 }
 
 /** Return who is no second party: the `owners` who attested or trained the model, and its authors' sponsors (PB11). */
-export function findDependent({ lineage, first, stated }: ModelFacts) {
+export function findDependent({ lineage, first, claiming }: ModelFacts) {
   const runs = lineage.parts.flatMap((part) => (part.kind === "run" && part.stated) || []);
   const isBySponsor = (check: Claim) =>
     [
@@ -281,7 +304,7 @@ export function findDependent({ lineage, first, stated }: ModelFacts) {
       ...runs.filter((run) => check.subjects.some((subject) => hasDigest(subject, HEAD, artifactOf(run).digest))),
     ].some((claim) => listSponsors(claim).includes(check.author));
   const owners = new Set([
-    ...filterKinds(stated, "model:v1", "release:v1").map((claim) => claim.author),
+    ...claiming.map((claim) => claim.author),
     ...lineage.parts.filter((part) => part.kind === "run").map(authorOf),
   ]);
   return { owners, isBySponsor, includes: (check: Claim) => owners.has(check.author) || isBySponsor(check) };
@@ -365,16 +388,19 @@ function answerChecked(known: ModelFacts): Answer {
 }
 
 /** Describe a result or a check, and its withdrawal if there is one. */
-export function describeCheck(claim: Check, { bars, retracted }: ModelFacts): Sentence {
-  const [sentence, gone] = [describeOutcome(claim, bars), retracted.get(claim.index)];
+export function describeCheck(claim: Check, known: ModelFacts): Sentence {
+  const [sentence, gone] = [describeOutcome(claim, known), known.retracted.get(claim.index)];
   return gone
     ? say("model.withdrawn", { author: claim.author, told: sentence, ...withdrawalValues(gone.predicate) })
     : sentence;
 }
 
-function describeOutcome(claim: Check, thresholds: ModelFacts["bars"]): Sentence {
-  if (claim.kind === "evaluation:v1") return describeResult(claim, thresholds.get(claim.index));
-  if (claim.kind === "replay:v1") return describeReplay(claim);
+function describeOutcome(claim: Check, { bars, weighed }: ModelFacts): Sentence {
+  if (claim.kind === "evaluation:v1") return describeResult(claim, bars.get(claim.index));
+  if (claim.kind === "replay:v1") {
+    const replay = weighed.find((each) => each.claim.index === claim.index);
+    return replay ? explainReplay(replay) : describeReplay(claim);
+  }
   return claim.kind === "finding:v1"
     ? describeUngraded(claim)
     : say("model.checked.reported", { author: claim.author });

@@ -25,14 +25,14 @@ import {
   identitiesOf,
   inLogOrder,
   isAbout,
+  isDisowned,
   readHubReference,
   STATEMENT,
   TENSORS,
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
-
-/** The most earlier models of an author among which a files digest is sought. */
+import { listClaiming, listCommitments } from "./root-commitments.ts";
 
 type ArtifactKind = "model" | "dataset";
 
@@ -58,15 +58,15 @@ export interface ResolvedReference {
   pin?: HubReference | undefined;
 }
 
-/** Return every attestation that defines a digest, withdrawn or not. Others' cannot crowd out those of `author`. */
+/** Return every attestation that claims a digest, withdrawn or not. Others' cannot crowd out those of `author`. */
 async function listAttestations(claims: Claims, kind: ArtifactKind, digest: Uint8Array, author?: string) {
   const kinds = kind === "model" ? (["model:v1", "release:v1"] as const) : (["dataset:v1"] as const);
   const read = (wanted?: string) =>
     flatMapAsync(kinds, (type): Promise<Attestation[]> => claims.of(type, ALGORITHMS[kind], digest, wanted));
-  return inLogOrder(await read(author ?? inLogOrder(await read())[0]?.author));
+  return listClaiming(claims, inLogOrder(await read(author ?? inLogOrder(await read())[0]?.author)), digest);
 }
 
-/** Return each author's claim on a digest, in the order of their first attestations. */
+/** Return each author's claim on a digest, in the order in which the authors committed to it. */
 export async function listClaimants(claims: Claims, kind: ArtifactKind, digest: Uint8Array, author?: string) {
   const logged = await listAttestations(claims, kind, digest, author);
   const counted = await claims.effective(logged);
@@ -74,10 +74,16 @@ export async function listClaimants(claims: Claims, kind: ArtifactKind, digest: 
   const attestations = await flatMapAsync(logged, async (claim) =>
     !releasers.includes(claim.author) && (await isFirstState(claims, claim, digest)) ? [] : [claim],
   );
-  return distinct(attestations, (claim) => claim.author).flatMap(({ author, index }): Claimant[] => {
+  const claimants = distinct(attestations, (claim) => claim.author).flatMap(({ author, index }): Claimant[] => {
     const [first, ...rest] = attestations.filter((claim) => claim.author === author && counted.includes(claim));
     return first ? [{ author, attested: [first, ...rest], firstIndex: index }] : [];
   });
+  if (kind !== "model" || claimants.length < 2) return claimants;
+  // A segment publishes the root, so a rival can attest it before its author does.
+  const segments = filterKinds(await listCommitments(claims, digest), "training-segment:v1");
+  const priorityOf = ({ author, firstIndex }: Claimant) =>
+    Math.min(firstIndex, segments.find((each) => each.author === author && !isDisowned(each))?.index ?? Infinity);
+  return claimants.sort((one, other) => priorityOf(one) - priorityOf(other));
 }
 
 /** Return whether an attestation only links a run of its author to the run's parent, and publishes no model (Q15). */

@@ -17,11 +17,12 @@ import {
 import { artifactKey, findAttestationsAbout, toArtifactRef } from "./artifact.ts";
 import { type Claim, distinct, filterKinds, HEAD, hasDigest, isDisowned } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
-import { worstOutcome } from "./examiner-checks.ts";
 import type { Examination } from "./findings.ts";
 import { describeOrigin, resourceName, sentenceKey, truncate } from "./formatting.ts";
 import { listRights } from "./licences.ts";
 import type { Edge, Lineage, Reference } from "./lineage.ts";
+import { listHeads, type WeighedReplay } from "./replay-weighing.ts";
+import { listCounted, listDiscounted, type WeighedResults } from "./result-weighing.ts";
 import type { Card, Warning } from "./types.ts";
 
 type Source = Edge | Reference;
@@ -37,10 +38,10 @@ export async function listCards(
   claims: Claims,
   known: ModelFacts,
   warnings: readonly Warning[],
-  discounted: readonly number[],
+  results: WeighedResults,
 ): Promise<Card[]> {
   const [data, rights] = await Promise.all([summarizeData(claims, known), summarizeRights(claims, known.lineage)]);
-  const all = { data, rights, result: summarizeResult(known, warnings), checked: summarizeChecks(known, discounted) };
+  const all = { data, rights, result: summarizeResult(known, warnings), checked: summarizeChecks(known, results) };
   return Object.entries(all).map(([key, { flag, ...card }]) => {
     const isGap = card.tone === "missing";
     const party = isGap ? null : say(card.tone === "stated" ? "model.card.stated" : "model.card.second");
@@ -199,25 +200,28 @@ function describeTestData({ author, predicate }: Claim<"evaluation:v1">): Senten
 }
 
 /** Show the independent check of the model itself that matters most, and count the others. */
-function summarizeChecks(known: ModelFacts, discounted: readonly number[]): Content {
+function summarizeChecks(known: ModelFacts, results: WeighedResults): Content {
   const { lineage, stated, replays, examinations } = known;
   const [dependent, runs] = [findDependent(known), listOwnRuns(lineage)];
   const ownRuns = lineage.parts.filter((part) => runs.has(artifactKey(part)));
   const isOfRoot = ({ kind, subjects }: Check) =>
     kind !== "replay:v1" || ownRuns.some(({ digest }) => subjects.some((subject) => hasDigest(subject, HEAD, digest)));
   const parts = new Set(lineage.parts.map(artifactKey));
+  const [counted, discounted] = [listCounted(results), listDiscounted(results)];
+  const concernsLineage = ({ suspect, grade, claim }: Examination) =>
+    parts.has(artifactKey(suspect)) || (grade !== "nothing" && counted.includes(claim.index));
   const found = [
     ...distinct(
       [...replays, ...filterKinds(stated, "evaluation:v1", "finding:v1", "audit-report:v1")],
       ({ index }) => index,
     )
       .filter((claim) => stands(known, claim) && !(claim.kind === "evaluation:v1" && dependent.includes(claim)))
-      .map((claim) => ({ claim, isOwn: isOfRoot(claim), ...rankCheck(claim, known) })),
+      .map((claim) => ({ claim, isOwn: isOfRoot(claim), ...rankCheck(claim, known, results.replays) })),
     ...examinations
-      .filter((test) => parts.has(artifactKey(test.suspect)) && !test.isTestedLater && test.withdrawnAt === undefined)
+      .filter((test) => concernsLineage(test) && !test.isTestedLater && test.withdrawnAt === undefined)
       .map((test) => ({
         claim: test.claim,
-        isOwn: artifactKey(test.suspect) === artifactKey(lineage.root),
+        isOwn: [test.suspect, test.reference].map(artifactKey).includes(artifactKey(lineage.root)),
         ...rankTest(test),
       })),
   ].map((check) =>
@@ -243,7 +247,7 @@ function ranked(rank: number, value: Sentence, detail: Sentence[], tone: Card["t
 }
 
 /** Return a check's card, and its rank: what speaks against the model comes first, and what decides nothing last. */
-function rankCheck(claim: Check, known: ModelFacts) {
+function rankCheck(claim: Check, known: ModelFacts, replays: readonly WeighedReplay[]) {
   if (claim.kind === "evaluation:v1") {
     return isTrainedOn(known.lineage, claim)
       ? ranked(8, formatResult(claim), [describeContamination(claim)], "plain")
@@ -255,10 +259,10 @@ function rankCheck(claim: Check, known: ModelFacts) {
     const isUndecided = claim.predicate.outcome === "inconclusive"; // an examiner also logs a refusal in this way
     return ranked(6, say(isUndecided ? "model.card.checked.undecided" : "model.card.checked.ungraded"), told, "plain");
   }
-  const { sampled, eligible, segments } = claim.predicate;
-  const outcome = worstOutcome(claim.predicate);
-  if (outcome === "unable") return ranked(8, say("model.card.checked.undecided"), told, "plain");
-  const value = say("model.card.checked.replay", { count: sampled.length, segments: eligible || segments });
+  const replay = replays.find((each) => each.claim.index === claim.index && each.weight === "counts");
+  if (!replay || replay.outcome === "unable") return ranked(8, say("model.card.checked.undecided"), told, "plain");
+  const { outcome, total } = replay;
+  const value = say("model.card.checked.replay", { count: listHeads(replay).length, segments: total });
   const detail = [say(`model.card.checked.${outcome}`, { author: claim.author })];
   return outcome === "diverged" ? ranked(0, value, detail, "flagged", outcome) : ranked(3, value, detail, "checked");
 }
@@ -269,8 +273,8 @@ function rankDiscounted(detail: Sentence[]) {
 }
 
 /** Like `rankCheck`. The card does not describe a link, because its notice does, with the caveats (Z7). */
-function rankTest({ claim: { author, predicate }, grade }: Examination) {
-  const by = say("model.card.checked.test", { test: say(`finding.test.${predicate.test}`), author });
+function rankTest({ claim: { author, predicate }, grade, testName }: Examination) {
+  const by = say("model.card.checked.test", { test: testName, author });
   if (grade !== "nothing")
     return ranked(grade === "evidence" ? 1 : 2, say("model.card.checked.found"), [by], "flagged", grade);
   return predicate.outcome === "not-linked"

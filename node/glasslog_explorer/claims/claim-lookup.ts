@@ -3,6 +3,7 @@
 import type { CreditedEntry, Finder, Paging, Query, SearchResult } from "../search/types.ts";
 import { equal, toHex } from "../verifier/bytes.ts";
 import { isMap } from "../verifier/cbor.ts";
+import type { Log } from "../verifier/log.ts";
 import { sponsorOf } from "../verifier/publishers.ts";
 import {
   type Claim,
@@ -29,6 +30,9 @@ import { type Kind, TYPE_PREFIX } from "./predicate-parser.ts";
 
 /** The most entries that one look-up reads. Each may cost an entry bundle. */
 const HITS_MAX = 32;
+/** The same limit for one author on whom an answer relies. */
+const RELIED_HITS_MAX = 256;
+const RESULTS: readonly Kind[] = ["replay:v1", "finding:v1", "finding:v2", "weight-watermark-finding:v1"];
 /** If a digest is the subject of at most this many entries, one look-up serves all types. */
 const FEW = 16;
 const WITHDRAWAL_PREFIX = `${TYPE_PREFIX}withdrawal:`;
@@ -59,6 +63,7 @@ interface Shared {
 export class Claims {
   readonly #finder: Finder;
   readonly #shared: Shared;
+  readonly #cache = new Map<string, Promise<unknown>>();
   #parent: Claims | null = null;
   #isCut = false;
   #countsRetracted = false;
@@ -68,6 +73,16 @@ export class Claims {
   constructor(finder: Finder, shared: Shared = { asked: new Map(), files: new Map(), isUncovered: false }) {
     this.#finder = finder;
     this.#shared = shared;
+  }
+
+  get log(): Log {
+    return this.#finder.log;
+  }
+
+  /** Compute a value once in this view. Other views do not share it, because each must learn of a truncation. */
+  cached<T>(key: string, compute: () => Promise<T>): Promise<T> {
+    if (!this.#cache.has(key)) this.#cache.set(key, compute());
+    return this.#cache.get(key) as Promise<T>;
   }
 
   /** Whether a limit left entries unread. If so, the page must not claim that the log has no more. */
@@ -157,23 +172,46 @@ export class Claims {
   }
 
   /** Like `read`, for one author's attestations. Other authors can neither hide them nor truncate the result. */
-  async readOwn<K extends Kind>(kind: K, author: string, query: Query): Promise<Claim<K>[]> {
-    if (sponsorOf(author)) return this.read(kind, { ...query, from: author });
+  async readOwn<K extends Kind>(kind: K, author: string, query: Query, paging?: Paging): Promise<Claim<K>[]> {
+    if (sponsorOf(author)) return this.read(kind, { ...query, from: author }, paging);
     // A search by member costs further index shards, so it is made only if there are many hits.
     const everybody = this.apart();
-    const found = await everybody.read(kind, query);
-    if (everybody.#isCut) return this.read(kind, { ...query, member: author });
+    const found = await everybody.read(kind, query, paging);
+    if (everybody.#isCut) return this.read(kind, { ...query, member: author }, paging);
     return found.filter((claim) => claim.author === author);
+  }
+
+  /**
+   * Return the first attestations of each member and weighed publisher, so that none can hide another's.
+   * Only a validator, such a publisher or the member `reliedOn` can truncate the result. The caller checks the field.
+   */
+  async fromEach<K extends Kind>(kind: K, digest: Uint8Array, as: Role[], reliedOn?: string): Promise<Claim<K>[]> {
+    const query: Query = { by: "digest", digest: this.#toSearchable(kind, digest), as };
+    const others = this.apart();
+    const first = await others.read(kind, query);
+    const members = others.#isCut ? await this.log.membersOfAllEpochs() : [];
+    const further = await flatMapAsync([...Map.groupBy(members, ({ name }) => name)], ([member, roles]) =>
+      member === reliedOn || roles.some(({ role }) => role === "validator")
+        ? this.read(kind, { ...query, member }, { most: RELIED_HITS_MAX })
+        : others.read(kind, { ...query, member }),
+    );
+    return inLogOrder([...first, ...further, ...(await this.#findWeighed(kind, digest, as))]);
+  }
+
+  #findWeighed<K extends Kind>(kind: K, digest: Uint8Array, as: Role[]): Promise<Claim<K>[]> {
+    return flatMapAsync([...this.#weighed], async ([publisher, before]) =>
+      (await this.byAuthor(kind, publisher, digest, as)).filter(({ index }) => index < before),
+    );
   }
 
   /** Return one author's attestations of one kind that have a digest in these roles. The caller checks the field. */
   byAuthor<K extends Kind>(kind: K, author: string, digest: Uint8Array, as: Role[]): Promise<Claim<K>[]> {
-    return this.readOwn(kind, author, { by: "digest", digest, as });
+    return this.readOwn(kind, author, { by: "digest", digest: this.#toSearchable(kind, digest), as });
   }
 
   /** Return one author's attestations of a content root or a files digest. */
   async ofWeights<K extends Kind>(kind: K, author: string, weights: Uint8Array): Promise<Claim<K>[]> {
-    const found = await this.byAuthor(kind, author, this.#toSearchable(kind, weights), ["subject"]);
+    const found = await this.byAuthor(kind, author, weights, ["subject"]);
     return found.filter((claim) => isAbout(claim, TENSORS, weights));
   }
 
@@ -192,17 +230,17 @@ export class Claims {
     const few = sponsorOf(author) ? null : await this.#findLimited(sought);
     const found =
       few && !few.hasMore ? filterKinds(readAll(few), kind) : await this.#findAny(kind, sought, ["subject"], author);
-    const weighed = await flatMapAsync([...this.#weighed], async ([publisher, before]) =>
-      (await this.byAuthor(kind, publisher, sought, ["subject"])).filter(({ index }) => index < before),
-    );
+    const weighed = await this.#findWeighed(kind, digest, ["subject"]);
     return inLogOrder([...found, ...weighed]).filter((claim) => isAbout(claim, algorithm, digest));
   }
 
   /** Return the first attestations of a digest by any publisher. Whoever has no member's attestation may need them. */
   async ofPublishers<K extends Kind>(kind: K, algorithm: string, digest: Uint8Array): Promise<Claim<K>[]> {
-    const sought = this.#toSearchable(kind, digest);
-    const found = await this.read(kind, { by: "digest", digest: sought, as: ["subject"], from: "publishers" });
-    return found.filter((claim) => isAbout(claim, algorithm, digest));
+    return (await this.fromPublishers(kind, digest, ["subject"])).filter((claim) => isAbout(claim, algorithm, digest));
+  }
+
+  fromPublishers<K extends Kind>(kind: K, digest: Uint8Array, as: Role[]): Promise<Claim<K>[]> {
+    return this.read(kind, { by: "digest", digest: this.#toSearchable(kind, digest), as, from: "publishers" });
   }
 
   /** Like `of`, for attestations with the digest anywhere in their predicate. The caller checks the field. */
@@ -321,7 +359,8 @@ export class Claims {
 
   async #findAny<K extends Kind>(kind: K, digest: Uint8Array, as: Role[], author?: string | null) {
     const view = this.within();
-    const found = await view.read(kind, { by: "digest", digest, as });
+    const first = await view.read(kind, { by: "digest", digest, as });
+    const found = view.#isCut && RESULTS.includes(kind) ? await this.fromEach(kind, digest, as) : first;
     if (author && sponsorOf(author)) {
       return inLogOrder([...found, ...(await this.read(kind, { by: "digest", digest, as, from: author }))]);
     }

@@ -189,9 +189,13 @@ export function inLogOrder<T extends { index: number }>(items: readonly T[]): T[
   return distinct(items, (item) => item.index).sort((item, other) => item.index - other.index);
 }
 
-/** Stable-sort the items so that those that satisfy the predicate come first. */
-export function prioritize<T>(items: readonly T[], isFirst: (item: T) => boolean): T[] {
-  return [...items.filter(isFirst), ...items.filter((item) => !isFirst(item))];
+/** Stable-sort the items so that those that pass a test come first. Each further test breaks the ties that remain. */
+export function prioritize<T>(items: readonly T[], ...tests: ((item: T) => boolean)[]): T[] {
+  const sort = (sorted: T[], isFirst: (item: T) => boolean) => [
+    ...sorted.filter(isFirst),
+    ...sorted.filter((item) => !isFirst(item)),
+  ];
+  return tests.reduceRight(sort, [...items]);
 }
 
 /** Query all items concurrently, and return the concatenated results. */

@@ -1,7 +1,7 @@
 /** Collect the competing claims of several authors on one digest (specs/protocol/claims.md, Q6). */
 
 import type { Finder } from "../search/types.ts";
-import { say } from "../sentences.ts";
+import { type Sentence, say } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
 import { type Artifact, toArtifactRef } from "./artifact.ts";
 import type { ArtifactRef } from "./artifact-ref.ts";
@@ -41,12 +41,25 @@ export async function describeClaims(
   const all = kind === "run" ? [] : await listClaimants(claims, kind, digest, author);
   const shown = claims.bound(all, CLAIMS_MAX, (claimant) => claimant.author === author);
   const authorClaims = await Promise.all(shown.map((claimant) => describeClaim(claims, { kind, digest }, claimant)));
-  const licences = authorClaims.flatMap((claim) =>
+  const contested = kind === "model" ? listConflicts(authorClaims) : [];
+  // A later claim is only its author's word (DS4).
+  const place = shown.findIndex((claimant) => claimant.author === author);
+  const contesting = place < 0 ? authorClaims : authorClaims.slice(0, place + 1);
+  return {
+    kind,
+    claims: authorClaims,
+    contested,
+    isContested: kind === "model" && listConflicts(contesting).length > 0,
+  };
+}
+
+function listConflicts(claims: readonly AuthorClaim[]): Sentence[] {
+  const licences = claims.flatMap((claim) =>
     claim.licences.length ? [JSON.stringify(claim.licences.toSorted())] : [],
   );
-  const counts = { licence: new Set(licences).size, run: authorClaims.filter((claim) => claim.hasRun).length };
-  const reasons = kind === "model" ? (["licence", "run"] as const).filter((reason) => counts[reason] > 1) : [];
-  return { kind, claims: authorClaims, contested: reasons.map((reason) => say(`model.claims.contested.${reason}`)) };
+  const counts = { licence: new Set(licences).size, run: claims.filter((claim) => claim.hasRun).length };
+  const reasons = (["licence", "run"] as const).filter((reason) => counts[reason] > 1);
+  return reasons.map((reason) => say(`model.claims.contested.${reason}`));
 }
 
 async function describeClaim(

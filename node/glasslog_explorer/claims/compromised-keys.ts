@@ -29,12 +29,12 @@ async function covers(log: Log, { predicate: { lastTrustedEntry, since } }: Noti
 }
 
 /**
- * Return the first notices of f + 1 validators of one epoch, of whom at least one is honest (T1).
+ * Return the first attestations of f + 1 validators of one epoch, of whom at least one is honest (T1).
  *
  * Other members are not counted, because nothing limits how many of them are dishonest. The epoch is that of the last
- * notice, so the result does not lapse when validators leave, and dishonest ones of different epochs do not add up.
+ * one, so the result does not lapse when validators leave, and dishonest ones of different epochs do not add up.
  */
-async function findEnoughValidators(log: Log, notices: readonly Notice[]): Promise<Notice[]> {
+export async function findEnoughValidators<T extends Claim>(log: Log, notices: readonly T[]): Promise<T[]> {
   for (const [place, last] of notices.entries()) {
     const validators = await log.validatorsAt(last.entry);
     const faults = validators.length - quorumOf(validators.length);

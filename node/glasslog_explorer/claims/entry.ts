@@ -4,8 +4,9 @@ import { type Sentence, say } from "../sentences.ts";
 import type { Entry, Statement } from "../verifier/types.ts";
 import { artifactKey, artifactOf, readArtifactClaim, toArtifactRef } from "./artifact.ts";
 import type { ArtifactRef } from "./artifact-ref.ts";
-import { ALGORITHMS, type Claim, digestOf, distinct, readClaim } from "./claim.ts";
+import { ALGORITHMS, type Claim, digestOf, distinct, filterKinds, readClaim } from "./claim.ts";
 import type { Resource } from "./declarations.ts";
+import { FINDINGS, findSuspect } from "./examiner-checks.ts";
 import { truncate } from "./formatting.ts";
 import { toPinRef } from "./logged-pins.ts";
 import { kindOf, TYPE_PREFIX } from "./predicate-parser.ts";
@@ -70,7 +71,12 @@ function listArtifacts(claim: Claim): ArtifactRef[] {
     }),
   );
   const defined = work ? [toArtifactRef(artifactOf(work))] : listReleasedFiles(claim);
-  return distinct([...defined, ...named], artifactKey).slice(0, THINGS_MAX);
+  // The suspect of a finding may be known only by a file, such as an API's outputs.
+  const suspects = filterKinds([claim], ...FINDINGS)
+    .map(findSuspect)
+    .filter(({ digest }) => digest.length);
+  const tested = suspects.map((suspect) => toArtifactRef({ kind: "model", stated: null, ...suspect }));
+  return distinct([...defined, ...named, ...tested], artifactKey).slice(0, THINGS_MAX);
 }
 
 /** Return the model of a release without a content root. Its subjects are files, so the package URL names it. */

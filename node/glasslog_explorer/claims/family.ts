@@ -5,6 +5,7 @@ import { type Sentence, say } from "../sentences.ts";
 import { fromHex, toHex } from "../verifier/bytes.ts";
 import {
   type Artifact,
+  type ArtifactClaim,
   addressOf,
   artifactKey,
   artifactOf,
@@ -36,12 +37,16 @@ import {
 } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
+import { isSameRoot } from "./declared-bases.ts";
 import type { Generation, Link, Relative } from "./family-tree.ts";
-import { byStrength, type Examination, listExaminations } from "./findings.ts";
+import { isLink, type WeighedFinding } from "./finding-weighing.ts";
+import { listEntered } from "./findings.ts";
 import { displayName, formatHubReference, truncate } from "./formatting.ts";
 import { type Edge, type Lineage, listReferences, type Reference, type Relation, trace } from "./lineage.ts";
 import { type LoggedPin, rootOf } from "./logged-pins.ts";
 import { CardAncestors, listCardChildren, listSimilar, quoteCard, toCardLink, toPinRelative } from "./pin-relatives.ts";
+import { namePair } from "./result-sentences.ts";
+import { findShownWork, weighOwnFindings } from "./result-weighing.ts";
 import { listLastSegments, type Run } from "./runs.ts";
 import type { Branch } from "./types.ts";
 
@@ -84,14 +89,14 @@ async function growClaim(claims: Claims, thing: ArtifactRef) {
   const { kind, author } = thing;
   const part = await findRequested(claims, kind === "dataset" ? kind : "model", addressOf(thing), author ?? undefined);
   const lineage = await trace(claims, part);
-  const root = buildAncestorTree(lineage, await listExaminations(claims, lineage.parts));
+  const root = buildAncestorTree(lineage, await flatMapAsync(lineage.parts, (each) => listFoundLinks(claims, each)));
   mergeAncestors(root);
   await new CardAncestors(claims, author).addToBases(root);
   return { ...root, descend: toDescent(claims, asShown(part)) };
 }
 
 /** Each branch has the name that the citing author gives it, and links to the claim that the reference resolved to. */
-export function buildAncestorTree(lineage: Lineage, examinations: readonly Examination[] = []): Relative {
+export function buildAncestorTree(lineage: Lineage, found: readonly FoundLink[] = []): Relative {
   const { root, edges, named } = lineage;
   const untrained = new Set(lineage.untrained.map(artifactKey));
   const top = { ...toRelative(root), lacksOrigin: untrained.has(artifactKey(root)) };
@@ -119,7 +124,7 @@ export function buildAncestorTree(lineage: Lineage, examinations: readonly Exami
     const relative = toRelative({ kind, digest: new Uint8Array(), stated: [], called });
     hang(reference, { ...relative, note: say("site.family.by-name") });
   }
-  for (const { thing, branches } of grown.values()) addFound(branches, thing, examinations, "suspect");
+  for (const { thing, branches } of grown.values()) addFound(branches, thing, found, "later");
   return top;
 }
 
@@ -140,6 +145,20 @@ function declare(relation: Relation, { index }: Claim) {
   return { relation: say(`lineage.relation.${relation}`), index, links: [{ relation, index }] };
 }
 
+/** A link, with each author's first attestation of the other work. */
+type FoundLink = WeighedFinding & { entered: ArtifactClaim[] };
+
+/** Return an artifact's links that count or are declared. A tree would give any other link a direction that it lacks. */
+async function listFoundLinks(claims: Claims, part: Artifact): Promise<FoundLink[]> {
+  const findings = part.kind === "run" ? [] : await weighOwnFindings(claims, await findShownWork(claims, part));
+  const links = findings.filter((each) => isLink(each) && (each.weight === "counts" || each.weight === "declared"));
+  const found = prioritize(links, ({ grade }) => grade === "evidence").map(async (link) => {
+    const { kind, digest, author } = link.other;
+    return { ...link, entered: await listEntered(claims, kind, digest, author) };
+  });
+  return Promise.all(found);
+}
+
 /**
  * Add the other side of each finding that links `thing`, on the given side, to something. A box among `others`
  * stands for that side only if no other author attests those weights.
@@ -147,21 +166,19 @@ function declare(relation: Relation, { index }: Claim) {
 function addFound(
   relatives: Relative[],
   thing: ArtifactRef,
-  examinations: readonly Examination[],
-  side: "suspect" | "reference",
+  found: readonly FoundLink[],
+  side: "later" | "earlier",
   others: readonly Relative[] = [],
 ): void {
-  for (const { claim, grade, ...sides } of byStrength(examinations)) {
-    const { digest, name, entered } = sides[side === "suspect" ? "reference" : "suspect"];
+  for (const weighed of found) {
+    const { claim, grade, test, entered } = weighed;
+    const { digest, name } = weighed.other;
     const key = artifactKey({ digest });
-    if (grade === "nothing" || artifactKey(sides[side]) !== artifactKey(thing) || key === artifactKey(thing)) continue;
-    const isOverlap = claim.predicate.test === "overlap";
-    const finding = say(`site.family.${grade}`, {
-      author: claim.author,
-      test: say(`finding.test.${claim.predicate.test}`),
-    });
+    if (weighed[side] !== weighed.work || !isSameRoot(weighed.work, thing) || key === artifactKey(thing)) continue;
+    const isOverlap = test === "overlap";
+    const finding = say(`site.family.${grade}`, namePair(weighed));
     const link: Link = { relation: isOverlap ? "overlaps" : "resembles", index: claim.index, finding };
-    link.caveat = claim.predicate.test === "weight-watermark" && say("finding.weights.caveats");
+    link.caveat = test === "weight-watermark" && say("finding.weights.caveats");
     const isOtherSide = (other: Relative) => artifactKey(other.thing) === key && (key || other.thing.name === name);
     const declared = others.filter(isOtherSide);
     const authors = new Set([...entered, ...declared.map((other) => other.thing)].map(({ author }) => author));
@@ -172,10 +189,10 @@ function addFound(
     }
     // A finding is about content, so it leads to a claim only if a single author attested that content.
     const kind = entered[0] ? artifactOf(entered[0]).kind : isOverlap ? "dataset" : "model";
-    const found = toRelative({ kind, digest, stated: entered.length === 1 ? entered : [] });
+    const box = toRelative({ kind, digest, stated: entered.length === 1 ? entered : [] });
     const names = { list: entered.map(({ author }) => author) };
     const note = entered.length > 1 ? say("site.family.shared", { names }) : null;
-    relatives.push({ ...found, thing: { ...found.thing, name }, note, index: claim.index, links: [link] });
+    relatives.push({ ...box, thing: { ...box.thing, name }, note, index: claim.index, links: [link] });
   }
 }
 
@@ -237,9 +254,9 @@ function toPinDescent(claims: Claims, pin: LoggedPin): () => Promise<Generation>
 function toDescent(claims: Claims, part: Artifact, pin?: LoggedPin): () => Promise<Generation> {
   const read = async (most?: number): Promise<Generation> => {
     const view = claims.apart();
-    const [{ relatives, next }, examinations, pinned, unweighed] = await Promise.all([
+    const [{ relatives, next }, found, pinned, unweighed] = await Promise.all([
       findChildren(view, part, most, pin?.predicate.commit),
-      listExaminations(view, [part]),
+      listFoundLinks(view, part),
       pin ? listCardChildren(view, pin) : [],
       findUnweighedChildren(claims, part, pin?.predicate.commit),
     ]);
@@ -247,8 +264,8 @@ function toDescent(claims: Claims, part: Artifact, pin?: LoggedPin): () => Promi
       const links = [toCardLink(quoteCard(child))];
       relatives.push({ ...toPinRelative(child), index: child.index, links, descend: toPinDescent(claims, child) });
     }
-    const trained = examinations.length ? await flatMapAsync([relatives, unweighed.relatives], copyOutputs) : [];
-    addFound(relatives, toArtifactRef(part), examinations, "reference", [...unweighed.relatives, ...trained]);
+    const trained = found.length ? await flatMapAsync([relatives, unweighed.relatives], copyOutputs) : [];
+    addFound(relatives, toArtifactRef(part), found, "earlier", [...unweighed.relatives, ...trained]);
     // Publishers' come last and are merged apart, so that they neither displace a member's box nor take its finding.
     const merged = await Promise.all([relatives, unweighed.relatives].map(mergeDescendants));
     const generation = { relatives: merged.flat(), isCut: view.isCut, hasMoreUnweighed: unweighed.hasMore };

@@ -10,18 +10,23 @@ import type { LinkSummary } from "./types.ts";
 const WHY_MAX = 300;
 /** The most rules and multiple-testing factors that are listed individually. */
 const LISTED = 12;
+const PLAIN_VERSION = /^\w[\w.+/-]*$/;
 const TRIES_MAX = 10n ** 41n;
 
-/** Describe the outcome. `suspect` and `reference` are their names in the log; the latter is null without the log. */
+/**
+ * Describe the outcome. `suspect` and `reference` are their names in the log; the latter is absent without the log.
+ * `markedBy` is the owner of the key, if the test was for a dataset watermark.
+ */
 export function describeFinding(
   predicate: GradedFinding,
   author: string,
   supported: SupportedGrade,
   suspect: string,
   reference?: string,
+  markedBy?: string,
 ) {
-  const what = describeSought(predicate, reference);
-  const values = { author, test: say(`finding.test.${predicate.test}`), suspect: truncate(suspect), what };
+  const what = markedBy ? say("finding.records", { owner: markedBy }) : describeSought(predicate, reference);
+  const values = { author, test: nameTest(predicate.test, !!markedBy), suspect: truncate(suspect), what };
   if (predicate.outcome === "pending" && reference === undefined) return say("finding.pending.alone", values);
   if (predicate.outcome === "linked") {
     const link = say(`finding.linked.${supported.grade}`, values);
@@ -56,12 +61,24 @@ function describeSought(predicate: GradedFinding, reference?: string): Sentence 
 /** One side of a link: its logged name and its author, or only the examiner's name for it if it is not logged. */
 export interface NamedSide {
   name: string;
-  author?: string;
+  author?: string | undefined;
+  version?: string | undefined;
+  /** The side is the records that `author` watermarked, and not the model that wrote them. */
+  marksRecords?: boolean;
 }
 
-/** Add its author to a phrase that names a work, because two authors may choose the same name. */
-export function nameWithAuthor(name: Sentence, author?: string): Sentence {
-  return author === undefined ? name : say("finding.with-author", { name, author });
+/** Return a work's quoted name, or a phrase that ends with that name, followed by its version and author. */
+export function nameSide({ name, author, version }: NamedSide, phrase = say("site.claims.quoted", { name })): Sentence {
+  const quote = (text: string) =>
+    PLAIN_VERSION.test(text) ? text : say("site.claims.quoted", { name: truncate(text) });
+  const titled =
+    version === undefined ? phrase : say("finding.with-version", { name: phrase, version: quote(version) });
+  return author === undefined ? titled : say("finding.with-author", { name: titled, author });
+}
+
+/** Return the name of a kind of test. A text watermark and a dataset watermark differ only in their key. */
+export function nameTest(test: GradedFinding["test"], marksRecords: boolean): Sentence {
+  return say(`finding.test.${marksRecords ? "dataset-watermark" : test}`);
 }
 
 /** Summarise a finding whose recomputed grade is evidence or a lead (Z10). */
@@ -74,10 +91,10 @@ export function summarizeLink(
 ): LinkSummary {
   const test = predicate.test === "weight-watermark" ? "coins" : predicate.test;
   const namesOwner = predicate.test === "weight-watermark" && !!predicate.copy;
-  const claim = say(`finding.claim.${test}`, {
-    suspect: nameWithAuthor(say("site.claims.quoted", { name: suspect.name }), suspect.author),
-    what: nameWithAuthor(describeSought(predicate, reference.name), namesOwner ? undefined : reference.author),
-  });
+  let what = describeSought(predicate, reference.name);
+  if (reference.marksRecords) what = say("finding.records", { owner: reference.author ?? "" });
+  else if (!namesOwner) what = nameSide(reference, what);
+  const claim = say(`finding.claim.${test}`, { suspect: nameSide(suspect), what });
   const limit = test === "coins" || test === "draws" ? "outputs" : test;
   const caveat = say(predicate.test === "weight-watermark" ? "finding.weights.caveats" : `finding.limit.${limit}`);
   return {

@@ -2,6 +2,7 @@
 
 import { type Sentence, type SentenceValue, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
+import type { EntryDate } from "../verifier/types.ts";
 import type { HubReference } from "./artifact-ref.ts";
 import type { Pin, Resource, Withdrawal } from "./declarations.ts";
 
@@ -28,6 +29,12 @@ export function resourceName({ name, uri, digest = {} }: Resource): string {
 /** Convert a predicate's date or timestamp into a value that is rendered in the reader's language. */
 export function formatDate(text: string): SentenceValue {
   return { time: Date.parse(text), clock: text.includes("T") };
+}
+
+/** Return an entry's date to the second, and say so if only one clock vouches for it. */
+export function formatEntryDate({ time, isBounded, isOperators }: EntryDate): SentenceValue {
+  const day = { time: time - (time % 1000), clock: true };
+  return isBounded ? day : say(isOperators ? "site.date.operator" : "site.date.claimed", { day });
 }
 
 /** Join sentences into one, skipping the absent ones. */

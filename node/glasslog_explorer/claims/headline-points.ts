@@ -1,134 +1,116 @@
 /** Word the facts below a model's headline (DS8), in the sentences of `headline_points.py`. */
 
 import { type Sentence, type SentenceValue, say } from "../sentences.ts";
-import { equal } from "../verifier/bytes.ts";
-import type { Log } from "../verifier/log.ts";
-import { describeReplay } from "./answers.ts";
-import { type Claim, digestOf, distinct, flatMapAsync, prioritize, TENSORS } from "./claim.ts";
+import { artifactOf } from "./artifact.ts";
+import { type Claim, digestOf, flatMapAsync, prioritize, TENSORS } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Seam } from "./declarations.ts";
-import { type AttestedWork, includesWork, type LoggedWork, listAttesting, toWork } from "./declared-bases.ts";
-import { worstOutcome } from "./examiner-checks.ts";
-import { nameWithAuthor, summarizeLink } from "./finding-text.ts";
-import { joinSentences, sentenceKey, truncate } from "./formatting.ts";
-import { gradeLogged } from "./grading.ts";
+import { findWork, includesWork, isSameRoot, type LoggedWork } from "./declared-bases.ts";
+import { isQuoted } from "./examiners.ts";
+import { nameSide } from "./finding-text.ts";
+import { findFirst, isLink, type WeighedFinding } from "./finding-weighing.ts";
+import { formatEntryDate, joinSentences, sentenceKey, truncate } from "./formatting.ts";
+import { findUnlinked, listGaps, type RecordedRun, reliesOnConversion, type Shortfall } from "./replay-coverage.ts";
+import { listHeads, matches, type WeighedReplay } from "./replay-weighing.ts";
 import {
-  countReproduced,
-  findUnlinked,
-  listGaps,
-  type RecordedRun,
-  reliesOnConversion,
-  type Shortfall,
-} from "./replay-coverage.ts";
-import {
-  hasReference,
-  isAccusation,
-  isFingerprint,
-  type WeighedFinding,
-  type WeighedReplay,
-} from "./result-weighing.ts";
+  describeLink,
+  describeWeighedReplay,
+  explainWeight,
+  joinNames,
+  markFormer,
+  namePair,
+  nameRun,
+  nameWorks,
+  summarizeWeighed,
+} from "./result-sentences.ts";
+import { flags, type WeighedResult, type WeighedResults } from "./result-weighing.ts";
 import { type Point, SECTIONS } from "./types.ts";
 
-/** Limits: the points of one section, the names in one sentence, and the characters of an author's own words. */
+/** Limits: one author's points in one section, the entries of one point, and the characters of an author's words. */
 const POINTS_MAX = 4;
-const NAMES_MAX = 8;
+const INDICES_MAX = 8;
 const QUOTED_MAX = 300;
 /** The recorder's reason names the first tensor that changed, and counts the others. */
 const CHANGED_TENSORS = /^changed by something other than a recorded step: \S+(?: and ([0-9][0-9,]{0,10}) more)?/;
 
-/** A replay of one of the author's runs, and what it lacks to account for the model's weights. */
+/** A matching replay that counts, of one of the author's runs, and what it lacks to account for the weights. */
 export interface ReplayedRun {
   weighed: WeighedReplay;
   run: RecordedRun;
   shortfall: Shortfall | undefined;
 }
 
-export function accounts({ weighed, shortfall }: ReplayedRun): boolean {
-  return weighed.counts && !shortfall;
-}
-
-/** Return a work's logged name with its author. */
-export function nameWork({ name, entry }: LoggedWork): Sentence {
-  return nameWithAuthor(say("site.claims.quoted", { name }), entry?.author);
-}
-
-export function namePair({ suspect, reference }: WeighedFinding) {
-  return { suspect: nameWork(suspect), reference: nameWork(reference) };
-}
-
-export function nameBases({ commonBases }: WeighedFinding): SentenceValue {
-  return join(commonBases.map(nameWork));
-}
-
-function join(all: readonly Sentence[]): SentenceValue {
-  const names = { list: all.slice(0, NAMES_MAX) };
-  return all.length > NAMES_MAX ? say("model.card.and", { names, count: all.length - NAMES_MAX }) : names;
-}
-
-/** Return whether a fingerprint test left a resemblance that a common base would explain. */
+/** Return whether an examiner's test left a resemblance that a common base would explain. */
 export function isExplained(finding: WeighedFinding): boolean {
-  return isFingerprint(finding.claim) && isAccusation(finding) && finding.commonBases.length > 0 && !isLink(finding);
+  const { test, outcome, weight, isDeclared, commonBases } = finding;
+  if (isLink(finding)) return weight === "common-base";
+  const isCompared = test === "imprint" && outcome === "inconclusive" && weight === "counts";
+  return isCompared && !isDeclared && commonBases.length > 0;
 }
 
-function isLink({ weight, grade }: WeighedFinding): boolean {
-  return weight === "counts" && grade !== "nothing";
-}
-
-/** Collects the points about one model. Runs come first, so that no number of findings can displace them. */
+/** Collects the points about one model. */
 export class PointList {
   readonly #claims: Claims;
-  readonly #model: AttestedWork;
-  readonly #log: Log;
-  readonly #points: Point[] = [];
+  readonly #results: WeighedResults;
+  readonly #model: LoggedWork;
+  readonly #points = new Map<string, Point & { author: string }>();
 
-  constructor(claims: Claims, model: AttestedWork, log: Log) {
+  constructor(claims: Claims, results: WeighedResults) {
     this.#claims = claims;
-    this.#model = model;
-    this.#log = log;
+    this.#results = results;
+    this.#model = results.work;
   }
 
-  /** Return the first points of each section, and count the others. */
+  /** Return each author's first points in each section, and count the others. */
   select(): Point[] {
     return SECTIONS.flatMap((section) => {
-      const points = distinct(
-        this.#points.filter((point) => point.section === section),
-        ({ sentence }) => sentenceKey(sentence),
-      );
-      const more = { section, sentence: say("model.more", { count: points.length - POINTS_MAX }), indices: [] };
-      return points.length > POINTS_MAX ? [...points.slice(0, POINTS_MAX), more] : points;
+      const all = [...this.#points.values()].filter((point) => point.section === section);
+      const beyond = [...Map.groupBy(all, ({ author }) => author).values()].flatMap((own) => own.slice(POINTS_MAX));
+      const points = all.filter((point) => !beyond.includes(point)).map(({ author, ...point }) => point);
+      const count = beyond.length + (section === "parties" ? this.#results.unread.size : 0);
+      return count ? [...points, { section, sentence: say("model.more", { count }), indices: [] }] : points;
     });
   }
 
-  #add(section: Point["section"], sentence: Sentence, ...indices: number[]): void {
-    this.#points.push({ section, sentence, indices });
+  /** Add a point. One that repeats another only adds its log indices, up to a limit. */
+  #add(section: Point["section"], sentence: Sentence, indices: number[] = [], author = ""): void {
+    const key = `${section} ${sentenceKey(sentence)}`;
+    const known = this.#points.get(key) ?? { section, sentence, indices: [], author };
+    this.#points.set(key, { ...known, indices: [...new Set([...known.indices, ...indices])].slice(0, INDICES_MAX) });
   }
 
   async #dateOf({ index }: Claim): Promise<SentenceValue> {
-    const { time, isBounded, isOperators } = await this.#log.date(index);
-    const day = { time: time - (time % 1000), clock: true };
-    return isBounded ? day : say(isOperators ? "site.date.operator" : "site.date.claimed", { day });
+    return formatEntryDate(await this.#claims.log.date(index));
   }
 
   /** Add the breaks in the chain of custody, and the replays. */
   addRuns(runs: readonly RecordedRun[], replayed: readonly ReplayedRun[], isDisputed: boolean): void {
     for (const run of runs) this.#addBreaks(run);
-    for (const each of prioritize(replayed, accounts)) this.#addReplay(each);
-    if (isDisputed && !replayed.some(({ weighed }) => weighed.counts) && !this.#claims.isCut)
+    for (const each of replayed) this.#addMatching(each);
+    const { replays } = this.#results;
+    const own = replays.filter(({ run }) => includesWork(runs, artifactOf(run)));
+    for (const replay of prioritize(replays, ({ outcome }) => outcome === "diverged")) {
+      const [isOwn, isAdded] = [own.includes(replay), matches(replay) && replay.weight === "counts"];
+      if (replay.outcome === "diverged" || (isOwn && !isAdded)) this.#addReplay(replay, isOwn);
+    }
+    if (isDisputed && this.#model.author && own.every(({ weight }) => weight !== "counts") && !this.#claims.isCut)
       this.#add("unchecked", say(runs.length ? "headline.no-replay" : "headline.no-run"));
   }
 
   #addBreaks(recorded: RecordedRun): void {
-    const run = nameWork(toWork(recorded.digest, recorded.claim));
+    const run = nameRun(recorded.claim);
     if (!recorded.isWhole) this.#add("unchecked", say("site.claims.run.unread"));
     const unlinked = findUnlinked(recorded);
     if (unlinked)
-      this.#add("unchecked", say("headline.break.segment", { run, number: unlinked.predicate.number }), unlinked.index);
+      this.#add("unchecked", say("headline.break.segment", { run, number: unlinked.predicate.number }), [
+        unlinked.index,
+      ]);
     // The largest change is shown, so that small ones cannot hide it.
     const [gap, ...others] = listGaps(recorded).sort((one, other) => countChanged(other.seam) - countChanged(one.seam));
     if (!gap) return;
     const { step, lost, reason } = gap.seam;
     const changed = countChanged(gap.seam);
-    const total = this.#model.entry.kind === "model:v1" ? this.#model.entry.predicate.tensors : undefined;
+    const total = this.#model.entry?.kind === "model:v1" ? this.#model.entry.predicate.tensors : undefined;
     const cause = changed ? "changed" : "unknown"; // the recorder also declares a gap if it fails to hash the weights
     const sentence = joinSentences(
       say(`headline.break.${lost ? "lost" : cause}`, { run, step, count: lost }),
@@ -137,114 +119,120 @@ export class PointList {
       others.length > 0 && say("headline.break.others", { count: others.length }),
       say("headline.break.meaning"),
     );
-    this.#add("unchecked", sentence, gap.segment.index);
+    this.#add("unchecked", sentence, [gap.segment.index]);
   }
 
-  #addReplay({ weighed: { claim, counts }, run, shortfall }: ReplayedRun): void {
-    const { predicate, index } = claim;
-    const outcome = worstOutcome(predicate);
-    const told = joinSentences(
-      describeReplay(claim),
-      outcome === "unable"
-        ? quoteReason(predicate.sampled.find(({ reason }) => reason)?.reason)
-        : run.base && say("headline.replay.start", { base: nameWork(run.base) }),
+  #addMatching({ weighed, run, shortfall }: ReplayedRun): void {
+    const [count, segments] = [listHeads(weighed).length, weighed.total];
+    const lack = shortfall === "unread" ? "site.claims.run.unread" : `headline.shortfall.${shortfall}`;
+    const sentence = joinSentences(
+      describeWeighedReplay(weighed),
+      run.base && say("headline.replay.start", { base: nameSide(run.base) }),
+      count < segments && say("headline.replay.chance", { count, segments }),
+      say(shortfall ? lack : "headline.replay.accounts"),
     );
-    if (!counts) this.#add("parties", told, index);
-    else if (outcome === "diverged") this.#add("against", told, index);
-    else if (outcome === "unable") this.#add("unchecked", told, index);
-    else if (shortfall) {
-      const [count, segments] = [countReproduced(run, predicate), predicate.eligible || predicate.segments];
-      const chance = count < segments && say("headline.replay.chance", { count, segments });
-      const lack = say(shortfall === "unread" ? "site.claims.run.unread" : `headline.shortfall.${shortfall}`);
-      this.#add("for", joinSentences(told, chance, lack), index);
-    } else {
-      this.#add("for", joinSentences(told, say("headline.replay.accounts")), index);
-      if (reliesOnConversion(this.#model, run))
-        this.#add("unchecked", say("headline.replay.conversion", { author: this.#model.entry.author }));
-    }
+    this.#add("for", sentence, [weighed.claim.index], weighed.claim.author);
+    if (!shortfall && reliesOnConversion(this.#model, run))
+      this.#add("unchecked", say("headline.replay.conversion", { author: this.#model.author ?? "" }));
   }
 
-  /** Add the links that count, strongest first, and then the other results about the author's own work. */
+  /** Add a replay that diverged, could not run or does not count. */
+  #addReplay(replay: WeighedReplay, isOwn: boolean): void {
+    const { claim, run } = replay;
+    const told = describeWeighedReplay(replay);
+    const sentence = joinSentences(
+      isOwn
+        ? told
+        : say("model.checked.run", { name: truncate(run.predicate.name), author: run.author, sentence: told }),
+      replay.outcome === "unable" && quoteReason(claim.predicate.sampled.find(({ reason }) => reason)?.reason),
+      markFormer(this.#results, replay),
+      explainWeight(replay),
+    );
+    this.#add(chooseSection(replay), sentence, [claim.index], claim.author);
+  }
+
+  /** Add the examiners' results, strongest first, and then what others claim. */
   async addFindings(findings: readonly WeighedFinding[]): Promise<void> {
-    const links = findings.filter(isLink);
-    for (const finding of prioritize(links, ({ grade }) => grade === "evidence")) {
-      await this.#addOrder(finding);
-      this.#add("against", await this.#describeFinding(finding), finding.claim.index);
-    }
-    const linked = links.map(({ reference }) => reference);
-    const others = prioritize(
-      findings.filter((each) => !isLink(each)),
-      ({ test }) => !test,
-    );
-    for (const finding of prioritize(others, ({ weight }) => weight !== "party")) {
-      const section = chooseSection(finding);
-      if (!section) continue;
-      if (finding.claim.predicate.outcome !== "not-linked") await this.#addOrder(finding);
-      if (isExplained(finding) && !includesWork(linked, finding.reference))
-        this.#add("indecisive", say("headline.both-declare", { base: nameBases(finding), ...namePair(finding) }));
-      const replacement = finding.replacedBy === undefined ? [] : [finding.replacedBy];
-      this.#add(section, await this.#describeFinding(finding), finding.claim.index, ...replacement);
+    for (const finding of rank(findings)) {
+      const { claim, test, weight, replacedBy } = finding;
+      if (finding.outcome !== "not-linked") await this.#addOrder(finding);
+      if (isExplained(finding)) {
+        const { suspect, reference } = namePair(finding);
+        this.#add(
+          "indecisive",
+          say("headline.both-declare", { base: nameWorks(finding.commonBases), suspect, reference }),
+        );
+      }
+      const told = await this.#describeFinding(finding);
+      const sentence = joinSentences(told, markFormer(this.#results, finding), test && explainWeight(finding));
+      const indices = weight === "replaced" && replacedBy ? [claim.index, replacedBy] : [claim.index];
+      this.#add(chooseSection(finding), sentence, indices, claim.author);
     }
   }
 
-  async #addOrder({ suspect, reference }: WeighedFinding): Promise<void> {
-    if (!reference.entry) return;
-    const logged = { ...reference, entry: reference.entry };
-    const [first, second] = logged.entry.index < suspect.entry.index ? [logged, suspect] : [suspect, logged];
-    const [date, later] = await Promise.all([this.#dateOf(first.entry), this.#dateOf(second.entry)]);
-    const sentence = say("headline.order", { first: nameWork(first), second: nameWork(second), date, later });
-    this.#add("order", sentence, first.entry.index, second.entry.index);
+  /** Say which work was logged first and, if only a date outside the log can decide, which date that is. */
+  async #addOrder(finding: WeighedFinding): Promise<void> {
+    const logged = await flatMapAsync([finding.earlier, finding.later], async (work) => {
+      const entry = await findFirst(this.#claims, finding, work);
+      return entry ? [{ index: entry.index, name: nameSide(work), date: await this.#dateOf(entry) }] : [];
+    });
+    const [older, newer] = logged.sort((one, other) => one.index - other.index);
+    if (!older || !newer) return;
+    const add = (sentence: Sentence, indices?: number[]) => this.#add("order", sentence, indices, finding.claim.author);
+    const [first, second, date] = [older.name, newer.name, older.date];
+    add(say("headline.order", { first, second, date, later: newer.date }), [older.index, newer.index]);
+    if (finding.key || finding.isDeclared || (isLink(finding) && finding.weight === "counts")) return;
+    const bases = finding.explaining.filter((base) => !includesWork(finding.commonBases, base));
+    const onHub = bases.filter(({ isOnHub }) => isOnHub);
+    if (onHub.length) add(say("headline.ask.hub", { first, second, date, base: nameWorks(onHub) }));
+    else if (finding.weight !== "unordered") return;
+    else if (bases.length) add(say("headline.ask.source", { first, second, base: nameWorks(bases) }));
+    else add(say("headline.ask.run", { second, date }));
   }
 
   async #describeFinding(finding: WeighedFinding): Promise<Sentence> {
-    const { claim, test, weight } = finding;
-    const { outcome } = claim.predicate;
-    const names = { author: claim.author, ...namePair(finding) };
+    const { claim, outcome } = finding;
     if (claim.kind === "finding:v1") {
       const quotation = { date: await this.#dateOf(claim), text: truncate(claim.predicate.limitations, QUOTED_MAX) };
-      return joinSentences(say(`headline.ungraded.${outcome}`, names), say("headline.quotes", quotation));
+      return joinSentences(say(`headline.ungraded.${outcome}`, namePair(finding)), say("headline.quotes", quotation));
     }
-    const values = { ...names, test: say(`finding.test.${claim.predicate.test}`) };
-    if (!test?.link) {
-      const result = outcome === "not-linked" || outcome === "unable" ? outcome : "inconclusive";
-      return joinSentences(say(`headline.result.${result}`, values), await this.#describeExcluded(finding));
-    }
-    const toSide = ({ name, entry }: LoggedWork) => ({ name, ...(entry && { author: entry.author }) });
-    const sides = [toSide(finding.suspect), toSide(finding.reference)] as const;
-    const { headline, figure, caveats } = summarizeLink(claim.predicate, claim.author, gradeLogged(claim), ...sides);
-    if (weight === "counts")
-      return joinSentences(
-        headline,
-        figure && say("finding.figure", { figure }),
-        ...caveats,
-        await this.#describeExcluded(finding),
-      );
-    const caveat = claim.predicate.test === "weight-watermark" && say("finding.weights.caveats");
-    return joinSentences(say("headline.result.linked", values), say(`headline.discounted.${weight}`), caveat);
+    const excluded = await this.#describeExcluded(finding);
+    if (isLink(finding)) return joinSentences(describeLink(finding), summarizeWeighed(finding) && excluded);
+    const result = outcome === "not-linked" || outcome === "unable" ? outcome : "inconclusive";
+    return joinSentences(say(`headline.result.${result}`, namePair(finding)), excluded);
   }
 
-  /** Name the models whose matrices a fingerprint test left out, with the authors who logged them. */
-  async #describeExcluded({ claim, commonBases }: WeighedFinding): Promise<Sentence | null> {
-    const names = await flatMapAsync(isFingerprint(claim) ? claim.predicate.evidence : [], async (model) => {
-      const root = digestOf(model, TENSORS);
-      if (!root) return [];
-      const [first] = await listAttesting(this.#claims, root, claim.index);
-      const name = nameWork(toWork(root, first, (commonBases.find(({ digest }) => equal(digest, root)) ?? model).name));
-      return [first ? name : say("headline.unlogged", { name })];
+  /** Name the models whose matrices an examiner's fingerprint test left out, with the authors who logged them. */
+  async #describeExcluded(finding: WeighedFinding): Promise<Sentence | null> {
+    if (finding.test !== "imprint" || finding.outcome === "unable" || isQuoted(finding)) return null;
+    const names = await flatMapAsync(finding.claim.predicate.evidence, async (model) => {
+      const digest = digestOf(model, TENSORS);
+      if (!digest) return [];
+      const { name } = finding.commonBases.find((base) => isSameRoot(base, { digest })) ?? model;
+      const work = await findWork(this.#claims, digest, name);
+      return [work.author ? nameSide(work) : say("headline.unlogged", { name: nameSide(work) })];
     });
-    return names.length ? say("headline.excluded", { names: join(names) }) : null;
+    return names.length ? say("headline.excluded", { names: joinNames(names) }) : null;
   }
 }
 
-/** Return the section of a finding that is no link against the model; null if it is not shown. */
-function chooseSection(finding: WeighedFinding): Point["section"] | null {
-  const { claim, weight, grade, isOwn, test } = finding;
-  const { outcome } = claim.predicate;
-  if (!isOwn || !hasReference(finding) || outcome === "pending" || weight === "itself") return null;
-  if (weight === "declared") return grade === "nothing" ? null : "indecisive";
-  if (weight === "party") return "parties";
-  if (outcome === "not-linked") return "for";
-  return outcome === "unable" || (!test && outcome === "inconclusive") ? "unchecked" : "indecisive";
+function rank(findings: readonly WeighedFinding[]): WeighedFinding[] {
+  return prioritize(
+    findings,
+    (finding) => !isQuoted(finding),
+    flags,
+    ({ weight, outcome }) => weight !== "declared" && outcome !== "not-linked",
+    ({ test }) => !test,
+    ({ grade }) => grade === "evidence",
+  );
+}
+
+function chooseSection(result: WeighedResult): Point["section"] {
+  if (isQuoted(result)) return "parties";
+  if (flags(result)) return "against";
+  if (result.outcome === "not-linked") return "for";
+  const isRefusal = result.claim.kind === "finding:v1" && result.outcome === "inconclusive";
+  return result.outcome === "unable" || isRefusal ? "unchecked" : "indecisive";
 }
 
 function quoteReason(reason: string | undefined): Sentence | null {

@@ -30,6 +30,7 @@ export interface LoggedRelease {
 
 /** The most earlier releases of one author that are read, if its models cannot be found by their name. */
 const RELEASES_MAX = 256;
+const RECENT_MODELS_MAX = 32;
 
 /** Return a release with its model attestation; null if its author has not logged the one that it cites. */
 export async function pairRelease(claims: Claims, release: Release): Promise<LoggedRelease | null> {
@@ -66,6 +67,15 @@ export async function listEarlierOfVersion(claims: Claims, { release, model }: L
     ({ index, predicate }) => index < release.index && predicate.version === release.predicate.version,
   );
   return (await pairAll(claims, earlier)).filter((other) => other.model.predicate.name === model.predicate.name);
+}
+
+/** Return the author's earlier model attestations with the same name, in log order. Of very many, only recent ones. */
+export async function listEarlierOfName(claims: Claims, { author, index, predicate }: Model): Promise<Model[]> {
+  const recent = { most: RECENT_MODELS_MAX, newestFirst: true, after: index };
+  const models =
+    (await searchByName(claims.apart(), author, predicate.name)) ??
+    (await claims.apart().read("model:v1", { by: "author", author }, recent));
+  return inLogOrder(models).filter((model) => model.index < index && model.predicate.name === predicate.name);
 }
 
 /** The search index has the words of names, but no versions. */

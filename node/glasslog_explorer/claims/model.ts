@@ -3,10 +3,11 @@
 import type { Finder } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
-import { answerAll, answerSame, findDependent, listTerms, type ModelFacts } from "./answers.ts";
+import { answerAll, answerSame, answerUnclaimed, listTerms, type ModelFacts } from "./answers.ts";
 import {
   type Artifact,
   artifactKey,
+  artifactOf,
   asLogged,
   asShown,
   authorOf,
@@ -22,6 +23,7 @@ import {
   filterKinds,
   flatMapAsync,
   HEAD,
+  hasDigest,
   inLogOrder,
   onlyPublisher,
   STATEMENT,
@@ -29,16 +31,21 @@ import {
 } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims, listClaimIndices } from "./competing.ts";
+import { isExaminer } from "./examiner-checks.ts";
 import { buildAncestorTree, listIndices } from "./family.ts";
-import { describeLinks, type Examination, listExaminations } from "./findings.ts";
+import { listExaminations } from "./findings.ts";
 import { formatDate, truncate } from "./formatting.ts";
-import { decideHeadline } from "./headline.ts";
+import { writeHeadline } from "./headline.ts";
 import { type Lineage, trace } from "./lineage.ts";
 import { listCitedSources, listParts } from "./lineage-parts.ts";
 import { listPinsOfWeights } from "./logged-pins.ts";
 import { toAuthor, toTrustedAs } from "./publishers.ts";
+import { weighReplay } from "./replay-weighing.ts";
+import { describeOtherLinks } from "./result-flags.ts";
+import { findShownWork, weighForHeadline } from "./result-weighing.ts";
+import { listClaiming } from "./root-commitments.ts";
 import { describeRunCoverage } from "./runs.ts";
-import { describeObjections } from "./status.ts";
+import { describeObjections, findUnclaimed } from "./status.ts";
 import { summarizeClaim } from "./summaries.ts";
 import { buildTimeline, RUNS_MAX } from "./timeline.ts";
 import type { MissingClaim, ModelDescription, ModelPage } from "./types.ts";
@@ -75,15 +82,20 @@ export async function describeModel(
     const isAttested = competing.claims.length > 0 || (await findRequested(claims, "model", digest)).entry;
     return isAttested ? { publisher, competing, isCut: claims.isCut } : describeModel(finder, digest, log);
   }
-  const first = root.stated?.[0] ?? root.withdrawn?.[0] ?? root.entry ?? (await findFirstMention(claims, root));
+  const finding = await findUnclaimed(claims, root);
+  const first =
+    root.stated?.[0] ?? root.withdrawn?.[0] ?? root.entry ?? finding ?? (await findFirstMention(claims, root));
   if (first === undefined) return null;
   const others = competing.claims.flatMap(({ thing }) => thing.author ?? []).filter((name) => name !== first.author);
   const known = await loadModelFacts(claims.within(), root, first, others);
   const { indices, ...content } = await describeFacts(claims, log, known, toTrustedAs(requested, first.author));
   const all = new Set([...indices, ...listClaimIndices(competing).flatMap((cited) => cited.indices)]);
-  const called = first.subjects.find((subject) => digestOf(subject, TENSORS))?.name;
+  const { name: called } = finding
+    ? await findShownWork(claims, root)
+    : (first.subjects.find((subject) => digestOf(subject, TENSORS)) ?? {});
+  const thing = toArtifactRef({ ...asShown(root), called });
   return {
-    thing: { ...toArtifactRef({ ...asShown(root), called }), author: first.author, index: first.index },
+    thing: known.isUnclaimed ? thing : { ...thing, author: first.author, index: first.index },
     competing,
     ...content,
     indices: [...all].sort((index, other) => index - other),
@@ -100,31 +112,31 @@ async function findFirstMention(claims: Claims, root: Artifact): Promise<Claim |
 
 async function describeFacts(claims: Claims, log: Log, known: ModelFacts, trustedAs?: string) {
   const { lineage, examinations, retracted } = known;
-  const [{ warnings, notes }, about, headline] = await Promise.all([
+  const weighing = claims.within();
+  const [{ warnings, notes }, about, results] = await Promise.all([
     describeObjections(claims, log, lineage, trustedAs),
     describeAbout(claims, known),
-    decideHeadline(claims, log, lineage.root),
+    findShownWork(weighing, lineage.root).then((model) => weighForHeadline(weighing, model)),
   ]);
-  const [cards, timeline] = await Promise.all([
-    listCards(claims.within(), known, warnings, headline?.discounted ?? []),
+  const [headline, found, cards, timeline] = await Promise.all([
+    writeHeadline(weighing, results),
+    describeOtherLinks(claims, results),
+    listCards(claims.within(), known, warnings, results),
     buildTimeline(claims, known, warnings),
   ]);
-  const parts = new Set(lineage.parts.map(artifactKey));
-  const isOfOther = ({ suspect, reference }: Examination) =>
-    artifactKey(reference) === artifactKey(lineage.root) && !parts.has(artifactKey(suspect));
-  const [same, answers, up] = [answerSame(known), answerAll(known), buildAncestorTree(lineage)];
+  const same = known.isUnclaimed ? await answerUnclaimed(log, known) : answerSame(known);
+  const [answers, up] = [answerAll(known), buildAncestorTree(lineage)];
   const releases = known.releases.map((release) => ({
     sentence: say("site.claims.quoting", { author: release.author, text: summarizeClaim(release) }),
     indices: [release.index],
   }));
   const cited = [same, ...answers, ...warnings, ...notes, ...cards, ...releases, ...timeline, ...known.rights];
   return {
-    owners: [...findDependent(known).owners],
     releases,
     headline,
     warnings,
     notes,
-    found: describeLinks([lineage.root], examinations.filter(isOfOther)),
+    found,
     cards,
     about,
     same,
@@ -136,7 +148,7 @@ async function describeFacts(claims: Claims, log: Log, known: ModelFacts, truste
       ...cited.flatMap(({ indices }) => indices),
       ...examinations.flatMap(({ withdrawnAt }) => withdrawnAt ?? []),
       ...[...retracted.values()].map(({ index }) => index),
-      ...(headline?.points ?? []).flatMap(({ indices }) => indices),
+      ...[...headline.points, ...found].flatMap(({ indices }) => indices),
       ...listIndices(up),
     ],
   };
@@ -162,16 +174,23 @@ async function loadModelFacts(claims: Claims, root: Artifact, first: Claim, othe
   ]);
   const checks = [...filterKinds(stated, "evaluation:v1", "finding:v1", "audit-report:v1"), ...replays];
   const gone = await flatMapAsync(
-    claims.bound(checks, CHECKS_MAX, (replay) => replay.author === first.author),
+    claims.bound(checks, CHECKS_MAX, (check) => check.author === first.author || isExaminer(check)),
     async (check) =>
       (await claims.withdrawing(check)).slice(0, 1).map((withdrawal) => [check.index, withdrawal] as const),
   );
   const attested = runs.flatMap((part) => filterKinds(part.stated ?? [], "training-run:v1").slice(0, 1));
   const coverage = await flatMapAsync(attested.slice(0, RUNS_MAX), (run) => describeRunCoverage(claims, run));
+  const weighed = await flatMapAsync(replays, async (replay) => {
+    const run = attested.find((each) => hasDigest(replay.predicate.run, HEAD, artifactOf(each).digest));
+    return run ? [await weighReplay(claims, replay, run)] : [];
+  });
   return {
     lineage,
     first,
     stated,
+    claiming: await listClaiming(claims, filterKinds(stated, "model:v1", "release:v1"), root.digest),
+    isUnclaimed: authorOf(asShown(root)) === null && (examinations.length > 0 || !!(await findUnclaimed(claims, root))),
+    weighed,
     coverage: coverage.slice(0, COVERED),
     releases,
     others,

@@ -1,14 +1,11 @@
 /** Word objections as flags and notes (specs/protocol/claims.md, Q17). `model_cards.py` has the same flags. */
 
 import { type Sentence, say } from "../sentences.ts";
-import { describeReplay } from "./answers.ts";
-import { type Artifact, artifactOf, asShown, authorOf, toArtifactRef } from "./artifact.ts";
+import { artifactOf, toArtifactRef } from "./artifact.ts";
 import type { ArtifactRef } from "./artifact-ref.ts";
 import { type Claim, filterKinds, RECORDS, subjectOf, weightsOf } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
-import { describeLinks, examine } from "./findings.ts";
 import { displayName, joinSentences, truncate, withdrawalValues } from "./formatting.ts";
-import { GRADED } from "./grading.ts";
 import { comparePins, type LoggedPin, namePin, toPinRef } from "./logged-pins.ts";
 import { findLicence, pairRelease } from "./logged-releases.ts";
 import type { Objection } from "./objections.ts";
@@ -21,28 +18,12 @@ import { listCauses, listWithdrawals, type Withdrawal } from "./withdrawals.ts";
 const EXPLANATION_MAX = 300;
 const UNCLEAR_REASONS = ["rights", "order", "contamination"];
 
-/** Return an objection's flag; none for a note that is not about a test. `trustedAs` is as for `releaseStatus`. */
-export async function toFlags(
-  claims: Claims,
-  parts: readonly Artifact[],
-  objection: Objection,
-  trustedAs?: string,
-): Promise<Warning[]> {
+/** Return an objection's flag; none for a note or a test result. `trustedAs` is as for `releaseStatus`. */
+export async function toFlags(claims: Claims, objection: Objection, trustedAs?: string): Promise<Warning[]> {
   const { code, level, about, indices } = objection;
+  if (level === "note" || code === "evidence" || code === "replay-diverged") return [];
   const causes = await readCauses(claims, objection);
   const [cause] = causes;
-  const [finding] = filterKinds(causes, ...GRADED);
-  if (finding) {
-    // Of all publishers' findings, only the author's own cause an objection (VD4).
-    const own = claims.weighing((parts[0] && authorOf(asShown(parts[0]))) ?? "", Infinity);
-    const links = describeLinks(parts, [await examine(own, finding, undefined, true)]);
-    return links.map((link) => ({ ...link, level }));
-  }
-  if (cause?.kind === "replay:v1") {
-    const values = { name: nameOf(about), author: about.author, sentence: describeReplay(cause) };
-    return [{ kind: "diverged", level, sentence: say("model.checked.run", values), indices }];
-  }
-  if (level === "note") return [];
   if (code === "unreadable-withdrawal") {
     const author = (await claims.authorAt(indices[0] ?? about.index)) ?? about.author;
     return [{ kind: code, level, sentence: say("site.objection.unreadable-withdrawal", { author }), indices }];

@@ -81,7 +81,7 @@ export async function describeCommit(finder: Finder, log: Log, pin: LoggedPin) {
   const counted = await claims.effective([pin, ...all]);
   const pins = keepNewest(counted.length ? counted : [pin], ({ author }) => author).reverse();
   const statuses = await Promise.all(pins.map((each) => describePinStatus(claims, log, each)));
-  const competing = { kind: "model" as const, claims: [], contested: [] };
+  const competing = { kind: "model" as const, claims: [], contested: [], isContested: false };
   const warnings = statuses.flatMap((status) => status.warnings);
   const status: Status = { competing, warnings, notes: [], isCut: claims.isCut };
   return { pins, status };

@@ -7,7 +7,7 @@
  * 2. Is the signature in doubt: disowned, made with a compromised key, or under a compromised or suspended name?
  * 3. Did the name and version already stand for other files?
  * 4. Did the author of a cited source withdraw it, or is that source's signature in doubt?
- * 5. Did a member's replay diverge, or does a member's test link the model or a source to something else?
+ * 5. Did an examiner's replay diverge, or does an examiner's test link the model or a source to something else?
  * 6. What else should a user know: other withdrawals of the sources, and other claims on the weights?
  *
  * A pin has steps 1 and 2, and then those of PN6 in specs/protocol/pins.md.
@@ -31,24 +31,14 @@ import {
   flatMapAsync,
   inLogOrder,
   isDisowned,
-  prioritize,
-  RECORDS,
   STATEMENT,
-  TENSORS,
   weightsOf,
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import { listCompromises } from "./compromised-keys.ts";
-import { listLinkingFindings, listReplays, worstOutcome } from "./examiner-checks.ts";
-import { gradeLogged } from "./grading.ts";
-import {
-  type BaseLink,
-  type CitedSource,
-  followReferences,
-  listCitedSources,
-  listParts,
-  type Part,
-} from "./lineage-parts.ts";
+import { nameEntry, toWork } from "./declared-bases.ts";
+import { isAdverse } from "./finding-weighing.ts";
+import { type BaseLink, type CitedSource, followReferences, listCitedSources, type Part } from "./lineage-parts.ts";
 import { comparePins, type LoggedPin, listObservations, rootOf } from "./logged-pins.ts";
 import {
   findLicence,
@@ -59,6 +49,7 @@ import {
 } from "./logged-releases.ts";
 import { isRefusal, LEVELS, type Objection, objection } from "./objections.ts";
 import { listDeclaredBases, listPinnedSources, listReleasedModels, type PinnedSource } from "./pinned-sources.ts";
+import { flags, type WeighedResults, weighResults } from "./result-weighing.ts";
 import { listLastingUnreadable, listOwnUnreadable } from "./unreadable-withdrawals.ts";
 import { type Contents, identifyBase, identifyRoot, identifyWeights, type Weights } from "./weights-identity.ts";
 import { listAttestations, MEMBERS } from "./weights-search.ts";
@@ -258,19 +249,16 @@ async function checkLineage(claims: Claims, log: Log, work: Claim): Promise<Obje
   if (digest === null) return [];
   claims.rememberFiles(work);
   const itself: Part = { kind, digest, attestations: [work], isCited: true };
-  const [{ parts, links }, withRetracted] = await Promise.all([
-    followReferences(claims, work, itself),
-    // An author cannot escape a test result by withdrawing the tested run or model as an error (Q14).
-    listParts(claims.logged(), work, itself),
-  ]);
+  const { parts, links } = await followReferences(claims, work, itself);
   const others = parts.filter((part) => !equal(part.digest, digest));
+  const named = await nameEntry(claims, digest, work);
   const pinned = await listPinnedSources(claims, links, [], work.author);
   const found = await Promise.all([
     flatMapAsync(listCitedSources(parts), (source) => checkSource(claims, log, source)),
     flatMapAsync(listCitedSources(parts), (source) => checkUnreadableSource(claims, work, source)),
     checkPinnedBases(claims, pinned, work),
     checkCitedBases(claims, links, work),
-    checkTests(claims, work.author, [itself, ...parts, ...withRetracted], pinned),
+    weighResults(claims, named).then((results) => checkTests(work, results)),
     listUncitedWithdrawals(claims, work.author, others),
     listCompetingClaims(claims, work.author, itself),
   ]);
@@ -347,38 +335,17 @@ async function findDoubt(claims: Claims, log: Log, source: Claim): Promise<Objec
   return (await checkSigner(claims, log, source, publisher && toHex(publisher.id))).find(isRefusal);
 }
 
-/** Step 5: report members' and the author's own tests. Only those about the model and its cited parts can warn. */
-async function checkTests(
-  claims: Claims,
-  author: string,
-  parts: readonly Part[],
-  pinned: readonly PinnedSource[],
-): Promise<Objection[]> {
-  const roots = pinned.flatMap(({ pins }) => pins.flatMap((pin) => rootOf(pin) ?? []));
-  const digests = new Set([...parts.map(artifactKey), ...roots.map(toHex)]);
-  const attested = parts.filter(({ attestations }) => attestations.length > 0);
-  const citedFirst = prioritize(attested, ({ isCited }) => isCited);
-  return flatMapAsync(distinct(citedFirst, artifactKey), async (node) => {
-    const {
-      isCited,
-      attestations: [part],
-    } = node;
-    if (!part) return [];
-    if (node.kind === "run") {
-      const replays = await listReplays(claims, node.digest, author);
-      const diverged = replays.filter(({ predicate }) => worstOutcome(predicate) === "diverged");
-      return diverged.map((replay) => objection(isCited ? "replay-diverged" : "related-result", part, [replay]));
-    }
-    return (await listLinkingFindings(claims, node, author)).flatMap((finding) => {
-      const { grade } = gradeLogged(finding);
-      if (grade !== "evidence") return grade === "lead" ? [objection("lead", part, [finding])] : [];
-      // Any member can prove that a fine-tune resembles its declared base, and that must not count against it.
-      const { reference } = finding.predicate;
-      const linkedTo = digestOf(reference, TENSORS) ?? digestOf(reference, RECORDS) ?? digestOf(reference, "sha256");
-      const isDeclared = !!linkedTo && toHex(linkedTo) !== artifactKey(node) && digests.has(toHex(linkedTo));
-      return [objection(isCited && !isDeclared ? "evidence" : "related-result", part, [finding])];
-    });
+/** Step 5: report the diverged replays, and the links against the work or a source. Only those that count can warn. */
+function checkTests(work: Claim, { findings, replays }: WeighedResults): Objection[] {
+  const diverged = replays.map((each) =>
+    objection(flags(each) ? "replay-diverged" : "related-result", each.run, [each.claim]),
+  );
+  const adverse = findings.filter((each) => isAdverse(each) && each.weight !== "itself");
+  const linked = adverse.map((each) => {
+    const ofEvidence = flags(each) ? "evidence" : "related-result";
+    return objection(each.grade === "lead" ? "lead" : ofEvidence, each.work.entry ?? work, [each.claim]);
   });
+  return [...diverged, ...linked];
 }
 
 /** Step 6: list the withdrawals for cause of any attestation of a source, by members, `author` and cited publishers. */
@@ -415,12 +382,18 @@ async function listCompetingClaims(claims: Claims, author: string, { kind, diges
 
 // --- steps 3 to 6 for a pin (PN6) ---
 
+async function listCardBases(claims: Claims, pin: LoggedPin): Promise<PinnedSource[]> {
+  return listPinnedSources(claims, [], await listDeclaredBases(claims, pin), pin.author);
+}
+
+/** Weigh the findings about a pin's weights. There are none unless it has a content root. */
+export async function weighPin(claims: Claims, pin: LoggedPin): Promise<WeighedResults> {
+  const bases = (await listCardBases(claims, pin)).flatMap(({ pins }) => pins.flatMap((base) => rootOf(base) ?? []));
+  return weighResults(claims, toWork(rootOf(pin) ?? new Uint8Array(), pin), bases);
+}
+
 async function checkPin(claims: Claims, log: Log, pin: LoggedPin): Promise<Objection[]> {
-  const digest = rootOf(pin);
-  const [observations, bases] = await Promise.all([
-    listObservations(claims, pin),
-    listDeclaredBases(claims, pin).then((declared) => listPinnedSources(claims, [], declared, pin.author)),
-  ]);
+  const [observations, bases] = await Promise.all([listObservations(claims, pin), listCardBases(claims, pin)]);
   const found = await Promise.all([
     flatMapAsync(observations, async (other) => {
       const disagrees = !!comparePins(pin.predicate, other.predicate)?.length;
@@ -429,9 +402,7 @@ async function checkPin(claims: Claims, log: Log, pin: LoggedPin): Promise<Objec
     }),
     checkPinnedBases(claims, bases, pin),
     checkReleasedSources(claims, log, pin),
-    digest
-      ? checkTests(claims, pin.author, [{ kind: "model", digest, attestations: [pin], isCited: true }], bases)
-      : [],
+    weighPin(claims, pin).then((results) => checkTests(pin, results)),
     listOtherWithdrawals(claims, pin),
   ]);
   return found.flat();

@@ -2,45 +2,33 @@
 
 import { toHex } from "../verifier/bytes.ts";
 import { artifactKey } from "./artifact.ts";
-import { type Claim, digestOf, distinct, flatMapAsync, type HasDigests, HEAD, RECORDS, TENSORS } from "./claim.ts";
+import { digestOf, distinct, flatMapAsync, type HasDigests, HEAD, RECORDS, TENSORS } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
-import type { Model, Replay } from "./declarations.ts";
-import {
-  type AttestedWork,
-  includesWork,
-  isRelated,
-  type LoggedWork,
-  listWeightSources,
-  toBase,
-} from "./declared-bases.ts";
-import { worstOutcome } from "./examiner-checks.ts";
-import { isFingerprint, type WeighedFinding } from "./result-weighing.ts";
-import { findCitedHead, listSegments, type Run, SEGMENTS_MAX, type Segment, type Segments } from "./runs.ts";
+import type { Model } from "./declarations.ts";
+import { type LoggedWork, listDeclared, toBase } from "./declared-bases.ts";
+import { EXAMINED_SEGMENTS_MAX, hasSteps, listHeads, type WeighedReplay } from "./replay-weighing.ts";
+import { hexOfHead, listSegments, type Run, SEGMENTS_MAX, type Segment, type Segments } from "./runs.ts";
 import { RUNS_MAX } from "./timeline.ts";
 
-/** The most segments that are read of a run, if somebody has tested or replayed the model. */
-const EXAMINED_SEGMENTS_MAX = 256;
+export type Shortfall = "unread" | "gap" | "partial" | "inexact" | "start" | "end" | "data";
 
-export type Shortfall = "unread" | "gap" | "partial" | "inexact" | "start" | "end" | "data" | "base";
-
-/** A run that led to the model, with its segments by number and the base that it declares. */
+/** A run that led to the model, with its segments by number and the base and data that it declares. */
 export interface RecordedRun extends Segments {
   digest: Uint8Array;
   claim: Run;
   /** Also the segments that were withdrawn as errors, because a withdrawal must not hide a gap. */
   logged: Segment[];
   base: LoggedWork | undefined;
+  datasets: LoggedWork[];
 }
 
 /** Return the runs that an author names for a model and for its own earlier models in the lineage, nearest first. */
-export async function listRecordedRuns(
-  claims: Claims,
-  model: AttestedWork,
-  isExamined: boolean,
-): Promise<RecordedRun[]> {
-  const sources = await flatMapAsync([claims, claims.logged()], (view) => listWeightSources(view, model));
+export async function listRecordedRuns(claims: Claims, model: LoggedWork, isExamined: boolean): Promise<RecordedRun[]> {
+  const sources = await flatMapAsync([claims, claims.logged()], (view) =>
+    listDeclared(view, model, { onlyWeights: true }),
+  );
   const runs = distinct(
-    sources.filter(({ kind, by }) => kind === "run" && by.author === model.entry.author),
+    sources.filter(({ kind, by }) => kind === "run" && by.author === model.author),
     artifactKey,
   );
   return flatMapAsync(isExamined ? runs : runs.slice(0, RUNS_MAX), async ({ digest, attestations: [claim] }) => {
@@ -51,7 +39,9 @@ export async function listRecordedRuns(
       listSegments(claims, claim, most),
       listSegments(claims.logged(), claim, most),
     ]);
-    return [{ digest, claim, base: parent && toBase(parent), ...segments, logged: logged.segments }];
+    const data = sources.filter(({ kind, by }) => kind === "dataset" && by.index === claim.index);
+    const datasets = distinct(data, artifactKey).map(toBase);
+    return [{ digest, claim, base: parent && toBase(parent), datasets, ...segments, logged: logged.segments }];
   });
 }
 
@@ -70,20 +60,14 @@ export function findUnlinked({ digest, segments, isWhole }: RecordedRun): Segmen
   return isWhole ? segments.find(isUnlinked) : undefined;
 }
 
-/** Return the number of distinct segments that a replay ran to their end. */
-export function countReproduced({ segments }: RecordedRun, { sampled }: Replay): number {
-  const reproduced = sampled.filter(({ outcome }) => outcome !== "unable");
-  return new Set(reproduced.map(({ segment }) => toHex(findCitedHead(segment, segments)))).size;
-}
-
 /** Return the first reason why a successful replay does not account for the weights; undefined if it does. */
 export async function findShortfall(
   claims: Claims,
-  model: AttestedWork,
+  model: LoggedWork,
   run: RecordedRun,
-  claim: Claim<"replay:v1">,
-  accusations: readonly WeighedFinding[],
+  weighed: WeighedReplay,
 ): Promise<Shortfall | undefined> {
+  const { claim } = weighed;
   const replay = claim.predicate;
   const closed = run.segments.at(-1)?.predicate.closed;
   const used = replay.dataRoots.map((each) => hexOf(each, RECORDS));
@@ -92,12 +76,12 @@ export async function findShortfall(
   const wasLogged = [run.claim, ...run.segments].every(({ index }) => index < claim.index);
   if (!run.isWhole) return "unread";
   if ((closed !== "finished" && closed !== "aborted") || listGaps(run).length || findUnlinked(run)) return "gap";
-  if (!wasLogged || !isComplete(run, replay)) return "partial";
-  if (worstOutcome(replay) !== "exact") return "inexact";
+  if (!wasLogged || !isComplete(run, weighed)) return "partial";
+  if (weighed.outcome !== "exact") return "inexact";
   if (!(await startsAtBase(claims, run))) return "start";
   if (!listOutputs(run).includes(artifactKey(model)) && !(await isConvertedOutput(claims, model, run))) return "end";
   if (!replay.batches || !used.length || !used.every((root) => declared.includes(root))) return "data";
-  return hasOutsideBase(model, run, accusations) ? undefined : "base";
+  return undefined;
 }
 
 /** Return whether the run's first or last state is tied to a model only by the author's own attestation. */
@@ -115,11 +99,9 @@ function listOutputs({ segments }: RecordedRun): string[] {
   return segments.map(({ predicate }) => hexOf(predicate.paramsRoot, TENSORS)).filter(Boolean);
 }
 
-function isComplete({ segments }: RecordedRun, replay: Replay): boolean {
-  const logged = new Set(segments.map(({ predicate }) => hexOf(predicate.head, HEAD)));
-  const sampled = new Set(replay.sampled.map(({ segment }) => toHex(findCitedHead(segment, segments))));
-  const isSameRun = Number(replay.segments) === segments.length && [...sampled].every((head) => logged.has(head));
-  return isSameRun && sampled.size >= (replay.eligible || replay.segments);
+function isComplete({ segments }: RecordedRun, replay: WeighedReplay): boolean {
+  const reproduced = new Set(listHeads(replay));
+  return reproduced.size >= replay.total && segments.filter(hasSteps).every((each) => reproduced.has(hexOfHead(each)));
 }
 
 async function listModels(claims: Claims, author: string, root: Uint8Array): Promise<Model[]> {
@@ -142,24 +124,16 @@ async function startsAtBase(claims: Claims, { claim, base }: RecordedRun): Promi
   });
 }
 
-async function isConvertedOutput(claims: Claims, { entry, digest }: AttestedWork, run: RecordedRun): Promise<boolean> {
+async function isConvertedOutput(
+  claims: Claims,
+  { author = "", digest }: LoggedWork,
+  run: RecordedRun,
+): Promise<boolean> {
   const outputs = listOutputs(run);
   const allowed = run.base ? [...outputs, artifactKey(run.base)] : outputs; // an adapter is merged into its base
-  return (await listModels(claims, entry.author, digest)).some((model) => {
+  return (await listModels(claims, author, digest)).some((model) => {
     const sources = listCheckedSources(model);
     const isOfRun = sources.some((source) => outputs.includes(source));
     return isOfRun && sources.every((source) => allowed.includes(source)) && !model.derivation?.newParameters;
   });
-}
-
-/** Return whether the base rests on more than the author's word. One step from copied weights replays exactly. */
-function hasOutsideBase(model: AttestedWork, { base }: RecordedRun, accusations: readonly WeighedFinding[]): boolean {
-  if (!base) return false;
-  const common = accusations.flatMap(({ commonBases }) => commonBases);
-  if (common.length) return includesWork(common, base);
-  // Anybody can upload a copy to the Hub. So once an examiner has seen a resemblance, it must have measured the base.
-  const compared = accusations.filter(({ claim, weight }) => isFingerprint(claim) && weight !== "party");
-  const measured = compared.flatMap(({ claim }) => claim.predicate.evidence.map((each) => hexOf(each, TENSORS)));
-  if (compared.length && !measured.includes(artifactKey(base))) return false;
-  return !!base.isOnHub || (!!base.entry && !base.entry.entry.relayed && !isRelated(base.entry, [model.entry]));
 }

@@ -1,235 +1,253 @@
-/** Decide which findings and replays count for or against a model (DS1 to DS4), as `result_weighing.py` does. */
+/**
+ * Collect and weigh the findings and replays that concern one model or dataset, as `result_weighing.py` does.
+ * The verdict, the flags, the cards, the family tree and the headline all take their results from here.
+ */
 
-import { equal, toHex } from "../verifier/bytes.ts";
-import { artifactKey } from "./artifact.ts";
-import {
-  ALGORITHMS,
-  type Claim,
-  digestOf,
-  distinct,
-  flatMapAsync,
-  hasDigest,
-  inLogOrder,
-  onlyPublisher,
-  prioritize,
-  RECORDS,
-  STATEMENT,
-  TENSORS,
-} from "./claim.ts";
+import { type Artifact, artifactKey, artifactOf, asShown } from "./artifact.ts";
+import { type Claim, distinct, flatMapAsync, isAbout, isDisowned, prioritize, TENSORS, weightsOf } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import {
-  type AttestedWork,
+  findWork,
   includesWork,
-  isDeclaredRelation,
-  isRelated,
+  isSameRoot,
   type LoggedWork,
-  listAttesting,
-  listCommonBases,
+  listDeclared,
+  nameEntry,
   toWork,
 } from "./declared-bases.ts";
-import { listReplays, worstOutcome } from "./examiner-checks.ts";
-import { type Examination, examine } from "./findings.ts";
-import { resourceName } from "./formatting.ts";
-import { GRADED, type Grade } from "./grading.ts";
-import { followReferences, listParts } from "./lineage-parts.ts";
+import {
+  type AnyFinding,
+  findSuspect,
+  isExaminer,
+  isSuspect,
+  listFindings,
+  listReplays,
+  listWatermarkTests,
+  worstOutcome,
+} from "./examiner-checks.ts";
+import { isAdverse, isSourceOf, type WeighedFinding, weighFinding } from "./finding-weighing.ts";
+import type { Part } from "./lineage-parts.ts";
+import { listEarlierOfName, listEarlierOfVersion, type Model, pairRelease } from "./logged-releases.ts";
+import { matches, type WeighedReplay, weighReplay } from "./replay-weighing.ts";
 import { listStanding } from "./withdrawals.ts";
 
-const FINDINGS = [...GRADED, "finding:v1"] as const;
-type AnyFinding = Claim<(typeof FINDINGS)[number]>;
+/** Limits: the results about one work by each author who is no examiner, and the earlier versions that are mentioned. */
+const QUOTED_MAX = 4;
+const EARLIER_VERSIONS_MAX = 4;
+const PUBLISHERS_ACCUSATIONS_MAX = 16;
 
-/** A finding about the model or one of its sources. */
-export interface WeighedFinding {
-  claim: AnyFinding;
-  /** Null if the finding has no grade. */
-  test: Examination | null;
-  grade: Grade;
-  suspect: AttestedWork;
-  /** As first logged. Its digest is empty if the finding names no root. */
-  reference: LoggedWork;
-  /** An attestation by each author whose work the reference is. */
-  owners: Claim[];
-  commonBases: LoggedWork[];
-  /** The suspect is the model itself, or a dataset of its author. */
-  isOwn: boolean;
-  /** Whether it counts, or else the first reason why it does not. */
-  weight: "itself" | "declared" | "replaced" | "party" | "common-base" | "counts";
-  replacedBy: number | undefined;
-}
+export type WeighedResult = WeighedFinding | WeighedReplay;
+type Result = AnyFinding | Claim<"replay:v1">;
 
-/** A replay of a run in the lineage. Unless it `counts`, it is only a party's claim. */
-export interface WeighedReplay {
-  claim: Claim<"replay:v1">;
-  run: AttestedWork;
-  counts: boolean;
-}
-
+/** The results about a work, its sources, and the weights that it replaces, in log order. */
 export interface WeighedResults {
+  work: LoggedWork;
   findings: WeighedFinding[];
   replays: WeighedReplay[];
+  /** For each result that concerns the work only through earlier weights of its name, those weights. */
+  former: Map<number, LoggedWork>;
+  /** The log indices of the results beyond `QUOTED_MAX`. */
+  unread: Set<number>;
 }
 
-interface Context {
-  claims: Claims;
-  model: AttestedWork;
+/** Return whether a result counts against the work or run that it concerns. */
+export function flags(result: WeighedResult): boolean {
+  return result.weight === "counts" && ("run" in result ? result.outcome === "diverged" : isAdverse(result));
 }
 
-/** Return the log indices of the results that neither flag the model nor count as an independent check of it. */
-export function listDiscounted({ findings, replays }: WeighedResults): number[] {
-  const results = [...findings.filter(({ weight }) => weight !== "counts"), ...replays.filter(({ counts }) => !counts)];
-  return inLogOrder(results.map(({ claim }) => claim)).map(({ index }) => index);
+/** Return the log indices of the results that flag the work, or that count as an independent check of it. */
+export function listCounted({ findings, replays }: WeighedResults): number[] {
+  const ofWork = findings.filter(({ outcome, later, work }) => outcome !== "linked" || later === work);
+  return [...ofWork, ...replays].filter(({ weight }) => weight === "counts").map(({ claim }) => claim.index);
 }
 
-/** Return whether a finding asks if the author's own work derives from an undeclared one, and does not answer no. */
-export function isAccusation(finding: WeighedFinding): boolean {
-  const isRaised = !["not-linked", "pending"].includes(finding.claim.predicate.outcome);
-  return finding.isOwn && isRaised && hasReference(finding) && !["itself", "declared"].includes(finding.weight);
+/** Return the log indices of all other results, in log order. A measurement is no result yet. */
+export function listDiscounted(results: WeighedResults): number[] {
+  const counted = listCounted(results);
+  const read = [...results.findings, ...results.replays].filter(({ outcome }) => outcome !== "pending");
+  const indices = new Set([...read.map(({ claim }) => claim.index), ...results.unread]);
+  return [...indices].filter((index) => !counted.includes(index)).sort((index, other) => index - other);
 }
 
-/** Return false for the result of a search of the whole log, which is about no particular model. */
-export function hasReference({ reference, test, grade }: WeighedFinding): boolean {
-  return reference.digest.length > 0 || !test || grade !== "nothing";
+/** Return the work that a page shows. Without an author, it has the name that a validator or an examiner gave it. */
+export async function findShownWork(claims: Claims, root: Artifact): Promise<LoggedWork> {
+  const { digest } = root;
+  const entry = asShown(root).stated?.[0] ?? root.entry;
+  if (entry) return nameEntry(claims, digest, entry);
+  const [first] = prioritize(await listFindings(claims, digest), isExaminer);
+  const called = first && (isSuspect(first, digest) ? findSuspect(first).called : first.predicate.reference.name);
+  // The reader relies on nobody who merely pinned or dated the weights, so such an author's results are not its own.
+  return toWork(digest, undefined, first ? (await findWork(claims, digest, called)).name : root.called);
 }
 
-/** Return whether a finding is the result of a fingerprint comparison that ran. */
-export function isFingerprint(claim: AnyFinding): boolean {
-  return nameTest(claim) === "imprint" && claim.predicate.outcome !== "unable";
+/** Weigh all that can flag a work. `cardBases` are the roots of the bases that a pin's model card declares. */
+export async function weighResults(claims: Claims, work: LoggedWork, cardBases: readonly Uint8Array[] = []) {
+  const weighing = new Weighing(claims, work, { cardBases, onlyDiverged: true });
+  await weighing.addCited();
+  return weighing.finish();
 }
 
-function nameTest(finding: AnyFinding): string | null {
-  return finding.kind === "finding:v1" ? null : finding.predicate.test;
+/** Like `weighResults`, and add the other replays, its watermark's tests, publishers' accusations and earlier versions. */
+export async function weighForHeadline(claims: Claims, model: LoggedWork): Promise<WeighedResults> {
+  const weighing = new Weighing(claims, model);
+  await weighing.addCited();
+  await Promise.all([weighing.addWatermarkTests(), weighing.addPublishersAccusations(), weighing.addEarlierVersions()]);
+  return weighing.finish();
 }
 
-/** Weigh the members' and the author's own results about a model and its sources. */
-export async function weighResults(claims: Claims, model: AttestedWork): Promise<WeighedResults> {
-  const { entry, digest } = model;
-  const [declared, retracted] = await Promise.all([
-    listParts(claims, entry, { kind: "model", digest }),
+/** Weigh only the findings that name a work itself or its watermark. */
+export async function weighOwnFindings(claims: Claims, work: LoggedWork): Promise<WeighedFinding[]> {
+  const weighing = new Weighing(claims, work);
+  await Promise.all([weighing.addParts(work, [], true), weighing.addWatermarkTests()]);
+  return weighing.finish().findings;
+}
+
+/** Return the other weights that an author had released under the name and version of these. */
+async function listReplaced(claims: Claims, { kind, author, digest }: LoggedWork): Promise<Model[]> {
+  const releases = author && kind === "model" ? await claims.ofWeights("release:v1", author, digest) : [];
+  const earlier = await flatMapAsync(releases, async (release) => {
+    const released = await pairRelease(claims, release);
+    return released ? listEarlierOfVersion(claims, released) : [];
+  });
+  return earlier.filter(({ release }) => !isDisowned(release)).map(({ model }) => model);
+}
+
+/** Weighing a matching replay reads its run's segments, which `onlyDiverged` spares a list of many models. */
+interface Options {
+  cardBases?: readonly Uint8Array[];
+  onlyDiverged?: boolean;
+}
+
+class Weighing {
+  readonly #claims: Claims;
+  /** For the results that cannot count. What a limit hides about them decides nothing. */
+  readonly #quoted: Claims;
+  readonly #work: LoggedWork;
+  readonly #options: Options;
+  readonly #results: WeighedResults;
+  readonly #seen = new Set<string>();
+
+  constructor(claims: Claims, work: LoggedWork, options: Options = {}) {
+    this.#claims = claims.weighing(work.entry?.author ?? "", Infinity);
+    this.#quoted = this.#claims.apart();
+    this.#work = work;
+    this.#options = options;
+    this.#results = { work, findings: [], replays: [], former: new Map(), unread: new Set() };
+  }
+
+  async addCited(): Promise<void> {
+    await this.#addLineage(this.#work, true);
+    await this.#addFormer(await listReplaced(this.#claims, this.#work), true);
+  }
+
+  async addWatermarkTests(): Promise<void> {
+    const work = this.#work;
+    const tests = work.author ? await listWatermarkTests(this.#claims, work.digest, work.author) : [];
+    const ofOthers = (await listStanding(this.#claims, tests)).filter((test) => !isAbout(test, TENSORS, work.digest));
+    const findings = await this.#weighFindings(ofOthers, work, work);
+    this.#results.findings.push(...findings);
+  }
+
+  /** Anybody can become a publisher (PB11), so one is quoted only if it accuses on behalf of its own earlier work. */
+  async addPublishersAccusations(): Promise<void> {
+    const [claims, work] = [this.#quoted, this.#work];
+    const standing = await listStanding(claims, await claims.ofPublishers("finding:v1", TENSORS, work.digest));
+    const first = standing.filter(({ author }) => author !== work.author).slice(0, PUBLISHERS_ACCUSATIONS_MAX);
+    const weighed = await Promise.all(first.map((claim) => weighFinding(claims, claim, work)));
+    this.#results.findings.push(...weighed.filter(({ claim, owner }) => claim.author === owner?.author));
+  }
+
+  async addEarlierVersions(): Promise<void> {
+    const { entry, author } = this.#work;
+    const named = author && entry?.kind === "model:v1" ? await listEarlierOfName(this.#claims, entry) : [];
+    const versions = distinct(named, (model) => artifactKey(artifactOf(model)));
+    await this.#addFormer(versions.slice(-EARLIER_VERSIONS_MAX), false);
+  }
+
+  finish(): WeighedResults {
+    const byIndex = (one: WeighedResult, other: WeighedResult) => one.claim.index - other.claim.index;
+    this.#results.findings.sort(byIndex);
+    this.#results.replays.sort(byIndex);
+    return this.#results;
+  }
+
+  async #addFormer(models: readonly Model[], isCited: boolean): Promise<void> {
+    for (const model of models) {
+      const digest = weightsOf(model);
+      if (!digest || isSameRoot({ digest }, this.#work)) continue;
+      this.#claims.rememberFiles(model);
+      await this.#addLineage(await nameEntry(this.#claims, digest, model), isCited);
+    }
+  }
+
+  async #addLineage(start: LoggedWork, isCited: boolean): Promise<void> {
     // An author cannot escape a result by withdrawing the tested run or model as an error (Q14).
-    listParts(claims.logged(), entry, { kind: "model", digest }),
-  ]);
-  const sources = prioritize([...declared, ...retracted], ({ isCited }) => isCited).flatMap(
-    ({ kind, digest, attestations: [first] }) => (first ? [{ kind, ...toWork(digest, first) }] : []),
-  );
-  const works = distinct([{ kind: "model" as const, ...model }, ...sources], artifactKey);
-  const byIndex = (one: { claim: Claim }, other: { claim: Claim }) => one.claim.index - other.claim.index;
-  const findings = await flatMapAsync(works, async (work) => {
-    const isOwn = work === works[0] || (work.kind === "dataset" && work.entry.author === entry.author);
-    return work.kind === "run" ? [] : weighFindings({ claims, model }, work, ALGORITHMS[work.kind], isOwn);
-  });
+    const parts = await flatMapAsync([this.#claims, this.#claims.logged()], (view) => listDeclared(view, start));
+    const attested = parts.filter(({ attestations }) => attestations.length);
+    await this.addParts(start, attested, isCited);
+  }
 
-  // The author's own findings make nobody its rival, or it could disqualify any examiner who has logged a model.
-  const accusations = findings.filter((each) => isAccusation(each) && !isRelated(each.claim, [entry]));
-  const rivals = accusations.flatMap(({ owners }) => owners);
-  const replays = await flatMapAsync(
-    works.filter(({ kind }) => kind === "run"),
-    async (run) =>
-      (await listReplays(claims, run.digest, entry.author)).map((claim) => {
-        const isByAccused = isRelated(claim, [entry, run.entry]); // a party can speak against itself
-        return {
-          claim,
-          run,
-          counts: isByAccused ? worstOutcome(claim.predicate) === "diverged" : !isRelated(claim, rivals),
-        };
-      }),
-  );
-  return { findings: findings.sort(byIndex), replays: replays.sort(byIndex) };
-}
-
-async function weighFindings(
-  context: Context,
-  suspect: AttestedWork,
-  algorithm: string,
-  isOwn: boolean,
-): Promise<WeighedFinding[]> {
-  const { claims, model } = context;
-  // An examiner names a model without a content root by its file.
-  const found: AnyFinding[] = await flatMapAsync(algorithm === TENSORS ? [algorithm, "sha256"] : [algorithm], (each) =>
-    flatMapAsync(FINDINGS, (kind) => claims.of(kind, each, suspect.digest, onlyPublisher(model.entry.author))),
-  );
-  const standing = await listStanding(claims, inLogOrder(found));
-  const latest = new Map(standing.filter(canReplace).map((claim) => [identifyTest(claim), claim.index]));
-  return flatMapAsync(standing, async (claim) => {
-    const read = await readFinding(claims, claim, suspect);
-    const later = latest.get(identifyTest(claim)) ?? 0;
-    const finding = { ...read, isOwn, replacedBy: read.grade === "lead" && later > claim.index ? later : undefined };
-    return [{ ...finding, weight: await weigh(context, finding) }];
-  });
-}
-
-/** Look up a finding's reference. Others' later entries are ignored, so that none can change whose work it is. */
-async function readFinding(claims: Claims, claim: AnyFinding, suspect: AttestedWork) {
-  const sought = claim.predicate.reference;
-  const [test, cited] = await Promise.all([
-    claim.kind === "finding:v1" ? null : examine(claims, claim, undefined, true),
-    claims.byId(digestOf(sought, STATEMENT), claim.author),
-  ]);
-  const ofKey = cited && test?.reference.digest; // a watermark's key stands for its model
-  const digest = digestOf(sought, TENSORS) ?? digestOf(sought, RECORDS) ?? ofKey ?? new Uint8Array();
-  const attesting = await listAttesting(claims, digest, Infinity);
-  const first = attesting.find(({ index }) => index < claim.index);
-  const owners = [
-    first,
-    cited,
-    ...attesting.filter(({ author, kind }) => author === claim.author && kind !== "imprint:v1"),
-  ].flatMap((each) => each ?? []);
-  const reference = toWork(digest, first, resourceName(sought));
-  const commonBases = await listCommonBases(claims, suspect, reference);
-  return { claim, test, grade: test?.grade ?? "nothing", suspect, reference, owners, commonBases };
-}
-
-type Unweighed = Omit<WeighedFinding, "weight">;
-
-async function weigh(context: Context, finding: Unweighed): Promise<WeighedFinding["weight"]> {
-  const { claim, suspect, reference, grade } = finding;
-  const accused = [context.model.entry, suspect.entry];
-  const isByAccused = ({ author }: Claim) => accused.some((entry) => entry.author === author);
-  const isSame = equal(suspect.digest, reference.digest);
-  if (isSame && (!reference.entry || isByAccused(reference.entry))) return "itself";
-  if (!isSame && (await isDeclared(context, finding))) return "declared";
-  if (finding.replacedBy !== undefined) return "replaced";
-  const isRival = isRelated(claim, finding.owners);
-  // A party can give evidence against itself.
-  if (grade === "evidence" ? isRival && !isByAccused(claim) : isRival || isRelated(claim, accused)) return "party";
-  if (grade !== "lead" || nameTest(claim) !== "imprint") return "counts";
-  const excluded = await Promise.all(finding.commonBases.map((base) => wasExcluded(context.claims, base, finding)));
-  return excluded.every(Boolean) ? "counts" : "common-base";
-}
-
-/** Only a declared base explains similar weights. Any declared source explains a link through data. */
-async function isDeclared({ claims, model }: Context, { claim, suspect, reference }: Unweighed): Promise<boolean> {
-  const isOfWeights = nameTest(claim) === "imprint" || nameTest(claim) === "weight-watermark";
-  const before = claim.index; // a lab cannot end a finding by declaring the source after it was found
-  const { parts } = await followReferences(claims, model.entry, { kind: "model", digest: model.digest }, { before });
-  return (!isOfWeights && includesWork(parts, reference)) || isDeclaredRelation(claims, suspect, reference, before);
-}
-
-/** Return whether a test left out a base's matrices: it says so, or the base is an older model by rule F7. */
-async function wasExcluded(claims: Claims, base: LoggedWork, { claim, reference }: Unweighed): Promise<boolean> {
-  if (claim.predicate.evidence.some((each) => hasDigest(each, TENSORS, base.digest))) return true;
-  const older = await listAttesting(claims, base.digest, reference.entry?.index ?? 0);
-  return older.some(
-    ({ kind, predicate, author, entry }) =>
-      kind === "imprint:v1" && predicate.of === "trained" && !entry.relayed && author !== reference.entry?.author,
-  );
-}
-
-/** Return what is equal for repetitions of one test. A test for another watermark key or copy is another test. */
-function identifyTest(claim: AnyFinding): string {
-  const { digest = {}, name } = claim.predicate.reference;
-  const root = nameTest(claim) === "imprint" && digestOf({ digest }, TENSORS);
-  const digests = Object.entries(root ? { root } : digest).map(([key, value]) => [
-    key,
-    typeof value === "string" ? value : toHex(value),
-  ]);
-  const copy = claim.kind === "weight-watermark-finding:v1" ? claim.predicate.copy?.announced : undefined;
-  return JSON.stringify([claim.author, nameTest(claim), digests.length ? digests.sort() : name, String(copy)]);
-}
-
-/** Return whether a test reached a result. Measuring that other models explain a resemblance is a result too. */
-function canReplace({ kind, predicate }: AnyFinding): boolean {
-  if (kind === "finding:v2" && predicate.test === "imprint" && predicate.outcome === "inconclusive")
-    return (
-      predicate.evidence.length > 0 && predicate.rules.some(({ rule, state }) => rule === "F7" && state === "held")
+  /** Add the results about a work and about these sources of it. */
+  async addParts(start: LoggedWork, sources: readonly Part[], isCited: boolean): Promise<void> {
+    const itself: Part = { kind: start.kind, digest: start.digest, attestations: [], isCited: true };
+    const citedFirst = prioritize([itself, ...sources], (part) => part.isCited);
+    const parts = distinct(citedFirst, artifactKey).filter((part) => !this.#seen.has(artifactKey(part)));
+    for (const part of parts) this.#seen.add(artifactKey(part));
+    const results = await flatMapAsync(parts, async (part) =>
+      (await this.#weighPart(part, start)).map(
+        (result): WeighedResult =>
+          flags(result) && !(isCited && part.isCited) ? { ...result, weight: "uncited" } : result,
+      ),
     );
-  return predicate.outcome === "linked" || predicate.outcome === "not-linked";
+    for (const result of results) {
+      if (start !== this.#work) {
+        if (matches(result) || result.outcome === "not-linked") continue; // that says nothing about other weights
+        this.#results.former.set(result.claim.index, start);
+      }
+      if ("run" in result) this.#results.replays.push(result);
+      else this.#results.findings.push(result);
+    }
+  }
+
+  async #weighPart({ digest, attestations: [first] }: Part, start: LoggedWork): Promise<WeighedResult[]> {
+    const claims = this.#claims;
+    if (first?.kind === "training-run:v1") {
+      const replays = this.#limitQuoted(await listReplays(claims, digest, first.author), first.author);
+      const wanted = this.#options.onlyDiverged ? replays.filter(isAccusing) : replays;
+      return Promise.all(wanted.map((replay) => weighReplay(claims, replay, first)));
+    }
+    const findings = await listFindings(claims, digest, (first ?? start.entry)?.author);
+    if (!findings.length) return [];
+    return this.#weighFindings(findings, first ? await nameEntry(claims, digest, first) : start, start);
+  }
+
+  #weighFindings(findings: readonly AnyFinding[], work: LoggedWork, start: LoggedWork): Promise<WeighedFinding[]> {
+    const author = work.author ?? this.#work.entry?.author;
+    const cardBases = (this.#options.cardBases ?? []).map((digest) => ({ digest }));
+    const weighed = this.#limitQuoted(findings, author).map(async (claim): Promise<WeighedFinding> => {
+      const finding = await weighFinding(canCount(claim, author) ? this.#claims : this.#quoted, claim, work);
+      if (!flags(finding) || isSameRoot(finding.earlier, work)) return finding;
+      // A model that declares both of two overlapping datasets hides nothing.
+      const declaresBoth = work.kind === "dataset" && (await isSourceOf(this.#claims, finding, start));
+      return declaresBoth || includesWork(cardBases, finding.earlier) ? { ...finding, weight: "declared" } : finding;
+    });
+    return Promise.all(weighed);
+  }
+
+  /** Keep every result that can count, and each other author's first ones, of which accusations come first. */
+  #limitQuoted<T extends Result>(results: readonly T[], author: string | undefined): T[] {
+    const quoted = prioritize(results, isAccusing).filter((result) => !canCount(result, author));
+    const beyond = [...Map.groupBy(quoted, (result) => result.author).values()].flatMap((own) => own.slice(QUOTED_MAX));
+    for (const { index } of beyond) this.#results.unread.add(index);
+    return results.filter((result) => !beyond.includes(result));
+  }
+}
+
+function canCount(result: Result, author: string | undefined): boolean {
+  return result.author === author || isExaminer(result);
+}
+
+function isAccusing({ kind, predicate }: Result): boolean {
+  if (kind === "replay:v1") return worstOutcome(predicate) === "diverged";
+  return predicate.outcome === "linked" || (kind === "finding:v1" && predicate.outcome === "inconclusive");
 }

@@ -250,16 +250,16 @@ export function byNumber(segments: readonly Segment[]): Segment[] {
 export async function readSegments(claims: Claims, run: Run, paging: Paging): Promise<Segment[]> {
   const digest = subjectOf(run, HEAD);
   const found = digest
-    ? await claims.read(
-        "training-segment:v1",
-        { by: "digest", digest, as: ["mention"], from: onlyPublisher(run.author) ?? undefined },
-        paging,
-      )
+    ? await claims.readOwn("training-segment:v1", run.author, { by: "digest", digest, as: ["mention"] }, paging)
     : [];
   return listEffective(
     claims,
     found.filter((segment) => belongsToRun(segment, run)),
   );
+}
+
+export function hexOfHead({ predicate }: Segment): string {
+  return toHex(digestOf(predicate.head, HEAD) ?? new Uint8Array());
 }
 
 export function belongsToRun(segment: Segment, run: Run): boolean {

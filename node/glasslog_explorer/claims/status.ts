@@ -6,25 +6,25 @@ import { describeContamination, isTrainedOn } from "./answers.ts";
 import { type Artifact, addressOf, asLogged, asShown, authorOf, findAttestationsAbout } from "./artifact.ts";
 import type { ArtifactRef } from "./artifact-ref.ts";
 import { findRequested } from "./attribution.ts";
-import { type Claim, cites, distinct, flatMapAsync, inLogOrder } from "./claim.ts";
+import { type Claim, cites, distinct, flatMapAsync, hasDigest, inLogOrder, RECORDS } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims } from "./competing.ts";
-import { toModel } from "./declared-bases.ts";
+import { type AnyFinding, listFindings } from "./examiner-checks.ts";
 import { sentenceKey } from "./formatting.ts";
 import { type Lineage, trace } from "./lineage.ts";
-import { type LoggedPin, rootOf } from "./logged-pins.ts";
+import { type LoggedPin, listPinsOfWeights } from "./logged-pins.ts";
 import { flagOtherWithdrawal, toFlags, toNotes } from "./objection-text.ts";
 import { toAuthor, toTrustedAs } from "./publishers.ts";
-import { listObjections, releaseStatus } from "./release-status.ts";
-import { listDiscounted, weighResults } from "./result-weighing.ts";
+import { listObjections, releaseStatus, weighPin } from "./release-status.ts";
+import { describeOtherLinks, flagResults } from "./result-flags.ts";
+import { findShownWork, weighResults } from "./result-weighing.ts";
 import { FLAGS, type Remark, type Status, type Warning } from "./types.ts";
 import { listStanding } from "./withdrawals.ts";
 
 /** Limits: the flags of one kind, and the notes, that are shown. */
 const FLAGS_MAX = 4;
 const NOTES_MAX = 8;
-/** The objections that a finding or a replay causes. */
-const OF_RESULTS = ["evidence", "lead", "related-result", "replay-diverged"];
+const NO_CLAIMS: Status["competing"] = { kind: "model", claims: [], contested: [], isContested: false };
 
 /** Return the status of the claim of `requested`, by default the first author's; null if there is no such claim. */
 export async function describeStatus(
@@ -46,7 +46,24 @@ export async function describeStatus(
     ]);
     return { competing, ...flags, isCut: claims.isCut };
   }
-  return null;
+  return kinds.includes("model") ? describeUnclaimed(claims, digest) : null;
+}
+
+/** Return the status of a model that nobody claims; null unless the log has findings about it. */
+async function describeUnclaimed(claims: Claims, digest: Uint8Array): Promise<Status | null> {
+  const root = await findRequested(claims, "model", digest);
+  if (!(await findUnclaimed(claims, root))) return null;
+  const flags = await flagResults(claims, await weighResults(claims, await findShownWork(claims, root)));
+  return { competing: NO_CLAIMS, ...selectShown(flags, []), isUnclaimed: true, isCut: claims.isCut };
+}
+
+/** Return the first finding about a model that nobody claims. Pinned weights have the page of their pin instead. */
+export async function findUnclaimed(claims: Claims, root: Artifact): Promise<AnyFinding | undefined> {
+  if (authorOf(asShown(root)) !== null) return undefined;
+  const namesDataset = ({ subjects, predicate }: AnyFinding) =>
+    [...subjects, predicate.reference].some((what) => hasDigest(what, RECORDS, root.digest));
+  const first = (await listFindings(claims, root.digest)).find((finding) => !namesDataset(finding));
+  return first && !(await listPinsOfWeights(claims, root.digest, { also: null })).length ? first : undefined;
 }
 
 /** Return the status of the pin or the author's claim that a reference shows; null if it shows neither. */
@@ -61,18 +78,19 @@ export async function describeStatusOf(finder: Finder, log: Log, thing: Artifact
 
 /** Return the flags and notes on a pin. It competes with no claim (PN1). */
 export async function describePinStatus(claims: Claims, log: Log, pin: LoggedPin): Promise<Status> {
-  const objections = await releaseStatus(claims, log, pin);
-  const parts: Artifact[] = [{ kind: "model", digest: rootOf(pin) ?? pin.id, stated: [] }];
+  const [objections, results] = await Promise.all([releaseStatus(claims, log, pin), weighPin(claims, pin)]);
   const ofOthers = objections.filter(({ code }) => code === "uncited-withdrawal");
   const rest = objections.filter((objection) => !ofOthers.includes(objection));
-  const [flags, withdrawn, notes] = await Promise.all([
-    flatMapAsync(rest, (objection) => toFlags(claims, parts, objection)),
+  const [tested, links, flags, withdrawn, notes] = await Promise.all([
+    flagResults(claims, results),
+    describeOtherLinks(claims, results),
+    flatMapAsync(rest, (objection) => toFlags(claims, objection)),
     flatMapAsync(ofOthers, (objection) => flagOtherWithdrawal(claims, objection)),
     flatMapAsync(rest, (objection) => toNotes(claims, objection)),
   ]);
   return {
-    competing: { kind: "model", claims: [], contested: [] },
-    ...selectShown([...flags, ...withdrawn], notes),
+    competing: NO_CLAIMS,
+    ...selectShown([...flags, ...tested, ...withdrawn], [...notes, ...links]),
     isCut: claims.isCut,
   };
 }
@@ -84,18 +102,19 @@ export async function describeObjections(
   lineage: Lineage,
   trustedAs?: string,
 ): Promise<Pick<Status, "warnings" | "notes">> {
-  const own = await listOwn(claims, lineage.root);
-  const all = await listObjections(claims, log, own, trustedAs);
-  const needsWeighing = lineage.root.kind === "model" && all.some(({ code }) => OF_RESULTS.includes(code));
-  const model = needsWeighing ? toModel(lineage.root.digest, own) : null;
-  const discounted = model ? listDiscounted(await weighResults(claims, model)) : [];
-  const objections = all.filter(({ indices }) => !indices.some((index) => discounted.includes(index)));
-  const [flags, contaminated, notes] = await Promise.all([
-    flatMapAsync(objections, (objection) => toFlags(claims, lineage.parts, objection, trustedAs)),
+  const { root } = lineage;
+  const [objections, results] = await Promise.all([
+    listOwn(claims, root).then((own) => listObjections(claims, log, own, trustedAs)),
+    findShownWork(claims, root).then((work) => weighResults(claims, work)),
+  ]);
+  const [tested, links, flags, contaminated, notes] = await Promise.all([
+    flagResults(claims, results),
+    root.kind === "dataset" ? describeOtherLinks(claims, results) : [], // a model's page has a section for them
+    flatMapAsync(objections, (objection) => toFlags(claims, objection, trustedAs)),
     listContaminated(claims, lineage),
     flatMapAsync(objections, (objection) => toNotes(claims, objection)),
   ]);
-  return selectShown([...flags, ...contaminated], notes);
+  return selectShown([...flags, ...tested, ...contaminated], [...notes, ...links]);
 }
 
 function selectShown(all: readonly Warning[], notes: readonly Remark[]): Pick<Status, "warnings" | "notes"> {
@@ -111,7 +130,7 @@ function withoutRepeats<T extends Remark>(remarks: readonly T[]): T[] {
 }
 
 /** Return the attestations of the claim's author, retracted or not. Weights may also be known only from a segment. */
-export async function listOwn(claims: Claims, root: Artifact): Promise<Claim[]> {
+async function listOwn(claims: Claims, root: Artifact): Promise<Claim[]> {
   const author = authorOf(asShown(root));
   const releases = root.kind === "model" ? await findAttestationsAbout(claims, root, "release:v1", author) : [];
   const own = inLogOrder<Claim>([...(asLogged(root).stated ?? []), ...releases]).filter(

@@ -5,9 +5,9 @@ import { describeCheck, findDependent, isOfOwnRun, listOwnRuns, type ModelFacts 
 import { type Artifact, artifactKey, artifactOf, asShown } from "./artifact.ts";
 import { type Claim, filterKinds, flatMapAsync, inLogOrder } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
-import { worstOutcome } from "./examiner-checks.ts";
 import { joinSentences, truncate } from "./formatting.ts";
 import type { Lineage } from "./lineage.ts";
+import { matches } from "./replay-weighing.ts";
 import { describeSteps } from "./runs.ts";
 import { describeKind, summarizeClaim } from "./summaries.ts";
 import type { CitedSentence, TimelineEvent, Warning } from "./types.ts";
@@ -39,8 +39,8 @@ export async function buildTimeline(
     indices: [claim.index],
   });
   const toneOf = (check: Claim) => {
-    const outcome = check.kind === "replay:v1" && worstOutcome(check.predicate);
-    const isConfirming = outcome === "exact" || outcome === "within-tolerance";
+    const replay = known.weighed.find(({ claim }) => claim.index === check.index);
+    const isConfirming = replay?.weight === "counts" && matches(replay);
     return dependent.includes(check) ? "stated" : isConfirming && !retracted.has(check.index) ? "checked" : "plain";
   };
   const releases = filterKinds(stated, "release:v1").filter(({ author }) => author === first.author);

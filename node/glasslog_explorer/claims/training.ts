@@ -2,19 +2,20 @@
 
 import type { Finder } from "../search/types.ts";
 import { toHex } from "../verifier/bytes.ts";
-import { describeReplay } from "./answers.ts";
 import { addressOf, artifactOf, toArtifactRef } from "./artifact.ts";
 import type { ArtifactRef } from "./artifact-ref.ts";
 import { findRequested } from "./attribution.ts";
-import { type Claim, digestOf, distinct, flatMapAsync, HEAD, prioritize } from "./claim.ts";
+import { distinct, flatMapAsync, HEAD, prioritize } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
-import { listReplays, worstOutcome } from "./examiner-checks.ts";
-import { listSponsors } from "./publishers.ts";
+import { listReplays } from "./examiner-checks.ts";
+import { type WeighedReplay, weighReplay } from "./replay-weighing.ts";
+import { explainReplay } from "./result-sentences.ts";
 import {
   belongsToRun,
   byNumber,
   findCitedHead,
   findProducingRuns,
+  hexOfHead,
   listSegments,
   type Run,
   readSegments,
@@ -63,44 +64,42 @@ export interface Training {
   readMore?: () => Promise<Training>;
 }
 
-/** A replay that its author has not withdrawn. `isOwn`: that author is no second party (Q12). */
-interface Replay {
-  claim: Claim<"replay:v1">;
-  isOwn: boolean;
-}
-
 /** Describe the runs that produced the model, according to the author of the claim that is shown. */
-export async function describeTrainings(finder: Finder, { thing, owners }: Pick<ModelPage, "thing" | "owners">) {
+export async function describeTrainings(finder: Finder, { thing }: Pick<ModelPage, "thing">) {
   const claims = new Claims(finder);
   const [model] = await Promise.all([
     findRequested(claims, "model", addressOf(thing), thing.author ?? undefined),
     claims.cover(),
   ]);
   const makers = await findProducingRuns(claims, model);
-  const trainings = makers.slice(0, RUNS_MAX).map(async ({ run, by }) => {
-    const view = claims.apart();
-    const parties = [...owners, run.author, ...listSponsors(run), ...listSponsors(by)];
-    const found = await listReplays(view, artifactOf(run).digest, thing.author);
-    const replays = found.map((claim) => ({ claim, isOwn: parties.includes(claim.author) }));
+  const trainings = makers.slice(0, RUNS_MAX).map(async ({ run }) => {
+    const view = claims.apart().weighing(thing.author ?? "", Infinity);
+    const found = await listReplays(view, artifactOf(run).digest, run.author);
+    const replays = await Promise.all(found.map((claim) => weighReplay(view, claim, run)));
     return describeRun(view, run, replays, SEGMENTS_MAX);
   });
   return { trainings: await Promise.all(trainings), omitted: makers.slice(RUNS_MAX).length };
 }
 
-async function describeRun(claims: Claims, run: Run, replays: readonly Replay[], most: number): Promise<Training> {
+async function describeRun(
+  claims: Claims,
+  run: Run,
+  replays: readonly WeighedReplay[],
+  most: number,
+): Promise<Training> {
   const { segments: read, isWhole } = await listSegments(claims, run, most);
   const marks = markHeads(replays, read);
   const more = isWhole ? [] : await Promise.all([findReplayed(claims, run, marks), probe(claims, run, read, most)]);
   const segments = byNumber([...read, ...more.flat()]).filter(({ predicate }) => predicate.number > 0);
-  const heads = new Set(segments.map(headOf));
+  const heads = new Set(segments.map(hexOfHead));
   const training = {
     run: toArtifactRef(artifactOf(run)),
     steps: summarizeSegments(run, { segments, isWhole }),
     stretches: listStretches(segments, marks, isWhole ? "missing" : "unread"),
-    replays: replays.map(({ claim, isOwn }) => ({
-      sentence: describeReplay(claim),
-      indices: [claim.index],
-      state: toState(worstOutcome(claim.predicate), isOwn),
+    replays: replays.map((replay) => ({
+      sentence: explainReplay(replay),
+      indices: [replay.claim.index],
+      state: toState(replay.outcome, replay),
     })),
     isUnmarked: claims.isCut || [...marks.keys()].some((head) => !heads.has(head)),
     isWhole,
@@ -110,13 +109,11 @@ async function describeRun(claims: Claims, run: Run, replays: readonly Replay[],
   return canGrow ? { ...training, readMore: () => describeRun(claims, run, replays, most + MORE) } : training;
 }
 
-function headOf({ predicate }: Segment): string {
-  return toHex(digestOf(predicate.head, HEAD) ?? new Uint8Array());
-}
-
-function toState(outcome: Replay["claim"]["predicate"]["outcome"], isOwn: boolean): State {
-  if (outcome === "diverged") return outcome;
-  return outcome === "unable" ? "logged" : isOwn ? "repeated" : "replayed";
+/** A replay that does not count marks nothing, except that a party's match is shown as such. */
+function toState(outcome: WeighedReplay["outcome"], { weight }: WeighedReplay): State {
+  if (outcome === "unable") return "logged";
+  if (weight === "counts") return outcome === "diverged" ? outcome : "replayed";
+  return weight === "party" && outcome !== "diverged" ? "repeated" : "logged";
 }
 
 function strongest(...states: (State | undefined)[]): State {
@@ -125,14 +122,14 @@ function strongest(...states: (State | undefined)[]): State {
 
 /** Return the state that replays give each segment, by its head. A match cannot hide a divergence. */
 function markHeads(
-  replays: readonly Replay[],
+  replays: readonly WeighedReplay[],
   segments: readonly Segment[],
 ): Map<string, { state: State; head: Uint8Array }> {
   const marks = new Map<string, { state: State; head: Uint8Array }>();
-  for (const { claim, isOwn } of replays) {
-    for (const { segment, outcome } of claim.predicate.sampled) {
+  for (const replay of replays.filter(({ weight }) => weight === "counts" || weight === "party")) {
+    for (const { segment, outcome } of replay.claim.predicate.sampled) {
       const head = findCitedHead(segment, segments);
-      marks.set(toHex(head), { head, state: strongest(marks.get(toHex(head))?.state, toState(outcome, isOwn)) });
+      marks.set(toHex(head), { head, state: strongest(marks.get(toHex(head))?.state, toState(outcome, replay)) });
     }
   }
   return marks;
@@ -163,12 +160,12 @@ function listStretches(segments: readonly Segment[], marks: ReturnType<typeof ma
   for (const [place, segment] of segments.entries()) {
     const { number, records, lossCurve } = segment.predicate;
     const [at, before, previous] = [BigInt(number), stretches.at(-1), segments[place - 1]];
-    const state = strongest("logged", marks.get(headOf(segment))?.state);
+    const state = strongest("logged", marks.get(hexOfHead(segment))?.state);
     if (before?.last === at) {
       before.state = strongest(
         before.state,
         state,
-        previous && headOf(previous) !== headOf(segment) ? "conflict" : state,
+        previous && hexOfHead(previous) !== hexOfHead(segment) ? "conflict" : state,
       );
       continue;
     }

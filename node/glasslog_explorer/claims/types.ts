@@ -105,6 +105,8 @@ export interface Status {
   warnings: Warning[];
   /** The objections that are no flags, such as a successor or a superseded source. */
   notes: Remark[];
+  /** Nobody claims the model, so its flags are against no author. */
+  isUnclaimed?: boolean;
   /** A limit left entries unread, so there may be more flags. */
   isCut: boolean;
 }
@@ -128,11 +130,13 @@ export interface AuthorClaim {
   withdrawals: CitedSentence[];
 }
 
-/** The claims on one digest in log order, and why they are contested, if they are. */
+/** The claims on one digest in log order, and how they conflict, if they do. */
 export interface CompetingClaims {
   kind: ArtifactRef["kind"];
   claims: AuthorClaim[];
   contested: Sentence[];
+  /** The claim that is shown conflicts with an earlier one. Only that is a flag. */
+  isContested: boolean;
 }
 
 /** A lineage tree. `relation` and `index` give the relation to the parent branch and the entry that attests it. */
@@ -181,15 +185,12 @@ export interface MissingClaim {
   isCut: boolean;
 }
 
-/** Everything but `competing` is about the claim of `thing.author`. */
+/** Everything but `competing` is about the claim of `thing.author`, which is null if nobody claims the model. */
 export interface ModelPage {
   thing: ArtifactRef;
   competing: CompetingClaims;
-  /** The authors of these weights and of the runs in their lineage, whose checks are not independent (Q12). */
-  owners: (string | null)[];
   releases: CitedSentence[];
-  /** Null if no author claims the weights. */
-  headline: Headline | null;
+  headline: Headline;
   /** The flags at the top of the page, and the notes below them. */
   warnings: Warning[];
   notes: Remark[];

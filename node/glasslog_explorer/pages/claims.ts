@@ -20,12 +20,11 @@ export function readClaimPlace(argument: string): { digest: Uint8Array | null; p
 export async function showClaims(log: Log, competing: CompetingClaims | null, shown?: string | null): Promise<Child> {
   const others = competing?.claims.filter(({ thing }) => thing.author !== shown) ?? [];
   if (!competing || others.length < (shown === undefined ? 2 : 1)) return null;
-  const { kind, claims } = competing;
+  const { kind, claims, isContested } = competing;
   const cards = await Promise.all(
     claims.map((claim, place) => showClaim(log, claim, claim.thing.author === shown, place === 0)),
   );
   const count = claims.length;
-  const isContested = competing.contested.length > 0;
   const heading = say(kind === "model" ? "model.claims.heading" : "site.competing.heading", { count });
   const box = notice(
     isContested ? "flagged" : "plain",

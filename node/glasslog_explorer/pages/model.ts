@@ -87,11 +87,12 @@ export const showModel: Page = async (screen, argument) => {
     drawTraining(screen, opened, content),
     showPinsOfWeights(opened, thing.digest),
   ]);
+  const isClaimed = thing.author !== null;
   const own = element(
     "div",
     {},
     nameCaution(thing.name),
-    byline,
+    byline ?? aside(content.same.says, ...content.same.more),
     description(thing.author, about.description),
     showChips(content),
   );
@@ -112,14 +113,14 @@ export const showModel: Page = async (screen, argument) => {
         ? unreadNotice()
         : !isFlagged(content) && element("p", { class: "unflagged" }, say("site.model.unflagged")),
       showNotes(notes),
-      summaryCards(content.cards.map(toSummary)),
+      summaryCards(content.cards.filter(({ key }) => isClaimed || key === "checked").map(toSummary)),
       family,
     ],
     body: [
       training,
       content.found.length > 0 &&
         panel(say("site.model.found"), [aside(say("site.model.found.about")), content.found.map(showWarning)]),
-      panel(say("model.card.unstated"), list(content.missing.map(citedSentence), "small"), "missing"),
+      isClaimed && panel(say("model.card.unstated"), list(content.missing.map(citedSentence), "small"), "missing"),
       pins,
       unweighed,
       showDetails(content, days, opened.log),
@@ -293,9 +294,9 @@ async function offerActions(screen: Screen, opened: Visit, content: ModelPage): 
   ];
   const files = `${href("file", toHex(addressOf(thing)))}/${encodeURIComponent(thing.author ?? "")}`;
   return [
-    popup(say("site.model.cite"), await offerCitation(log, content)),
+    thing.author !== null && popup(say("site.model.cite"), await offerCitation(log, content)),
     popup(say("site.model.proofs"), proofs),
-    element("a", { class: "go", href: files }, say("site.model.check")),
+    thing.author !== null && element("a", { class: "go", href: files }, say("site.model.check")),
   ];
 }
 

@@ -50,6 +50,8 @@ interface RowStatus {
   tags?: Child;
   notes?: Child;
   isFlagged?: boolean;
+  /** The row's author only dated the model. */
+  isUnclaimed?: boolean | undefined;
   isCut?: boolean;
   /** The name belongs to no publisher, or with `isCut` could not be checked. */
   isVoid?: boolean;
@@ -130,6 +132,7 @@ export async function readStatus(opened: Visit, row: Row): Promise<RowStatus> {
       status && status.competing.claims.length > 1 && noteClaims(status.competing, author),
     ],
     isFlagged: isFlagged(status),
+    isUnclaimed: status?.isUnclaimed,
     isCut: status?.isCut ?? true,
   };
 }
@@ -186,7 +189,11 @@ export function drawRow(row: Row, item = element("li"), brief = false): HTMLLIEl
   return fill(
     item,
     element("b", {}, artifact ? artifactLink(artifact) : labLink(author)),
-    element("span", { class: "soft" }, artifact && say("site.list.by", { author })),
+    element(
+      "span",
+      { class: "soft" },
+      artifact && say(status?.isUnclaimed ? "site.list.dated" : "site.list.by", { author }),
+    ),
     element("span", { class: "tags" }, joined(tags)),
     element(
       "div",

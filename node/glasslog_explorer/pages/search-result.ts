@@ -4,14 +4,14 @@ import { Claims } from "../claims/claim-lookup.ts";
 import { addressOf, describeStatus, type Identification, identify, listUnweighed } from "../claims/index.ts";
 import { findPins, type PinMatch } from "../claims/logged-pins.ts";
 import { type Sentence, say } from "../sentences.ts";
-import { equal } from "../verifier/bytes.ts";
+import { equal, toHex } from "../verifier/bytes.ts";
 import { showClaims } from "./claims.ts";
 import { artifactLink, aside, list, paragraph, sources, warnings } from "./components.ts";
 import { type Child, element } from "./dom.ts";
 import { entryRow, showUnweighed } from "./entries.ts";
 import { listPins } from "./pin-rows.ts";
 import { showCredit } from "./publishers.ts";
-import { hrefOf } from "./routes.ts";
+import { href, hrefOf } from "./routes.ts";
 import type { Visit } from "./session.ts";
 import { statusNotices, statusTags } from "./status.ts";
 import { describeCoverage } from "./verification-state.ts";
@@ -33,6 +33,10 @@ export async function describeIdentity(opened: Visit, sought: SearchTarget): Pro
   ]);
   const [first, ...further] = things;
   if (!first && pinned) return pinned;
+  const isMentioned = !competing?.claims.length && things.length + others.length > 0;
+  const unclaimed =
+    isMentioned && (await describeUnclaimed(opened, first && !first.isPart ? [first.digest] : sought.digests));
+  if (unclaimed) return unclaimed;
   if (!first) {
     const mentions = list(await Promise.all(others.map((entry) => entryRow(entry, finder))), "entries");
     const isSearched = coverage.read === coverage.indexed && !hasMore;
@@ -80,6 +84,21 @@ export async function describeIdentity(opened: Visit, sought: SearchTarget): Pro
     pinned && element("section", {}, pinned),
     await showUnweighed(opened, unweighed),
   ];
+}
+
+/** Render the first of these digests that is a model with findings but no author; null if there is none. */
+async function describeUnclaimed({ log, finder }: Visit, digests: readonly Uint8Array[]): Promise<Child> {
+  for (const digest of digests) {
+    const status = await describeStatus(finder, log, digest, undefined, ["model"]);
+    if (!status?.isUnclaimed) continue;
+    return [
+      element("h2", {}, say("model.same.unclaimed")),
+      element("div", { class: "stack" }, statusNotices(status)),
+      paragraph(element("a", { class: "go", href: href("model", toHex(digest)) }, say("site.known.go.model"))),
+      status.isCut && paragraph(say("site.cut")),
+    ];
+  }
+  return null;
 }
 
 /** Render the pins that have any of these digests; null if there are none. */

@@ -13,7 +13,7 @@ export function isFlagged(status: Status | null): boolean {
 
 /** Return the label of each kind of flag that a claim has. */
 export function listFlags({ competing, warnings }: Status): Sentence[] {
-  const kinds = [...(competing.contested.length ? ["contested"] : []), ...listKinds(warnings)];
+  const kinds = [...(competing.isContested ? ["contested"] : []), ...listKinds(warnings)];
   return kinds.map((kind) => say(`site.status.${kind}`));
 }
 
@@ -22,9 +22,10 @@ export function statusTags(status: Status | null): Child {
   if (!status) return null;
   const { competing, warnings, isCut } = status;
   return joined([
-    competing.contested.length > 0 && tag(say("site.status.contested"), "flagged"),
+    competing.isContested && tag(say("site.status.contested"), "flagged"),
     ...listKinds(warnings).map((kind) => tag(say(`site.status.${kind}`), toneOf(warnings, kind))),
-    !competing.contested.length && competing.claims.length > 1 && tag(say("site.status.shared"), "plain"),
+    !competing.isContested && competing.claims.length > 1 && tag(say("site.status.shared"), "plain"),
+    status.isUnclaimed && tag(say("site.status.unclaimed"), "plain"),
     isCut && tag(say("site.status.unread"), "missing"),
   ]);
 }
@@ -42,7 +43,7 @@ export function statusNotices(status: (Pick<Status, "warnings"> & Partial<Status
     box.classList.add("warnings");
     return box;
   });
-  const contested = !!competing?.contested.length && notice("flagged", say("site.status.contested"), contest);
+  const contested = !!competing?.isContested && notice("flagged", say("site.status.contested"), contest);
   return [contested, notices, showNotes(notes)];
 }
 
@@ -106,7 +107,7 @@ function listKinds(warnings: readonly Warning[]): Warning["kind"][] {
   return [...new Set([...weighty, ...warnings].map(({ kind }) => kind))];
 }
 
-/** Refusals and warnings are amber. A lead, or a test that confirms the declared lineage, is only a note (VD5). */
+/** Refusals and warnings are amber. A lead is only a note (VD5). */
 function toneOf(warnings: readonly Warning[], kind: Warning["kind"]): Tone {
   return warnings.some((warning) => warning.kind === kind && warning.level !== "note") ? "flagged" : "plain";
 }

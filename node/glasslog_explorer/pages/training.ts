@@ -26,7 +26,7 @@ type Span = Stretch & { x: number; width: number };
 export async function drawTraining(
   screen: Screen,
   { finder }: Visit,
-  content: Pick<ModelPage, "thing" | "owners">,
+  content: Pick<ModelPage, "thing">,
 ): Promise<Child> {
   const { trainings, omitted } = await describeTrainings(finder, content);
   const drawings = trainings.map((training) => {

@@ -76,7 +76,7 @@ interface Lists {
 }
 
 class IndexFinder implements Finder {
-  readonly #log: Log;
+  readonly log: Log;
   readonly #folder: IndexFolder;
   readonly #bundles: Bundles;
   readonly #lists: Lists;
@@ -87,7 +87,7 @@ class IndexFinder implements Finder {
 
   constructor(log: Log, folder: IndexFolder, bundles: Bundles, lists: Lists) {
     const { stated, further } = lists;
-    this.#log = log;
+    this.log = log;
     this.#folder = folder;
     this.#bundles = bundles;
     this.#lists = lists;
@@ -129,7 +129,7 @@ class IndexFinder implements Finder {
   }
 
   async entry(index: number): Promise<CreditedEntry | null> {
-    const entry = await this.#log.entry(index);
+    const entry = await this.log.entry(index);
     return entry && this.#publishers.credit(entry);
   }
 
@@ -145,7 +145,7 @@ class IndexFinder implements Finder {
     const isIdentity = question.wanted.some(({ roles }) => roles.includes("subject"));
     if (isIdentity && only !== undefined && other === undefined) this.#readAhead(only).catch(() => {});
     const [entries] = await Promise.all([
-      Promise.all(indexes.map((index) => this.#log.entry(index))),
+      Promise.all(indexes.map((index) => this.log.entry(index))),
       this.#lists.judge(),
     ]);
     return { entries: entries.filter((entry) => entry !== null), hasMore };
@@ -189,7 +189,7 @@ class IndexFinder implements Finder {
       ...(disputing.length > 0 && { disputedBy: named(disputing) }),
       indexed: endOf(this.#counted),
       read,
-      size: this.#log.size,
+      size: this.log.size,
       sealed: total("sealed"),
       signed: total("signed"),
     };

@@ -1,5 +1,6 @@
 /** Types for search queries and their results. */
 
+import type { Log } from "../verifier/log.ts";
 import type { LoggedAdmission, NameRecord } from "../verifier/publishers.ts";
 import type { Refusal } from "../verifier/refusal.ts";
 import type { Credit, Entry, Statement } from "../verifier/types.ts";
@@ -103,6 +104,8 @@ export interface NameSearch {
 }
 
 export interface Finder {
+  /** The log that it searches. */
+  readonly log: Log;
   searchNames(query: NameQuery, options: NameOptions): NameSearch;
   find(query: Query, paging: Paging): Promise<SearchResult>;
   /** Like `Log.entry`, and credits an envelope. */

@@ -48,6 +48,8 @@ import {
 } from "./witnesses.ts";
 
 const BLOCKS_KEPT_MAX = 1024;
+/** The most heights that are searched for a root. No index has the roots, so each height may cost an entry bundle. */
+const HEIGHTS_SEARCHED_MAX = 256;
 
 /**
  * The relation of another copy to this copy: "behind" if it has fewer leaves. `size` and `cosigners` are the other's.
@@ -216,6 +218,28 @@ export class Log {
   /** Return all members of the present epoch, in the order of their names. */
   async members(): Promise<Member[]> {
     return this.#epoch.members.map(({ member }) => member);
+  }
+
+  /** Return the members of every epoch, oldest epoch first. A name occurs once for each of its epochs. */
+  async membersOfAllEpochs(): Promise<Member[]> {
+    const { epochs } = this.#served;
+    const all = await Promise.all(Array.from({ length: await epochs.newest() }, (_, place) => epochs.get(place + 1)));
+    return all.flatMap(({ members }) => members.map(({ member }) => member));
+  }
+
+  /**
+   * Return the size at which a height ended with this root; null if it was not found.
+   * The height of the leaf `likely` is tried first, and then the heights before that of the leaf `latest`.
+   */
+  async findSizeOfRoot(sought: Uint8Array, likely: number, latest: number): Promise<number | null> {
+    const { tree } = this.#served;
+    let ending: LocatedLeaf | null = (await findHeight(tree, likely, this.signposts)).ending;
+    for (let tried = 0; ending && tried <= HEIGHTS_SEARCHED_MAX; tried++) {
+      const size = ending.index + 1;
+      if (await tree.beginsWith({ size, root: sought })) return size;
+      ending = (await findHeight(tree, tried ? ending.index : latest, this.signposts)).before;
+    }
+    return null;
   }
 
   /** Return the labels of all epochs that were not a consortium's, in log order (L17). */

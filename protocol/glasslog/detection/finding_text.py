@@ -105,7 +105,9 @@ def name_side(side: NamedSide, phrase: str | None = None) -> str:
     """Return a work's quoted name, or a phrase that ends with that name, followed by its version and author."""
     phrase = phrase or say("site.claims.quoted", name=side.name)
     if side.version is not None:
-        phrase = say("finding.with-version", name=phrase, version=quote_name(side.version))
+        is_plain = quote_name(side.version) == side.version
+        version = side.version if is_plain else say("site.claims.quoted", name=truncate(side.version))
+        phrase = say("finding.with-version", name=phrase, version=version)
     return name_with_author(phrase, side.author)
 
 

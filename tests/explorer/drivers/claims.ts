@@ -150,6 +150,7 @@ async function answer({ folder, policy, genesis, questions }: NonNullable<Reques
   const answers = questions.map(async (question) => {
     const [cost, read] = [{ lookups: 0, entries: 0 }, new Set<number>()];
     const counting: Finder = {
+      log,
       count: (query) => finder.count(query),
       entry: (index) => finder.entry(index),
       publisher: (name) => finder.publisher(name),

@@ -1,0 +1,87 @@
+/** Word a weighed finding or replay, as `result_sentences.py` does. A link reads the same on both works' pages. */
+
+import { type Sentence, type SentenceValue, say } from "../sentences.ts";
+import { artifactKey } from "./artifact.ts";
+import type { Claim } from "./claim.ts";
+import { type LoggedWork, toWork } from "./declared-bases.ts";
+import { marksRecords } from "./examiner-checks.ts";
+import { isQuoted } from "./examiners.ts";
+import { nameSide, nameTest, summarizeLink } from "./finding-text.ts";
+import type { WeighedFinding } from "./finding-weighing.ts";
+import { joinSentences } from "./formatting.ts";
+import { gradeLogged } from "./grading.ts";
+import { listHeads, matches, type WeighedReplay } from "./replay-weighing.ts";
+import type { WeighedResult, WeighedResults } from "./result-weighing.ts";
+import type { LinkSummary } from "./types.ts";
+
+/** The most names in one sentence. */
+const NAMES_MAX = 8;
+
+export function joinNames(all: readonly SentenceValue[]): SentenceValue {
+  const names = { list: all.slice(0, NAMES_MAX) };
+  return all.length > NAMES_MAX ? say("model.card.and", { names, count: all.length - NAMES_MAX }) : names;
+}
+
+export function nameWorks(works: readonly LoggedWork[]): SentenceValue {
+  return joinNames(works.map((work) => nameSide(work)));
+}
+
+export function nameRun(run: Claim): Sentence {
+  return nameSide(toWork(new Uint8Array(), run));
+}
+
+/** Return the placeholders of a sentence about a finding. They do not depend on which work the examiner tested. */
+export function namePair({ claim, test, key, earlier, later }: WeighedFinding) {
+  const reference = key && marksRecords(key) ? say("finding.records", { owner: key.author }) : nameSide(earlier);
+  return {
+    author: claim.author,
+    suspect: nameSide(later),
+    reference,
+    test: test ? nameTest(test, marksRecords(key)) : "",
+  };
+}
+
+/** Return a link's grade, figure and caveats; null if it is only a claim, is replaced, or has a common base. */
+export function summarizeWeighed(finding: WeighedFinding): LinkSummary | null {
+  const { claim, test, key, weight } = finding;
+  if (claim.kind === "finding:v1" || isQuoted(finding) || weight === "replaced" || weight === "common-base")
+    return null;
+  const measuresBoth = test === "imprint" || test === "overlap";
+  const [tested, sought] = measuresBoth ? [finding.later, finding.earlier] : [finding.suspect, finding.reference];
+  const reference = { ...sought, author: (key ?? sought).author, marksRecords: marksRecords(key) };
+  return summarizeLink(claim.predicate, claim.author, gradeLogged(claim), tested, reference);
+}
+
+export function describeLink(finding: WeighedFinding): Sentence {
+  const link = summarizeWeighed(finding);
+  if (link)
+    return joinSentences(link.headline, link.figure && say("finding.figure", { figure: link.figure }), ...link.caveats);
+  const caveat = finding.test === "weight-watermark" && say("finding.weights.caveats");
+  return joinSentences(say("headline.result.linked", namePair(finding)), caveat);
+}
+
+/** Return what a replay's author says. An examiner's numbers are those of the segments in the log. */
+export function describeWeighedReplay(replay: WeighedReplay): Sentence {
+  const { author, predicate } = replay.claim;
+  const sampled = matches(replay) && !isQuoted(replay) ? listHeads(replay) : predicate.sampled;
+  return say(`model.replay.${replay.outcome}`, { author, count: sampled.length, segments: replay.total });
+}
+
+/** Like `describeWeighedReplay`, with the reason why it does not count. A page labels a party's checks itself. */
+export function explainReplay(replay: WeighedReplay): Sentence {
+  return joinSentences(describeWeighedReplay(replay), replay.weight !== "party" && explainWeight(replay));
+}
+
+/** Return the sentence that marks a result as being about earlier weights of the model's name, if it is. */
+export function markFormer(results: WeighedResults, { claim }: WeighedResult): Sentence | undefined {
+  const former = results.former.get(claim.index);
+  return former && say("headline.former", { model: nameSide(former), digest: artifactKey(former).slice(0, 16) });
+}
+
+/** Return why a result does not count; nothing if it does. */
+export function explainWeight(result: WeighedResult): Sentence | undefined {
+  if (result.weight === "counts") return undefined;
+  const fault = "run" in result ? result.fault : "key";
+  const reason = result.weight === "faulty" ? ["faulty", fault].join(".") : result.weight;
+  return say(`headline.discounted.${reason}`, { author: result.claim.author });
+}
