@@ -20,6 +20,7 @@ from support.waiting import PATIENCE
 # Internal names that were deleted or moved since 0.6.0. No release has promised them.
 REMOVED = {
     "glasslog.claims.attestation_index": {"extend_view"},
+    "glasslog.claims.declared_bases": {"is_declared_relation", "list_bases", "list_common_bases"},
     "glasslog.consensus.block_download": {
         "FORGIVEN_MS",
         "INITIAL_RATE",

@@ -23,6 +23,7 @@ from glasslog_lab._weights.attestation import make_model, make_model_attestation
 from support import claims_ledger
 from support.command_line import run_cli
 from support.graded_findings import LEAK, UNABLE
+from support.hub_server import serve_hub
 from surface.stored import FOLDER
 from verdict.disputes import (
     SWAPPED,
@@ -37,7 +38,7 @@ from verdict.disputes import (
 from verdict.log_writer import LABS, cite_all
 from verdict.record import MODEL, Finding, Reference, Run, Segment, Withdrawal
 
-pytestmark = pytest.mark.extended
+pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("hub")]
 
 ACCUSER, ACCUSED, BYSTANDER = LABS
 ALPHA, BETA = f"“alpha” by {ACCUSER}", f"“beta” by {ACCUSED}"
@@ -119,7 +120,9 @@ class Scene:
         statements = [from_json(each) for each in ([text] if text.startswith("{\n") else text.splitlines())]
         self.log.log.add(by or self.examiner, *statements)
         findings = map(GradedFinding.read, statements)
-        return {finding.reference.name: finding.outcome for finding in findings}, outcome.stderr
+        return {
+            finding.reference.name: finding.outcome for finding in findings if finding.outcome != "unable"
+        }, outcome.stderr
 
     def attest_finding(self, finding):
         suspect, reference = (Resource(digest={TENSORS: self.root_of(each)}) for each in (self.suspect, "alpha"))
@@ -250,6 +253,12 @@ CASES = (
     declares_a_measured_base_after_the_lead,
     withdraws_the_run_with_the_gap,
 )
+
+
+@pytest.fixture
+def hub(tmp_path):
+    """A Hub without repositories, which `model match` asks about declared bases."""
+    yield from serve_hub(tmp_path / "hub-cache")
 
 
 @pytest.fixture

@@ -12,13 +12,18 @@ from dataclasses import replace
 from typing import NamedTuple, cast
 
 from glasslog.claims import Claims
+from glasslog.claims.disputes.examiners import Weight
 from glasslog.claims.disputes.finding_descriptions import examine
+from glasslog.claims.disputes.finding_weighing import WeighedFinding
+from glasslog.claims.disputes.result_weighing import list_replaced, weigh_results
 from glasslog.claims.index.compromised_keys import find_signing_key
+from glasslog.claims.index.examiner_checks import list_findings
 from glasslog.claims.index.logged_pins import LoggedPin, list_observations, list_pins_of_weights
 from glasslog.claims.index.publisher_names import find_author
 from glasslog.claims.index.typed_attestation import Claim, digest_of, list_mentions
 from glasslog.claims.index.weights_identity import WEIGHTS_KEY, Weights
 from glasslog.claims.index.withdrawals import identify_weights, list_attestations, stands
+from glasslog.claims.lineage.declared_bases import find_work
 from glasslog.claims.lineage.lineage import follow
 from glasslog.claims.lineage.lineage_parts import PartKind, list_links, list_parts
 from glasslog.claims.lineage.pinned_sources import (
@@ -92,22 +97,61 @@ class Inspection:
         self._claims, self._watched, self._pins = claims, watched, sorted(pins)
         self.keys, self.is_logged = {watched.root}, False
         self._tracked = set[int]()
-        alerts: dict[tuple[str, object], Alert] = {}
-        for (kind, digest), authors in self._list_parts().items():
-            for alert in self._inspect(kind, digest, authors):
-                alerts.setdefault((alert.kind, alert.key), alert)
+        parts = self._list_parts()
+        events = [alert for (kind, digest), authors in parts.items() for alert in self._inspect(kind, digest, authors)]
         statuses: list[ReleaseStatus] = []
         for kind, author in self._list_claimants():
             self._track_verdict(kind, author, watched.root)
+            events += self._inspect_replaced(author)
             statuses += list_statuses(claims, author, watched.root, kind)
+        pinned = [self._inspect_pin(pin) for pin in self._list_pins()]
+        for author in {status.work.author for status in (*statuses, *pinned)}:
+            self._track_results(author)
+        alerts: dict[tuple[str, object], Alert] = {}
+        for alert in events:
+            alerts.setdefault((alert.kind, alert.key), alert)
         of_claims = [alert for status in statuses for alert in self._list_objections(status)]
-        of_pins = [alert for pin in self._list_pins() for alert in self._list_objections(self._inspect_pin(pin))]
+        of_pins = [alert for status in pinned for alert in self._list_objections(status)]
         # A pinner's withdrawal is also a note on the others' pins, and the refusal says more.
         for alert in (*of_claims, *sorted(of_pins, key=lambda alert: not _is_refusal(alert))):
             # An event and the objection that it causes are one alert, with the key that the event always had.
             event = alerts.get((alert.kind, alert.key), alert)
             alerts[alert.kind, alert.key] = replace(event, details={**alert.details, **event.details})
         self.alerts = [replace(alert, details={"objection": None, **alert.details}) for alert in alerts.values()]
+        if statuses or pinned:
+            flagging = {each.indices[-1] for status in (*statuses, *pinned) for each in status.objections if each.flags}
+            self.alerts = [self._add_weight(alert, counts=alert.index in flagging) for alert in self.alerts]
+
+    def _add_weight(self, alert: Alert, *, counts: bool) -> Alert:
+        """Say first whether a result counts, because an alert also reports results that no verdict rests on."""
+        if alert.kind != "finding":
+            return alert
+        weight = "counts" if counts else "is its author's claim, and does not count"
+        text = f"This result {weight} against “{truncate(self._watched.label)}”. {alert.text}"
+        return replace(alert, text=text, details={**alert.details, "counts": counts})
+
+    def _inspect_replaced(self, author: str) -> Iterator[Alert]:
+        """Follow the weights that the watched ones replace under one name and version, whose results still apply."""
+        concerns = f"This concerns earlier weights with the name and version of “{truncate(self._watched.label)}”."
+        for root in filter(None, (model.weights for model in list_replaced(self._claims, author, self._watched.root))):
+            self._track_verdict(PartKind.MODEL, author, root)
+            for node in follow(self._claims.by(author).logged, root).nodes.values():
+                yield from self._list_tests(node.kind, node.digest, concerns)
+
+    def _track_results(self, author: str) -> None:
+        """Watch what can change a result's weight: other results, and the earlier work of a link with its bases."""
+        results = weigh_results(self._claims, find_work(self._claims, self._watched.root, author))
+        for result in (*results.replays, *results.findings):
+            self._track(result.claim)
+        for link in results.findings:
+            if not link.is_adverse or link.author_weight is not Weight.COUNTS:
+                continue
+            self.keys.add(link.earlier.digest)
+            if link.earlier.author is not None:
+                kind = PartKind.DATASET if link.earlier.is_dataset else PartKind.MODEL
+                self._track_verdict(kind, link.earlier.author, link.earlier.digest)
+            for finding in (each for base in link.explaining for each in list_findings(self._claims, base.digest)):
+                self._track(finding)
 
     def _list_claimants(self) -> list[tuple[PartKind, str]]:
         """Return the authors whose claims on the watched digest are followed, as a model and as a dataset."""
@@ -264,17 +308,32 @@ class Inspection:
     def _inspect(self, kind: PartKind, digest: bytes, authors: dict[str, bool]) -> Iterator[Alert]:
         label, is_root = f"“{truncate(self._watched.label)}”", digest == self._watched.root
         concerns = self._name_watch() if is_root else f"{label} depends on this {kind.label}."
-        self.keys.add(digest)
         for author, is_cited in authors.items():
             for work in self._list_works(self._claims.by(author), kind, digest):
                 self.is_logged |= is_root
                 self.keys.update(mention.digest for mention in list_mentions(work.predicate))
                 self._track(work)
                 yield from self._list_withdrawals(work, concerns if is_cited else f"{concerns} {_UNCITED}")
+        yield from self._list_tests(kind, digest, concerns)
+
+    def _is_later_reference(self, claim: Claim[Predicate], kind: PartKind, digest: bytes) -> bool:
+        """Return whether a link has a work as its reference, and could flag it because the suspect is older."""
+        if (
+            not isinstance(test := claim.predicate, GradedFinding)
+            or digest_of(test.reference, kind.algorithm) != digest
+        ):
+            return False
+        finding = cast("Claim[GradedFinding]", claim)
+        return WeighedFinding(self._claims, finding, find_work(self._claims, digest)).is_adverse
+
+    def _list_tests(self, kind: PartKind, digest: bytes, concerns: str) -> Iterator[Alert]:
+        self.keys.add(digest)
         everyone = self._claims.logged.with_publishers
         tests = {claim.index: claim for claim in everyone.about(kind.algorithm, digest)}
         tests |= {
-            claim.index: claim for claim in everyone.naming(kind.algorithm, digest) if _tests(claim, kind, digest)
+            claim.index: claim
+            for claim in everyone.naming(kind.algorithm, digest)
+            if _tests(claim, kind, digest) or self._is_later_reference(claim, kind, digest)
         }
         for claim in tests.values():
             if (described := self._describe_test(claim)) is not None:

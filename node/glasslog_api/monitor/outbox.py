@@ -108,14 +108,16 @@ class Outbox:
             self._db.executemany("INSERT OR REPLACE INTO condition VALUES (?, ?)", (conditions or {}).items())
 
     def _renew_if_changed(self, alert: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Give an alert another ID if a later citation has made its cause an objection, or a different one."""
+        """Give an alert another ID if its cause has become an objection, a different one, or a result that counts."""
         objection = alert["details"].get("objection")
         row = objection and self._db.execute("SELECT line FROM alert WHERE id = ?", (alert["id"],)).fetchone()
         if not row:
             return alert
-        first = json.loads(row[0])["details"].get("objection", objection)  # release 0.3.0 stored no objections
+        details = json.loads(row[0])["details"]
+        first = details.get("objection", objection)  # release 0.3.0 stored no objections
         if first is not None and first["code"] == objection["code"]:
-            return alert
+            has_come_to_count = alert["details"].get("counts") and details.get("counts") is False  # a lead has one code
+            return {**alert, "id": _make_id(alert["id"], "counts")} if has_come_to_count else alert
         return {**alert, "id": _make_id(alert["id"], objection["code"])}
 
     def condition(self, name: str) -> str:

@@ -217,6 +217,7 @@ def _report(
     from glasslog_lab._detection.fingerprint.closest_report import describe_search, describe_unread, to_value
     from glasslog_lab._detection.fingerprint.declared_lineage import DeclaredLineage
     from glasslog_lab._detection.fingerprint.findings import make_findings
+    from glasslog_lab._detection.fingerprint.link_conclusions import LinkConclusions
     from glasslog_lab._detection.fingerprint.model_matching import limit_publishers
     from glasslog_lab._detection.fingerprint.withdrawn_matches import describe_withdrawals, find_withdrawals
 
@@ -224,6 +225,8 @@ def _report(
     families, (kept, dropped) = find_families(traced, suspect.root), limit_publishers(traced)
     matches = [match for match in kept if match.matching]
     withdrawals = {match.fingerprint.index: find_withdrawals(logged.claims, match.fingerprint) for match in matches}
+    lineage = DeclaredLineage(logged.claims, suspect.root, suspect.name)
+    conclusions = LinkConclusions(kept, lineage)
     used, beside = describe_policy(view.policy), dict[str, Any]()
     if to.as_json:
         beside = {
@@ -239,34 +242,21 @@ def _report(
             "trust_policy": used.to_value(),
             **view.describe_limits(),
         }
-        extra = {"not_compared": describe_unread(summary), "not_shown": dropped}
+        extra = {"not_compared": describe_unread(summary), "not_shown": dropped, "notes": list(conclusions.describe())}
         beside |= {name: value for name, value in extra.items() if value}
     else:
         print_error(_describe_result(traced, searched))
         withdrawn = describe_withdrawals(families, withdrawals, is_whole=searched.is_whole)
         described = describe_search(kept, families, searched, summary, dropped)
-        for line in filter(None, [*withdrawn, *described, *view.list_limits(), used.line]):
+        for line in filter(None, [*withdrawn, *described, *view.list_limits(), used.line, *conclusions.describe()]):
             print_error(line)
-        if step := _advise_public(kept):
-            print_error(step)
     if to.as_json or to.is_named or is_output_separate():  # scripts read the finding from standard output
-        findings = list(make_findings(kept, searched, suspect, DeclaredLineage(logged.claims, suspect.root)))
+        findings = make_findings(kept, searched, suspect, lineage)
+        findings += [base.make_finding(suspect.examiner) for base in conclusions.missing]
         view.close()  # the pre-submission check may open the same store
         emit(findings, to, beside=beside)
     else:
         print_error("Next: to attest this result, add --node ADDRESS; to save it, add -o finding.json")
-
-
-def _advise_public(traced: Sequence[ModelMatch]) -> str | None:
-    """Return the next step if a comparison is inconclusive because a common base was not measured."""
-    bases = {base.digest: base for match in traced for base in match.unmeasured_bases}
-    options = [
-        f"--public hf://{base.hub.repository}@{base.hub.commit}"
-        if base.hub
-        else f"--public WEIGHTS, with the weights of “{base.name}” (content root {root.hex()[:16]}…)"
-        for root, base in bases.items()
-    ]
-    return f"Next: to exclude the common base by measurement, add {' and '.join(options)}" if options else None
 
 
 def _describe_result(traced: Sequence[ModelMatch], searched: SearchedLog) -> str:

@@ -2,39 +2,79 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from functools import cached_property
+from typing import Literal, TypeAlias
 
 from glasslog.claims import Claims
+from glasslog.claims.disputes.finding_weighing import WeighedFinding
+from glasslog.claims.index.examiner_checks import AnyFinding
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.withdrawals import stands
-from glasslog.claims.lineage.declared_bases import (
-    LoggedWork,
-    are_related,
-    is_declared_relation,
-    list_attesting,
-    list_common_bases,
-)
-from glasslog.predicates.examiner_results import FINGERPRINT_TEST, Finding, GradedFinding
-from glasslog.predicates.field_types import TENSORS
-from glasslog.predicates.model import Model
-from glasslog_lab._detection.fingerprint.attestations import LoggedFingerprint
+from glasslog.claims.lineage.declared_bases import LoggedWork, are_related, find_work, list_attesting
+from glasslog.predicates.base import Subject
+from glasslog.predicates.examiner_results import FINGERPRINT_TEST, Finding, GradedFinding, Method
+from glasslog.predicates.field_types import TENSORS, Organisation, Resource
+from glasslog_lab._detection.fingerprint.attestations import METHOD, LoggedFingerprint
+
+Unreliable: TypeAlias = Literal["late", "third-party"]
+_EXAMINER = "the examiner"  # no author can have this name
 
 
 class DeclaredLineage:
     """The declarations about the suspect with a content root. An unlogged suspect has declared nothing."""
 
-    def __init__(self, claims: Claims, root: bytes) -> None:
-        self._claims = claims.effective()
-        models = (entry for entry in list_attesting(claims, root) if isinstance(entry.predicate, Model))
-        self._suspect = LoggedWork.of(root, next(models, None))
+    def __init__(self, claims: Claims, root: bytes, name: str | None = None) -> None:
+        self._claims = claims.effective().with_examiners([_EXAMINER])
+        self._suspect = find_work(self._claims, root, called=name)
+
+    def weigh_link(self, fingerprint: LoggedFingerprint, examined: Iterable[bytes] = ()) -> WeighedFinding:
+        """Return how readers would weigh a link that an independent examiner logs now, having examined these bases."""
+        suspect = Subject(self._suspect.name, {TENSORS: self._suspect.digest})
+        link = GradedFinding(
+            test=FINGERPRINT_TEST,
+            suspect=Resource(digest=suspect.digest),
+            reference=Resource(name=fingerprint.name, digest={TENSORS: fingerprint.root}),
+            access="weights",
+            method=Method(name=METHOD),
+            outcome="linked",
+            grade="lead",
+            examiner=Organisation(name=_EXAMINER),
+            says="",
+            does_not_show="",
+            evidence=tuple(Resource(digest={TENSORS: root}) for root in examined),
+        )
+        claim = Claim(self._claims.size, _EXAMINER, number=0, time=0, id=b"", subjects=(suspect,), predicate=link)
+        return WeighedFinding(self._claims, claim, self._suspect)
 
     def list_common_bases(self, fingerprint: LoggedFingerprint) -> Sequence[LoggedWork]:
         """Return the bases that would explain a resemblance with this model; none if either declares the other."""
-        if self._suspect.entry is None:
+        if self._suspect.author is None:
             return ()
-        pair = self._suspect, self._find_work(fingerprint)
-        return () if is_declared_relation(self._claims, *pair) else list_common_bases(self._claims, *pair)
+        link = self.weigh_link(fingerprint)
+        return () if link.is_declared else link.common_bases
+
+    def find_unreliable(self, fingerprint: LoggedFingerprint) -> Unreliable | None:
+        """Return why a fingerprint may have been made from the suspect, and not from the weights that it names."""
+        link = self.weigh_link(fingerprint)
+        if fingerprint.root == self._suspect.digest or (first := link.find_first(link.reference)) is None:
+            return None
+        if link.earlier is link.reference:
+            return "late" if fingerprint.index > link.age(link.suspect) else None
+        is_own = fingerprint.author == (link.reference.author or first.author)
+        return None if is_own or self._is_by_examiner(fingerprint, link) else "third-party"
+
+    def may_dismiss(self, fingerprint: LoggedFingerprint, base: LoggedWork, link: WeighedFinding) -> bool:
+        """Return whether a base's fingerprint may show that it is unrelated. A rival could log random bits for that."""
+        is_by_cited_author = fingerprint.author == base.author and not self._is_by_owner(fingerprint, link)
+        return fingerprint.author == link.later.author or is_by_cited_author or self._is_by_examiner(fingerprint, link)
+
+    def _is_by_owner(self, fingerprint: LoggedFingerprint, link: WeighedFinding) -> bool:
+        return are_related(self._claims, fingerprint.author, link.earlier.author or "")
+
+    def _is_by_examiner(self, fingerprint: LoggedFingerprint, link: WeighedFinding) -> bool:
+        entry = self._claims.with_publishers.at(fingerprint.index)
+        return entry is not None and self._claims.is_examiner(entry) and not self._is_by_owner(fingerprint, link)
 
     @cached_property
     def is_contested(self) -> bool:
@@ -56,16 +96,19 @@ class DeclaredLineage:
 
     @cached_property
     def disputed(self) -> set[bytes | None]:
-        """The content roots of the models with which a finding has linked the suspect, or about which one asks."""
+        """The content roots of the models with which an examiner has linked the suspect, or about which one asks."""
+        return {root for finding, root in self._list_disputes() if self._claims.is_examiner(finding)}
+
+    @cached_property
+    def accusers(self) -> set[tuple[str, bytes | None]]:
+        """Each author who has paired the suspect with a model in that way, and that model's content root."""
+        return {(finding.author, root) for finding, root in self._list_disputes()}
+
+    def _list_disputes(self) -> list[tuple[AnyFinding, bytes | None]]:
         claims, root = self._claims.with_publishers, self._suspect.digest
         graded = claims.of(GradedFinding, TENSORS, root)
         links = [
             each for each in graded if (each.predicate.test, each.predicate.outcome) == (FINGERPRINT_TEST, "linked")
         ]
-        findings: list[Claim[GradedFinding | Finding]] = [*links, *self._claims.of(Finding, TENSORS, root)]
-        return {digest_of(each.predicate.reference, TENSORS) for each in findings if stands(claims, each)}
-
-    def _find_work(self, fingerprint: LoggedFingerprint) -> LoggedWork:
-        entries = list_attesting(self._claims, fingerprint.root)
-        own = (entry for entry in entries if fingerprint.is_pinned or entry.author == fingerprint.author)
-        return LoggedWork.of(fingerprint.root, next(own, None))
+        findings: list[AnyFinding] = [*links, *self._claims.of(Finding, TENSORS, root)]
+        return [(each, digest_of(each.predicate.reference, TENSORS)) for each in findings if stands(claims, each)]

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Literal
 
+from glasslog.claims.lineage.declared_bases import LoggedWork
 from glasslog.detection.grading import grade
 from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Subject
@@ -22,6 +24,11 @@ from glasslog_lab._detection.fingerprint.significance import MATCH
 _PAIRS, _RATE = "300", "0.01"  # unrelated pairs measured, and the false-positive bound (F10)
 _NAMED_MAX = 10
 _NAME_MAX = 255  # characters of a resource's name; a pin's source can be longer
+_UNRELIABLE = {
+    None: "",
+    "late": "the fingerprint is self-reported and was logged after the suspect, so it could be made from the suspect",
+    "third-party": "the fingerprint is by neither that model's author nor an examiner, so it could be of other weights",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +64,21 @@ class Suspect:
     def resource(self) -> Resource:
         """The suspect model as an attestation's resource descriptor."""
         return Resource(name=self.name, digest={TENSORS: self.root})
+
+
+@dataclass(frozen=True, slots=True)
+class MissingBase:
+    """A declared ``base`` that the Hub does not have, so that it cannot be compared with the ``earlier`` model."""
+
+    base: LoggedWork
+    earlier: LoggedWork
+    sentence: str
+
+    def make_finding(self, examiner: str) -> Statement:
+        """Return the finding that this comparison could not run."""
+        reference = Resource(name=self.earlier.name, digest={TENSORS: self.earlier.digest})
+        suspect = Suspect(self.base.name, self.base.digest, examiner)
+        return _make_finding(suspect, reference, "unable", self.sentence, [], None)
 
 
 def describe_outcome(traced: ModelMatch) -> str:
@@ -100,6 +122,8 @@ def describe_reasons(traced: ModelMatch, log: SearchedLog) -> Iterator[str]:
             values |= {"index": exclusion.index, "author": log.authors[exclusion.index or 0]}
         if exclusion.reason in ("base", "unmeasured-base"):
             yield say("fingerprint.base.measured" if exclusion.root else "fingerprint.base.unmeasured", **values)
+        elif exclusion.reason == "unreliable":
+            yield f"{count} excluded: {_UNRELIABLE[traced.unreliable]}"
         else:
             yield say(f"fingerprint.struck.{exclusion.reason}", **values)
 
@@ -149,9 +173,25 @@ def make_findings(
     """Build a finding for each model that the test concerns, or one for the whole log if there is none (F10)."""
     is_contested = lineage is not None and lineage.is_contested
     others = [result for result in traced if is_contested or result.fingerprint.root != suspect.root]
-    if concerned := _select_concerned(others, lineage):
-        return [_make_match_finding(result, log, suspect) for result in concerned]
-    notes = [say("fingerprint.own-left-out")] if len(others) < len(traced) else []
+    concerned = _select_concerned(others, lineage)
+    findings = [] if concerned else [_make_log_finding(others, log, suspect, omits_own=len(others) < len(traced))]
+
+    # An author who is no examiner gets an answer about its own fingerprint, which changes no other finding.
+    accusers = set[tuple[str, bytes | None]]() if lineage is None else lineage.accusers
+    answered = {each.fingerprint.root for each in concerned}
+    asked = (each for each in others if (each.fingerprint.author, each.fingerprint.root) in accusers)
+    concerned += [each for each in asked if each.fingerprint.root not in answered]
+
+    # Anybody can log a further fingerprint under a root, and its result would replace the lead (DS3).
+    linked = {each.fingerprint.root for each in concerned if each.outcome == "linked"}
+    kept = (each for each in concerned if each.outcome == "linked" or each.fingerprint.root not in linked)
+    return [*(_make_match_finding(each, log, suspect, lineage) for each in kept), *findings]
+
+
+def _make_log_finding(
+    others: Sequence[ModelMatch], log: SearchedLog, suspect: Suspect, *, omits_own: bool
+) -> Statement:
+    notes = [say("fingerprint.own-left-out")] if omits_own else []
     whole = Resource(name=f"the {'other ' if notes else ''}fingerprints in {log.origin}", digest={"sha256": log.root})
     explained = sum(result.resembles for result in others)
     is_decided = any(result.compared for result in others) and not suspect.unreadable and not explained
@@ -159,11 +199,11 @@ def make_findings(
     gaps = [say("fingerprint.screened", count=log.screened)] if log.screened else []
     gaps += [say("fingerprint.unreadable", count=suspect.unreadable)] if suspect.unreadable else []
     says, rules = " ".join([*notes, describe_no_match(others, log), *gaps]), [_rule_log("F5", log, " ".join(gaps))]
-    return [_make_finding(suspect, whole, "not-linked" if is_decided else "inconclusive", says, rules, None)]
+    return _make_finding(suspect, whole, "not-linked" if is_decided else "inconclusive", says, rules, None)
 
 
 def _select_concerned(traced: Sequence[ModelMatch], lineage: DeclaredLineage | None) -> list[ModelMatch]:
-    """Return the links, also those that a limit left undecided, and the models in dispute, but no bystander.
+    """Return the links, also those that are left undecided, and the models in dispute, but no bystander.
 
     Without any, a resemblance that exclusions explain is returned if it is with exactly one older model.
     """
@@ -171,13 +211,18 @@ def _select_concerned(traced: Sequence[ModelMatch], lineage: DeclaredLineage | N
     concerned = [
         each
         for each in traced
-        if each.outcome == "linked" or count_undecided(each) or each.fingerprint.root in disputed
+        if each.outcome == "linked"
+        or count_undecided(each)
+        or each.unreliable == "late"
+        or each.fingerprint.root in disputed
     ]
     explained = [each for each in traced if each.resembles and (lineage is None or lineage.is_older(each.fingerprint))]
     return concerned or (explained if len(explained) == 1 else [])
 
 
-def _make_match_finding(traced: ModelMatch, log: SearchedLog, suspect: Suspect) -> Statement:
+def _make_match_finding(
+    traced: ModelMatch, log: SearchedLog, suspect: Suspect, lineage: DeclaredLineage | None
+) -> Statement:
     fingerprint = traced.fingerprint
     gap = say("fingerprint.unsearched", count=traced.unsearched) if traced.unsearched else ""
     gap = gap or (say("fingerprint.struck.screened", count=count) if (count := count_undecided(traced)) else "")
@@ -187,15 +232,16 @@ def _make_match_finding(traced: ModelMatch, log: SearchedLog, suspect: Suspect) 
     if outcome == "not-linked" and traced.is_screened:  # it must not replace the lead of an exhaustive search
         outcome, sentence = "inconclusive", say("fingerprint.screened", count=1)
         gap = sentence
+    if lineage is not None and (unreliable := lineage.find_unreliable(fingerprint)):  # nor must this replace a lead
+        outcome, gap = "inconclusive", _UNRELIABLE[unreliable]
+        sentence = sentence if traced.unreliable else f"The comparison with {fingerprint.name} is inconclusive: {gap}"
     rules = [TestedRule(rule="F6", state="held"), _rule_log("F7", log, gap), _rule_start(traced)]
     rules.append(TestedRule(rule="F10", state="unknown", note=say("fingerprint.rule.calibration")))
     reference = Resource(name=fingerprint.name[:_NAME_MAX], digest={TENSORS: fingerprint.root})
     unread = [say("fingerprint.unreadable", count=suspect.unreadable)] if suspect.unreadable else []
     sentences = [sentence, *unread, *describe_exclusions(traced, log, suspect)]
     says = " ".join(f"{sentence.removesuffix('.')}." for sentence in sentences)
-    excluded = {base.digest: base.name for base in traced.measured_bases}
-    excluded |= {exclusion.root: exclusion.by for exclusion in traced.excluded if exclusion.root}
-    evidence = tuple(Resource(name=name[:_NAME_MAX], digest={TENSORS: root}) for root, name in excluded.items())
+    evidence = tuple(Resource(name=name[:_NAME_MAX], digest={TENSORS: root}) for root, name in traced.evidence.items())
     z = traced.z if traced.left >= LEFT_MIN else None
     return _make_finding(suspect, reference, outcome, says, rules, z, evidence)
 
@@ -217,7 +263,7 @@ def _rule_start(traced: ModelMatch) -> TestedRule:
 def _make_finding(
     suspect: Suspect,
     reference: Resource,
-    outcome: Outcome,
+    outcome: Outcome | Literal["unable"],
     says: str,
     rules: list[TestedRule],
     z: float | None,

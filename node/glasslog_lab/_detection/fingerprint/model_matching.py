@@ -20,7 +20,7 @@ from glasslog.predicates.training import TrainingRun
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.fingerprint.attestations import LoggedFingerprint, LoggedFingerprints
-from glasslog_lab._detection.fingerprint.declared_lineage import DeclaredLineage
+from glasslog_lab._detection.fingerprint.declared_lineage import DeclaredLineage, Unreliable
 from glasslog_lab._detection.fingerprint.extraction import LEFT_MIN
 from glasslog_lab._detection.fingerprint.matrix_comparison import SearchSummary, WeightComparison, compare_weights
 from glasslog_lab._detection.fingerprint.matrix_search import Match
@@ -39,7 +39,7 @@ PUBLISHERS_MAX = 10  # fingerprints by untrusted publishers in one list: anybody
 RELATIVES_MAX = 4  # the oldest matching fingerprints, with which sign bits are compared beyond the limit on the work
 Outcome: TypeAlias = Literal["linked", "not-linked", "inconclusive"]
 Reason: TypeAlias = Literal[
-    "formula", "older", "public", "unseen", "double", "start", "screened", "base", "unmeasured-base"
+    "formula", "older", "public", "unseen", "double", "start", "screened", "base", "unmeasured-base", "unreliable"
 ]
 SEED_BITS_MIN = 40  # a random 64-bit seed is shorter only once in 16 million
 SEEDS_USUAL = frozenset({67280421310721})  # the default seed of torch.Generator
@@ -55,6 +55,7 @@ class Exclusion:
     its content root. ``unseen`` means that an older model's fingerprint omits matrices with this vector length, so
     that model may have it too. ``screened`` means that a limit on the work left that open. ``base`` and
     ``unmeasured-base`` name a base that both models declare, with and without a measurement of it (F15).
+    ``unreliable`` means that the fingerprint may not be of the weights that it names.
     """
 
     reason: Reason
@@ -97,9 +98,10 @@ class ModelMatch:
         doubts: Older matching models by untrusted publishers, which cause no exclusion either (PB13).
         matches: The match of each matrix, before exclusions.
         unsearched: For a link, the number of older fingerprints that might exclude matrices but were only screened.
-        measured_bases: The public models and common bases that were compared, even if they excluded nothing.
+        measured_bases: The public models and declared bases that were compared, even if they excluded nothing.
         unmeasured_bases: The other common bases, if they keep this from being a link.
         is_screened: Whether this fingerprint was not searched in full.
+        unreliable: Why the fingerprint may not be of the weights that it names, if that kept this from being a link.
     """
 
     fingerprint: LoggedFingerprint
@@ -117,6 +119,13 @@ class ModelMatch:
     measured_bases: Sequence[LoggedWork] = ()
     unmeasured_bases: Sequence[LoggedWork] = ()
     is_screened: bool = False
+    unreliable: Unreliable | None = None
+
+    @property
+    def evidence(self) -> dict[bytes, str]:
+        """The names of the models that were compared as bases or that caused exclusions, by content root."""
+        measured = {base.digest: base.name for base in self.measured_bases}
+        return measured | {exclusion.root: exclusion.by for exclusion in self.excluded if exclusion.root}
 
     @property
     def resembles(self) -> bool:
@@ -186,7 +195,26 @@ class ModelMatcher:
         trained = [position for position, model in enumerate(self._every) if model.first is None]
         trained.sort(key=lambda position: (self._every[position].is_pinned, not self._may_link(position)))
         results = (replace(self._evaluate(at), is_screened=bool(self._is_screened[at])) for at in trained)
-        return sorted(results, key=lambda result: result.fingerprint.index)
+        return sorted(map(self._check_link, results), key=lambda result: result.fingerprint.index)
+
+    def _check_link(self, match: ModelMatch) -> ModelMatch:
+        """Make a link with an unreliable fingerprint inconclusive, and add the unrelated bases to any other link."""
+        if self._lineage is None or match.outcome != "linked":
+            return match
+        if (unreliable := self._lineage.find_unreliable(match.fingerprint)) is not None:
+            excluded = [*match.excluded, *[Exclusion("unreliable")] * match.left]
+            return replace(match, excluded=excluded, left=0, hits=0, z=0.0, unsearched=0, unreliable=unreliable)
+        explaining = self._lineage.weigh_link(match.fingerprint).explaining
+        unrelated = [base for base in explaining if self._is_unrelated(base, match.fingerprint)]
+        return replace(match, measured_bases=[*match.measured_bases, *unrelated])
+
+    def _is_unrelated(self, base: LoggedWork, reference: LoggedFingerprint) -> bool:
+        """Return whether a base has reliable fingerprints, which were searched in full and match nothing."""
+        if self._lineage is None or not (positions := self._by_root[base.digest]):
+            return False
+        link = self._lineage.weigh_link(reference)
+        reliable = [at for at in positions if self._lineage.may_dismiss(self._every[at], base, link)]
+        return bool(reliable) and not any(self._is_screened[at] or self._hits[at] for at in reliable)
 
     def _may_link(self, position: int) -> bool:
         if self._hits[position] < LEFT_MIN:
@@ -256,7 +284,9 @@ class ModelMatcher:
 
     def _is_measured(self, base: LoggedWork, reference: LoggedFingerprint) -> bool:
         """Return whether the suspect was compared in full with a base's weights, or with a reliable fingerprint."""
-        return self._has_weights(base) or any(
+        if self._has_weights(base) or self._is_unrelated(base, reference):
+            return True
+        return any(
             self._lineage is not None and self._lineage.is_impartial(self._every[other], reference)
             for other in self._by_root[base.digest]
             if not self._is_screened[other] and self._hits[other] >= LEFT_MIN

@@ -110,7 +110,7 @@ class WeighedFinding:
             return Weight.REPLACED
         if self.key is not None:
             return Weight.COUNTS if self.key.index < self.age(self.later) else Weight.UNORDERED
-        if unexamined := {base.digest for base in self.explaining if not self._explains_nothing(base)}:
+        if unexamined := {base.digest for base in self.unexamined}:
             is_common = any(base.digest in unexamined for base in self.common_bases)
             return Weight.COMMON_BASE if is_common else Weight.UNORDERED
         return Weight.COUNTS if self._find_start() > self.age(self.earlier) else Weight.UNORDERED
@@ -202,6 +202,11 @@ class WeighedFinding:
             and (base.hub is not None or root in common or self.age(base) < self.age(self.earlier))
         }
         return [base for root, base in self._list_sources(self.later, older).items() if root in older]
+
+    @property
+    def unexamined(self) -> list[LoggedWork]:
+        """Those of these sources that the examiner has not ruled out."""
+        return [base for base in self.explaining if not self._explains_nothing(base)]
 
     def _explains_nothing(self, base: LoggedWork) -> bool:
         """Return whether the examiner excluded a base from the test, found it unrelated, or could not obtain it."""

@@ -130,28 +130,3 @@ def list_sources(
         if link.source.kind is not TrainingRun and link.source.digest not in (b"", work.digest):
             sources.setdefault(link.source.digest, LoggedWork.of_base(link))
     return sources
-
-
-def list_bases(
-    claims: Claims, work: LoggedWork, before: int | None = None, stop_at: Collection[bytes] = ()
-) -> dict[bytes, LoggedWork]:
-    """Return the sources from which a model has its weights."""
-    return list_sources(claims, work, before, stop_at, only_bases=True)
-
-
-def list_common_bases(claims: Claims, suspect: LoggedWork, reference: LoggedWork) -> list[LoggedWork]:
-    """Return the nearest bases that both lineages name, as the reference's author cites them.
-
-    A reference that is older than the suspect must have declared them before the suspect was logged.
-    """
-    if suspect.entry is None or reference.entry is None or suspect.digest == reference.digest:
-        return []
-    of_suspect = list_bases(claims, suspect)
-    deadline = suspect.entry.index if reference.entry.index < suspect.entry.index else None
-    of_reference = list_bases(claims, reference, deadline, stop_at=of_suspect)
-    return [base for root, base in of_reference.items() if root in of_suspect]
-
-
-def is_declared_relation(claims: Claims, suspect: LoggedWork, reference: LoggedWork, before: int | None = None) -> bool:
-    """Return whether either model has the other among its bases, the suspect as declared before a log index."""
-    return reference.digest in list_bases(claims, suspect, before) or suspect.digest in list_bases(claims, reference)

@@ -121,6 +121,7 @@ class Objection:
         about: The attestation that it concerns: the release, or a part of its lineage.
         indices: The log indices of the entries that cause it, such as a withdrawal.
         prevents_verdict: Whether ``verify`` gives no verdict because of it, whichever warnings the user accepts.
+        flags: Whether it is a result that counts against the model. A lead is only a note even then.
     """
 
     code: Code
@@ -129,6 +130,7 @@ class Objection:
     about: Claim[Predicate] | None = None
     indices: tuple[int, ...] = ()
     prevents_verdict: bool = False
+    flags: bool = False
 
     @property
     def level(self) -> Level:
@@ -440,7 +442,12 @@ def replay_diverged(claims: Claims, replay: WeighedReplay, *, is_former: bool) -
     if not replay.flags:
         return Objection(Code.RELATED_RESULT, fact, "", run, (index,))
     return Objection(
-        Code.REPLAY_DIVERGED, fact, f"ask {run.author} and {examiner} to explain the difference", run, (index,)
+        Code.REPLAY_DIVERGED,
+        fact,
+        f"ask {run.author} and {examiner} to explain the difference",
+        run,
+        (index,),
+        flags=True,
     )
 
 
@@ -454,7 +461,7 @@ def finding(claims: Claims, about: Claim[Predicate], link: WeighedFinding, *, is
     )
     code = Code.LEAD if link.grade == "lead" else Code.EVIDENCE if link.flags else Code.RELATED_RESULT
     step = "read the finding in the model's assessment, and ask the publisher" if code is Code.EVIDENCE else ""
-    return Objection(code, _qualify(fact, link, is_former=is_former), step, about, (index,))
+    return Objection(code, _qualify(fact, link, is_former=is_former), step, about, (index,), flags=link.flags)
 
 
 def pins_disagree(pin: Claim[Pin], other: Claim[Pin], files: Sequence[str]) -> Objection:
