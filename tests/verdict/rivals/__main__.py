@@ -17,13 +17,12 @@ def main():
     parser.add_argument("--first", type=int, default=0, help="the first seed")
     parser.add_argument("--explorer", action="store_true", help="also ask the explorer; no story then uses trust")
     parser.add_argument("--every-reader", action="store_true", help="use all readers, with and without an index")
-    parser.add_argument("--no-trust", action="store_true", help="never name a trusted examiner")
     parser.add_argument("--workers", type=int, default=1, help="the number of processes")
     parser.add_argument("--shrink", metavar="TEXT", help="shrink one failure of each test, if 'TEST: CAUSE' has TEXT")
     given = parser.parse_args()
     gc.freeze()  # collections would otherwise spend most of their time on the imported modules
     seeds, tally = range(given.first, given.first + given.seeds), Tally()
-    run = partial(run_seeds, explorer=given.explorer, every_reader=given.every_reader, may_trust=not given.no_trust)
+    run = partial(run_seeds, explorer=given.explorer, every_reader=given.every_reader)
     batches = [seeds[start : start + _BATCH] for start in range(0, len(seeds), _BATCH)]
     with ProcessPoolExecutor(given.workers) as pool:
         for done in (pool.map if given.workers > 1 else map)(run, batches):

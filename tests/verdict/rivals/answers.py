@@ -1,6 +1,7 @@
 """Ask the real readers about a model in a story. Answers cite moves, because log indices differ between stories."""
 
 import os
+from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple
@@ -8,6 +9,7 @@ from unittest.mock import patch
 
 import glasslog
 from explorer.javascript import ask
+from support.command_line import run_cli
 from verdict.disputes import read_page_headline
 from verdict.rivals import moves as m
 from verdict.rivals.story import Story
@@ -71,10 +73,22 @@ class Mirror:
         if story.trust:
             self._options["trust"] = list(story.trust)
 
-    def read(self, reader, question):
+    @contextmanager
+    def _reading(self):
         # Generated logs share an origin and keys, so a reader would take one for a fork of the last that it saw.
         state = patch.dict(os.environ, XDG_STATE_HOME=str(self._folder / "state"))
         with state, patch("time.time", lambda: self._now):
+            yield
+
+    def run_verify(self, model, owner, *options):
+        """Run the command `verify` with exactly these options."""
+        files = download_of(model).write(self._folder.parent / "downloads")
+        place = "--log", self._options["log"], "--policy", self._options["policy"]
+        with self._reading():
+            return run_cli("verify", files, "--publisher", owner, *place, *options)
+
+    def read(self, reader, question):
+        with self._reading():
             if reader in ASSESS:
                 return self._assess(question, ASSESS[reader])
             owner = question.story.truth(question.model).owner

@@ -60,9 +60,9 @@ class Tally:
         return "\n".join(lines)
 
 
-def plan_trials(seed, *, explorer=False, every_reader=False, may_trust=True):
+def plan_trials(seed, *, explorer=False, every_reader=False):
     """Return a seed's trials. By default it draws one form of `assess`, and one form of `verify` or the audit."""
-    story = make_story(seed, may_trust=may_trust and not explorer)  # the explorer's reader cannot name examiners
+    story = make_story(seed, may_trust=not explorer)  # the explorer's reader cannot name examiners
     browsers = (EXPLORER,) * explorer
     if every_reader:
         return [Trial(story, (*ASSESS, *VERIFY, AUDIT, *browsers), has_index) for has_index in (False, True)]

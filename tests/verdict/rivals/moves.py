@@ -197,6 +197,13 @@ class Disown(Move):
 
 
 @move
+class Admit(Move):
+    """A new epoch, in which the institute `work` is a member. With `replaces`, it takes that validator's place."""
+
+    replaces: str | None = None
+
+
+@move
 class Improvise(Move):
     """An attestation of any type, whose fields are drawn from its schema and whose digests are those of `work`."""
 

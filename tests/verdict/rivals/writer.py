@@ -30,7 +30,7 @@ from glasslog.publishers.statements import check_relayable
 from glasslog.search_index.shards import SMALL
 from glasslog_explorer.search_index import update_index
 from support import graded_findings as graded
-from support.audit_ledger import START
+from support.audit_ledger import START, make_author, make_validator
 from verdict import record
 from verdict.disputes import SWAPPED, DisputeLog, cite_on_hub, digest
 from verdict.downloads import get_download
@@ -242,8 +242,8 @@ class StoryLog(DisputeLog):
             trial.add_height([block], time=time)
             if draw_segments(trial.state.root, run, range(total), len(wanted)) == wanted:
                 break
-        self.world = self.log.world = trial
-        return trial.state.root
+        self.world.add_height([block], time=time)
+        return self.world.state.root
 
     @_play.register
     def _accuse(self, move: m.Accuse):
@@ -304,6 +304,15 @@ class StoryLog(DisputeLog):
     def _disown(self, move: m.Disown):
         key = sha256(self.world.keys_of(move.work).author.public).digest()
         yield record.CompromiseNotice(move.work, key, "blocks", START, None)
+
+    @_play.register
+    def _admit(self, move: m.Admit):
+        if move.replaces is None:
+            self.world.change(come=[make_author(move.work)])
+        else:
+            number = int(move.work.removeprefix("institute-").removesuffix(".example"))
+            self.world.change(come=[make_validator(number, speaks=True, governs=True)], drop=[move.replaces])
+        return ()
 
     @_play.register
     def _improvise(self, move: m.Improvise):
