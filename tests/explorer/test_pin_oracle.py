@@ -10,7 +10,7 @@ import pytest
 from explorer.javascript import ask
 from explorer.test_verdict import close_gaps
 from verdict.compare_pins import expect
-from verdict.oracle_pins import PinOracle
+from verdict.expected import Expected, audit_generated
 from verdict.pin_generator import make_pinned_log
 
 
@@ -18,7 +18,7 @@ from verdict.pin_generator import make_pinned_log
 @pytest.mark.parametrize("seed", range(int(os.environ.get("GLASSLOG_PIN_LOGS", "30"))))
 def test_every_pin_and_release_has_the_oracles_objections(tmp_path, seed, is_dishonest):
     generated = make_pinned_log(seed, is_dishonest=is_dishonest)
-    oracle = PinOracle(close_gaps(generated.record))
+    oracle = Expected(close_gaps(generated.record), audit_generated(generated))
     works = [*oracle.pins, *oracle.releases]
     site, policy = generated.write(tmp_path)
     request = {

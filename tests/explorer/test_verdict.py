@@ -1,5 +1,6 @@
 """The explorer's verdict is that of an independent oracle, on generated logs (specs/protocol/verdict.md).
 
+What comes from replays and findings must equal the full audit's.
 `GLASSLOG_VERDICT_LOGS` sets the number of logs, and `GLASSLOG_VERDICT_FIRST` the first seed.
 """
 
@@ -10,16 +11,11 @@ from dataclasses import replace
 import pytest
 
 from explorer.javascript import ask
-from glasslog.claims.assessment.model_cards import list_notices
-from glasslog.claims.disputes.headline import find_model
-from glasslog.claims.disputes.result_weighing import weigh_for_headline
-from glasslog.claims.lineage.lineage import trace
-from glasslog.claims.verdict.release_status import list_statuses
+from verdict.expected import Expected, audit_generated
 from verdict.generator import make_log
-from verdict.oracle import CODES, NOTES, REFUSALS, WARNINGS, Oracle
+from verdict.oracle import CODES, NOTES, REFUSALS, WARNINGS
 from verdict.oracle_lineage import is_searchable
 from verdict.oracle_log import CreditedLog
-from verdict.readers import audit_world
 from verdict.record import Finding, Model
 
 FIRST = int(os.environ.get("GLASSLOG_VERDICT_FIRST", "0"))
@@ -57,9 +53,8 @@ class Case:
 
     def __init__(self, seed, folder):
         generated = make_log(seed)
-        self.seed, self.oracle = seed, Oracle(close_gaps(generated.record))
+        self.seed, self.oracle = seed, Expected(close_gaps(generated.record), audit_generated(generated))
         self.has_gap = len(self.oracle.log.attestations) != len(CreditedLog(generated.record).attestations)
-        self.world = generated.world
         site, policy = generated.write(folder / str(seed))
         self.releases = {
             ("objections", f"{release.index}/{identity}" if identity else str(release.index)): (release, identity)
@@ -131,13 +126,8 @@ def normalize(case, kind, sentence, indices):
 def test_a_report_has_the_same_flags_in_the_same_words(cases):
     disagreements = []
     for case in (case for case in cases if not case.has_gap):
-        claims = audit_world(case.world)
         for question, model in case.claims.items():
-            author, weights = case.oracle.name_author(model.author), model.about[1]
-            lineage = trace(claims, weights, publisher=author)
-            statuses = list_statuses(claims, author, weights)
-            results = weigh_for_headline(claims, find_model(claims, author, weights))
-            notices = list_notices(claims, lineage, statuses, results)
+            notices = case.oracle.list_audited_notices(model.author, model.about[1])
             report = [normalize(case, each.kind, each.sentence, each.indices) for each in notices]
             flags = case.answers[question]["warnings"]
             page = [normalize(case, each["kind"], each["sentence"], each["indices"]) for each in flags]

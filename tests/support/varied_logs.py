@@ -6,9 +6,10 @@ from unittest.mock import patch
 from support.audit_ledger import World
 from support.claims_ledger import Story
 from system.tamperings.histories import DISHONEST
-from verdict.dispute_generator import Dispute
 from verdict.generator import make_log
 from verdict.pin_generator import make_pinned_log
+from verdict.rivals.generator import make_story
+from verdict.rivals.writer import StoryLog
 
 
 def _make_history(seed):
@@ -24,7 +25,7 @@ GENERATORS = {
     "history": _make_history,
     "releases": lambda seed: make_log(seed, indexed=False).world,
     "pins": lambda seed: make_pinned_log(seed, is_dishonest=seed % 2 == 1).world,
-    "dispute": lambda seed: Dispute(seed).log.world,
+    "dispute": lambda seed: StoryLog(make_story(seed)).world,
 }
 SAMPLE = [(kind, seed) for kind in GENERATORS for seed in range(2)]
 REST = [(kind, seed) for kind in GENERATORS for seed in range(2, len(DISHONEST) + 1 if kind == "history" else 16)]

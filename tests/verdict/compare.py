@@ -1,12 +1,15 @@
 """Compare every reader with the oracle on generated logs: `PYTHONPATH=tests python -m verdict.compare FIRST COUNT`.
 
 On each log, `release_status` is compared for every release. A publisher's is also compared under one seeded choice of
-its ID and names. The readers that audit or search the log themselves get a sample that the log's seed decides:
+its ID and names. The order of the claims on all weights is compared too, and which of them are contested.
+The readers that audit or search the log themselves get a sample that the log's seed decides:
 
 - `glasslog.verify`, for two releases, each under one of its author's identities, and one of them with `strict`;
 - for one claim, `glasslog.assess` with its flags if the seed is even, and `model lineage --json` if it is odd;
 - the checks of `publish`, for the author, version and files of one release;
 - the monitor, for three claims. If the seed is a multiple of three, it follows the log in three steps.
+
+The objections and flags that come from replays and findings are compared with the full audit's (`verdict.expected`).
 """
 
 import argparse
@@ -22,21 +25,22 @@ from typing import NamedTuple
 
 import glasslog
 from explorer.mirrors import write_mirror
+from glasslog.claims.lineage.lineage import trace
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_reader._log_view import open_lookup
 from support.command_line import run_cli
 from verdict import readers
 from verdict.downloads import get_download
+from verdict.expected import Expected
 from verdict.generator import make_log
 from verdict.oracle import CODES, NOTES, REFUSALS, WARNINGS, having
-from verdict.oracle_pins import PinOracle
 from verdict.oracle_weights import is_bound_by_blake3, list_digests
 from verdict.pin_generator import make_pinned_log
 
 ALERTED = CODES - {"successor", "former-name", "competing-claim", "other-release-withdrawn", "other-license"}
 _OF_SOURCE = {"withdrawn": "source-withdrawn", "disowned": "source-compromised"}
 _LEVELS = {**dict.fromkeys(REFUSALS, "refusal"), **dict.fromkeys(WARNINGS, "warning"), **dict.fromkeys(NOTES, "note")}
-_FLAGS_OF_RULES = {"contested", "contaminated"}  # no objection causes these
+_FLAGS_OF_RULES = {"contaminated"}  # the oracle knows no evaluations
 _INCOMPLETE = "incomplete-search"
 
 
@@ -58,13 +62,15 @@ class _Comparison:
     def __init__(self, generated, folder):
         self._generated, self._folder = generated, folder
         self._site, self._policy = generated.write(folder)
-        self._oracle = PinOracle(generated.record)
+        self._oracle = Expected.of(generated)
         self._numbers = random.Random(f"sample {generated.seed}")
         self._found = []
 
     def run(self, *, function_only):
         releases, claims = self._oracle.releases, self._oracle.list_claims()
         self._check_verdict_function()
+        for claim in claims:
+            self._check_contest(*claim)
         if function_only:
             return self._found
         for number, release in enumerate(self._sample(releases, 2)):
@@ -106,7 +112,7 @@ class _Comparison:
             self._expect_objections(reader, f"entry {index}", found[index], expected[index])
 
     def _check_verdict_function(self):
-        claims = readers.audit_world(self._generated.world)
+        claims = self._oracle.audited
         for release in self._oracle.releases:
             identities = [] if release.is_by_member else self._sample(self._list_identities(release), 1)
             for identity in (None, *identities):
@@ -117,6 +123,13 @@ class _Comparison:
                 self._expect("release_status", "repeated objection", subject, len(values), len(found))
                 for value in values:
                     self._expect("release_status", "level", subject, value["level"], _LEVELS[value["code"]])
+
+    def _check_contest(self, author, weights):
+        oracle, name = self._oracle, self._oracle.name_author(author)
+        lineage, subject = trace(oracle.audited, weights, publisher=name), f"weights {weights.hex()[:8]} of {name}"
+        expected = list(map(oracle.name_author, oracle.list_claimants(author, weights)))
+        self._expect("trace", "order of claims", subject, [each.author for each in lineage.claimants], expected)
+        self._expect("trace", "contested", subject, lineage.is_contested, oracle.is_contested(author, weights))
 
     def _check_verify(self, release, identity, *, strict):
         """VD6: a download is accepted if one of the author's releases has its files, and no refusal."""
@@ -185,6 +198,7 @@ class _Comparison:
 
         flags = {notice.kind for notice in result.details.assessment.notices} - _FLAGS_OF_RULES
         expected = self._oracle.flags_of_claim(author, weights)
+        expected |= {"contested"} if self._oracle.is_contested(author, weights) else set()
         for flag in flags ^ expected:
             kind = f"extra {flag}" if flag in flags else f"missing {flag}"
             self._expect("flags", kind, f"weights {weights.hex()[:8]} of {publisher}", flags, expected)

@@ -15,8 +15,9 @@ from glasslog_reader._log_view import open_lookup
 from glasslog_reader._status_search import search_pin_status, search_status
 from verdict import readers
 from verdict.compare import ALERTED
+from verdict.expected import Expected
 from verdict.oracle import having
-from verdict.oracle_pins import PIN_CODES, PinOracle
+from verdict.oracle_pins import PIN_CODES
 from verdict.pin_generator import make_pinned_log
 from verdict.record import Model, Pin
 
@@ -25,9 +26,9 @@ _ALERTED = ALERTED | PIN_CODES
 
 def list_oracles(generated):
     """Return the oracles of a reader who accepts nobody, and of one who accepts some of the log's authors."""
-    plain, numbers = PinOracle(generated.record), random.Random(f"accepted {generated.seed}")
+    plain, numbers = Expected.of(generated), random.Random(f"accepted {generated.seed}")
     authors = sorted({work.author for work in plain.log.every((Model, Pin))})
-    return plain, PinOracle(generated.record, numbers.sample(authors, numbers.randint(1, len(authors))))
+    return plain, Expected(generated.record, plain.audited, numbers.sample(authors, numbers.randint(1, len(authors))))
 
 
 def expect(oracle, work):
@@ -37,11 +38,11 @@ def expect(oracle, work):
 def compare_pinned(generated, folder, oracles=None):
     """Write a log into an empty folder, and return a line for each difference between a reader and the oracle."""
     site, policy = generated.write(folder)
-    audited, oracles, differences = readers.audit_world(generated.world), oracles or list_oracles(generated), []
+    oracles, differences = oracles or list_oracles(generated), []
     with open_lookup(site, policy) as lookup:
         for oracle in oracles:
             for work in (*oracle.pins, *oracle.releases):
-                for reader, claims in (("audit", audited), ("search", _search(lookup, oracle, work))):
+                for reader, claims in (("audit", oracle.audited), ("search", _search(lookup, oracle, work))):
                     differences += _compare_verdict(f"seed {generated.seed}, {reader}", claims, oracle, work)
     return differences + list(_compare_monitor(generated, folder, site, oracles[0]))
 

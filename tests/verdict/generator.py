@@ -84,7 +84,7 @@ def make_log(seed, *, indexed=None, intrusions=()):
     intruder = _Intruder(writer, make_log(seed, indexed=False).record, intrusions) if intrusions else None
     script = Script(writer, random.Random(seed), intruder)
     stages = script.play(is_indexed=is_indexed)
-    return GeneratedLog(seed, writer.world, tuple(writer.entries), tuple(script.entries), tuple(stages), is_indexed)
+    return GeneratedLog(seed, writer.world, tuple(writer.entries), tuple(script.scripted), tuple(stages), is_indexed)
 
 
 class _Choices:
@@ -214,6 +214,7 @@ class Script(_Choices):
         self.publishers = [writer.create_publisher(name) for name in (f"acme@{LAB}", f"bolt@{OTHER_LAB}")]
         self.hostile = writer.create_publisher(f"hostile@{THIRD_LAB}")
         self.authors = numbers.sample([LAB, OTHER_LAB, *(each.id for each in self.publishers)], numbers.randint(2, 4))
+        self.scripted = []  # `entries`, and those that no later step picks
         self._new_digests = 0
         self._has_reconfigured = False
 
@@ -259,8 +260,12 @@ class Script(_Choices):
 
     def _keep(self, entry):
         self.entries.append(entry)
+        return self._record(entry)
+
+    def _record(self, entry):
+        self.scripted.append(entry)
         if self._intruder is not None:
-            self._intruder.act(len(self.entries) - 1)
+            self._intruder.act(len(self.scripted) - 1)
         return entry
 
     def _make_digest(self):
@@ -351,7 +356,27 @@ class Script(_Choices):
 
     def examine(self):
         examiners = [THIRD_LAB, THIRD_LAB, self.numbers.choice(self.writer.validators), *self.authors]
-        self.attest(self.numbers.choice(examiners), self.make_test())
+        self.log_result(self.numbers.choice(examiners), self.make_test())
+
+    def log_result(self, author, result):
+        """Log a replay or finding. If its author is no validator, a validator confirms it, so that it can count."""
+        if isinstance(result, Replay):
+            result = replace(result, heads=self._provide_segments(result.run, len(result.sampled)))
+        self.attest(author, result)
+        if author not in (validators := self.writer.validators):
+            self._record(self.writer.attest(validators[len(self.entries) % len(validators)], result))
+
+    def _provide_segments(self, run, count):
+        """Return the heads of a run's first segments. Its author logs those that are missing."""
+        author = next(entry.signer for entry in self.entries if isinstance(entry.body, Run) and entry.body.head == run)
+        own = [entry.body for entry in self.scripted if entry.signer == author]
+        heads = [body.head for body in own if isinstance(body, Segment) and body.run == run]
+        while len(heads) < count:
+            previous = heads[-1] if heads else run
+            segment = Segment(run, sha256(previous).digest(), len(heads) + 1, previous, is_last=False)
+            self._record(self.writer.attest(author, segment))
+            heads.append(segment.head)
+        return tuple(heads[:count])
 
     def repeat(self):
         entry = self.pick((*_WORKS, Withdrawal))

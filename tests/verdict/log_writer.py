@@ -338,9 +338,6 @@ def _make_finding(body):
         outcome=body.outcome,
         grade=body.stated_grade,
     )
-    if body.excluded:
-        evidence = tuple(Resource(digest={TENSORS: root}) for root in body.excluded)
-        finding = replace(finding, evidence=evidence, rules=(*finding.rules, graded_findings.rule("F7", "held")))
     return finding.statement(Subject("suspect", finding.suspect.digest))
 
 

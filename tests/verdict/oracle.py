@@ -2,6 +2,7 @@
 
 The oracle is written from the specification, reads only a `verdict.record`, and imports nothing of glasslog. It is
 slow and direct on purpose. If it disagrees with a reader, the specification decides which of them to change.
+It does not weigh replays and findings: `verdict.expected` adds the objections and flags that come from those.
 
 An objection is a pair of its code and the log indices of its cause. An author is a member's name or a publisher's ID.
 """
@@ -10,10 +11,9 @@ from collections import defaultdict
 from functools import cache
 from math import inf
 
-from verdict.oracle_headline import HeadlineOracle
 from verdict.oracle_lineage import Lineage, is_searchable
 from verdict.oracle_log import Attestation, CreditedLog, have_same_files, is_for_cause
-from verdict.record import MODEL, RUN, CompromiseNotice, Entry, Finding, Model, Pin, Release, Replay
+from verdict.record import MODEL, RUN, CompromiseNotice, Entry, Model, Pin, Release, Segment
 
 REFUSALS = frozenset(
     ("withdrawn", "disowned", "key-compromised", "name-compromised", "not-credited", "version-conflict")
@@ -47,13 +47,12 @@ class Oracle:
     accepted = frozenset()  # `oracle_pins` has the oracle of a reader who accepts further authors
 
     def __init__(self, record):
-        self.log, self._record = CreditedLog(record), record
+        self.log = CreditedLog(record)
         self.releases = [release for release in self.log.every(Release) if self.log.find_model(release) is not None]
         self._trace = cache(self._trace)
 
     def _trace(self, author, weights):
-        """Return a claim's lineage, without and with what retracted attestations declare."""
-        return Lineage(self.log, author, weights), Lineage(self.log, author, weights, with_retracted=True)
+        return Lineage(self.log, author, weights)
 
     def name_author(self, author):
         """Return the name under which readers show an author (PB8)."""
@@ -80,9 +79,7 @@ class Oracle:
             found.add(("disowned", (model.disowned_at,)))
         found |= {("version-conflict", (earlier.index,)) for earlier in list(self._list_conflicts(work))[:1]}
 
-        lineage, with_retracted = self._trace(work.author, model.about[1])
-        found |= self._check_sources(lineage, withdrawals)
-        found |= self._check_tests(lineage, with_retracted)
+        found |= self._check_sources(self._trace(work.author, model.about[1]), withdrawals)
         return found | self._list_competing_claims(model)
 
     def statuses(self, author, weights):
@@ -109,26 +106,37 @@ class Oracle:
         return self.log.find_model(work).body.name, work.body.version
 
     def flags_of_claim(self, author, weights):
-        """Return the flags on a claim. A result that does not count for its headline raises none (DS2 to DS4)."""
-        discounted = HeadlineOracle(self._record, author, weights).discounted
-        objections = set().union(*self.statuses(author, weights).values())
-        return self.flags({(code, indices) for code, indices in objections if discounted.isdisjoint(indices)})
-
-    def flags(self, objections):
-        """Return the flags that objections raise in a report or in the explorer (Q17)."""
-        causes = {attestation.index: attestation.body for attestation in self.log.attestations}
+        """Return the flags that a claim's objections raise in a report or in the explorer (Q17)."""
         flags = set()
-        for code, indices in objections:
-            cause = causes.get(indices[0]) if indices else None
+        for code, _ in set().union(*self.statuses(author, weights).values()):
             if code in ("withdrawn", "version-conflict", "source-withdrawn", "suspended", "unreadable-withdrawal"):
                 flags.add(code)
             elif code in ("disowned", "key-compromised", "name-compromised", "source-compromised"):
                 flags.add("key")
-            elif isinstance(cause, Finding):
-                flags.add(cause.grade)
-            elif isinstance(cause, Replay):
-                flags.add("diverged")
         return flags
+
+    def list_claimants(self, author, weights):
+        """Return those of the members and this author who claim some weights, in the order of their claims (Q5)."""
+        entries = [
+            each
+            for each in self.log.attestations
+            if (each.is_by_member or each.author == author) and not each.is_disowned
+            if each.about == (MODEL, weights) or (isinstance(each.body, Segment) and each.body.output == weights)
+        ]
+        authors = dict.fromkeys(each.author for each in entries)
+        return [each for each in authors if self._list_licenses(each, weights)]
+
+    def is_contested(self, author, weights):
+        """Return whether a claim and the earlier ones conflict. The reader trusts the author of no later one (Q5)."""
+        claimants = self.list_claimants(author, weights)
+        if author in claimants:
+            del claimants[claimants.index(author) + 1 :]
+        licenses = {self._list_licenses(each, weights) for each in claimants}
+        return len(licenses) > 1 or sum(self._trace(each, weights).has_own_run for each in claimants) > 1
+
+    def _list_licenses(self, author, weights):
+        works = [work for work in self.log.by(author, (Model, Release)) if work.about == (MODEL, weights)]
+        return frozenset(work.body.license for work in works if not self.log.is_retracted(work))
 
     def _list_conflicts(self, work):
         if not isinstance(work.body, Release):
@@ -258,24 +266,6 @@ class Oracle:
                 first_indices.setdefault(other.body.license, other.index)
         return {("other-license", (index,)) for index in first_indices.values()}
 
-    def _check_tests(self, lineage, with_retracted):
-        parts = {lineage.model, *lineage.sources, *with_retracted.sources}
-        declared = {part.about for part in parts} | self._list_pinned_weights(lineage)
-        attested = {lineage.model.about, *(part.about for part in parts if part.attestations)}
-        cited = {part.about for part in parts if part.is_cited}
-        found = set()
-        for test in self.log.every((Replay, Finding)):
-            # VD4: only a member's result counts, or the author's own.
-            is_weighed = test.is_by_member or test.author == lineage.model.author
-            if is_weighed and not test.is_disowned and not self.log.list_naming(test):
-                code = _weigh_test(test.body, declared, attested, cited)
-                found |= set() if code is None else {(code, (test.index,))}
-        return found
-
-    def _list_pinned_weights(self, lineage):
-        """Return what pins add to the parts that a lineage declares. `oracle_pins` knows pins."""
-        return set()
-
     def _list_competing_claims(self, model):
         works = [work for work in self.log.attestations if work.about == model.about]
         members = {work.author for work in works if work.is_by_member and not self.log.is_retracted(work)}
@@ -291,19 +281,3 @@ def _covers(notice, entry):
     if notice.last_trusted_entry is not None:
         return entry.number > notice.last_trusted_entry
     return entry.time_ms >= notice.since_ms
-
-
-def _weigh_test(test, declared, attested, cited):
-    """Return the code that a replay or finding causes, given three sets of the lineage's parts."""
-    if isinstance(test, Replay):
-        run = (RUN, test.run)
-        if run not in attested or "diverged" not in (test.outcome, *test.sampled):
-            return None
-        return "replay-diverged" if run in cited else "related-result"
-    suspect, reference = (test.suspect.kind, test.suspect.digest), (test.reference.kind, test.reference.digest)
-    if suspect not in attested or test.outcome != "linked" or test.grade == "nothing":
-        return None
-    if test.grade == "lead":
-        return "lead"
-    is_declared = reference != suspect and reference in declared
-    return "evidence" if suspect in cited and not is_declared else "related-result"

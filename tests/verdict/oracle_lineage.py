@@ -35,10 +35,10 @@ class Lineage:
     `bases` has each reference to a model: its author, itself, its `Part`, and whether binding references lead to it.
     """
 
-    def __init__(self, log, author, weights, *, with_retracted=False):
-        self._log, self._with_retracted = log, with_retracted
+    def __init__(self, log, author, weights):
+        self._log = log
         self.model = Part((MODEL, weights), author, is_cited=True)
-        self.sources, self.bases = set(), set()
+        self.sources, self.bases, self.has_own_run = set(), set(), False
         waiting = [self.model]
         while waiting:
             part = waiting.pop()
@@ -50,13 +50,14 @@ class Lineage:
                     )
                     if source.about[0] == MODEL and _may_name(citing, source, part) and not is_itself:
                         self.bases.add((citing.author, reference, source, part.is_cited))
+                    if source.about[0] == RUN and part is self.model:
+                        self.has_own_run |= source.author == author
                     if _may_name(citing, source, part) and source not in self.sources:
                         self.sources.add(source)
                         waiting.append(source)
 
     def _counts(self, attestation, before):
-        is_ignored = not self._with_retracted and self._log.is_retracted(attestation, before)
-        return attestation.index < before and not is_ignored
+        return attestation.index < before and not self._log.is_retracted(attestation, before)
 
     def _list_references(self, part):
         """Yield the references in the part's attestations, each with the attestation that makes it (Q5)."""

@@ -5,11 +5,11 @@ Like `verdict.oracle`, this is written from the specification and imports nothin
 
 from copy import copy
 
-from verdict.oracle import REFUSALS, Oracle, _weigh_test, having
+from verdict.oracle import REFUSALS, Oracle, having
 from verdict.oracle_lineage import is_searchable
 from verdict.oracle_log import is_for_cause
 from verdict.oracle_weights import confirms, differ, list_digests, weigh_root
-from verdict.record import MODEL, RUN, Finding, Model, Pin
+from verdict.record import MODEL, RUN, Model, Pin
 
 PIN_CODES = frozenset(("pins-disagree", "other-publisher-withdrew"))
 
@@ -97,11 +97,11 @@ class PinOracle(Oracle):
                     waiting += () if self.log.is_retracted(pin) else _list_declared(pin)
         return found
 
-    def _list_base_pins(self, lineage, *, cited_only):
-        """Return pairs of a base's pin, and the pins of the commit by which that base is cited."""
+    def _list_base_pins(self, lineage):
+        """Return pairs of a cited base's pin, and the pins of the commit by which that base is cited."""
         found, author = set(), lineage.model.author
         for citer, reference, base, is_cited in lineage.bases:
-            if cited_only and not is_cited:
+            if not is_cited:
                 continue
             counted = [pin for pin in self.pins if pin.author in {author, citer, *self.accepted}]
             of_commit = [pin for pin in counted if reference.commit and pin.body.commit == reference.commit]
@@ -111,9 +111,6 @@ class PinOracle(Oracle):
             found |= {(pin, tuple(of_commit)) for pin in (*of_commit, *of_weights)}
             found |= {(pin, ()) for pin in self._follow_cards(sources, author)}
         return found
-
-    def _list_pinned_weights(self, lineage):
-        return {(MODEL, pin.body.contents.root) for pin, _ in self._list_base_pins(lineage, cited_only=False)}
 
     def _list_causes(self, work):
         """Return the withdrawals by which the author of an attestation objects to its weights or data."""
@@ -126,7 +123,7 @@ class PinOracle(Oracle):
     def _list_base_withdrawals(self, lineage):
         """Yield the withdrawals of the bases' weights, by the second table of VD5."""
         trusted = {lineage.model.author, *self.accepted}
-        for pin, of_commit in self._list_base_pins(lineage, cited_only=True):
+        for pin, of_commit in self._list_base_pins(lineage):
             yield from self._list_lasting({*trusted, pin.author}, self.log.weigh(pin), of_commit)
         for base in (base for _, _, base, is_cited in lineage.bases if is_cited):
             for model in base.attestations:
@@ -136,7 +133,7 @@ class PinOracle(Oracle):
 
     def objections(self, work, trusted_as=None):
         withdrawals = self._list_lasting(self.accepted - {work.author}, self.log.weigh_measured(work), [work])
-        lineage, _ = self._trace(work.author, self.log.find_contents(work).about[1])
+        lineage = self._trace(work.author, self.log.find_contents(work).about[1])
         unreadable = self._check_unreadable(work, self._list_unreadable_of_sources(lineage))
         return super().objections(work, trusted_as) | _object("other-publisher-withdrew", withdrawals) | unreadable
 
@@ -154,7 +151,7 @@ class PinOracle(Oracle):
                 if (source.about, work.author) != (lineage.model.about, lineage.model.author):
                     weights = self.log.weigh(work) if isinstance(work.body, Model) else None
                     yield from find({*trusted, work.author}, [work], weights, [work] if weights else [])
-        for pin, of_commit in self._list_base_pins(lineage, cited_only=True):
+        for pin, of_commit in self._list_base_pins(lineage):
             yield from find({*trusted, pin.author}, [pin], self.log.weigh(pin), of_commit)
         for base in (base for _, _, base, is_cited in lineage.bases if is_cited and not base.attestations):
             yield from find(trusted, [], weigh_root(base.about[1]), [])
@@ -203,7 +200,7 @@ class PinOracle(Oracle):
         trusted, find = {pin.author, *self.accepted}, self.log.list_lasting_unreadable
         of_bases = (each for base in bases for each in find(trusted, [base], self.log.weigh(base), []))
         found |= self._check_unreadable(pin, of_bases) | self._check_released_sources(pin)
-        return found | self._check_others(pin) | self._list_other_licenses(pin) | self._check_findings(pin, bases)
+        return found | self._check_others(pin) | self._list_other_licenses(pin)
 
     def _check_released_sources(self, pin):
         """Return the withdrawals in the lineages of the releases of a pin's weights (PN5)."""
@@ -212,7 +209,7 @@ class PinOracle(Oracle):
             model = self.log.find_model(release)
             if release.author not in trusted or not self.log.reaches(release, weights):
                 continue
-            lineage, _ = self._trace(model.author, model.about[1])
+            lineage = self._trace(model.author, model.about[1])
             is_source = any(
                 source.about[1] in weights.roots
                 for source in lineage.sources
@@ -230,13 +227,3 @@ class PinOracle(Oracle):
         by_accepted = self._list_lasting(self.accepted - {pin.author}, weights, [pin])
         by_members = self._list_lasting(members - {pin.author, *self.accepted}, weights, [pin])
         return _object("other-publisher-withdrew", by_accepted) | _object("uncited-withdrawal", by_members)
-
-    def _check_findings(self, pin, bases):
-        itself, found = {(MODEL, pin.body.contents.root)}, set()
-        declared = {(MODEL, base.body.contents.root) for base in bases}
-        for test in self.log.every(Finding):
-            is_weighed = test.is_by_member or test.author == pin.author
-            if is_weighed and not test.is_disowned and not self.log.list_naming(test):
-                code = _weigh_test(test.body, declared, itself, itself)
-                found |= set() if code is None else {(code, (test.index,))}
-        return found

@@ -33,7 +33,7 @@ def make_pinned_log(seed, *, is_dishonest=False):
     writer, is_indexed = LogWriter(), seed % INDEXED_EVERY == INDEXED_EVERY - 1
     script = (_DishonestScript if is_dishonest else _PinScript)(writer, random.Random(f"pins {seed}"), None)
     stages = script.play(is_indexed=is_indexed)
-    return GeneratedLog(seed, writer.world, tuple(writer.entries), tuple(script.entries), tuple(stages), is_indexed)
+    return GeneratedLog(seed, writer.world, tuple(writer.entries), tuple(script.scripted), tuple(stages), is_indexed)
 
 
 class _PinScript(Script):
@@ -180,7 +180,7 @@ class _PinScript(Script):
         if all(entry is not None and entry.body.contents.root for entry in entries):
             grade = self.numbers.choice(("evidence", "evidence", "lead"))
             references = (Reference(MODEL, entry.body.contents.root) for entry in entries)
-            self.attest(self._choose_pinner(), Finding(*references, "linked", grade, grade))
+            self.log_result(self._choose_pinner(), Finding(*references, "linked", grade, grade))
 
 
 class _DishonestScript(_PinScript):

@@ -141,11 +141,6 @@ class Finding:
     outcome: str
     grade: str
     stated_grade: str
-    excluded: tuple[bytes, ...] = ()  # the content roots of the models whose matrices a fingerprint test left out
-
-    @property
-    def is_fingerprint(self):
-        return self.grade == "lead"
 
 
 @dataclass(frozen=True)

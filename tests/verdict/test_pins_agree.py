@@ -7,6 +7,7 @@ import pytest
 from support.audit_ledger import LAB, OTHER_LAB
 from verdict.compare_pins import compare_pinned, expect, list_oracles
 from verdict.downloads import VARIANTS, get_download
+from verdict.expected import Expected
 from verdict.generator import GeneratedLog
 from verdict.log_writer import LogWriter
 from verdict.oracle_pins import PIN_CODES, PinOracle
@@ -71,8 +72,9 @@ class Scene:
         """Return the codes of an entry's objections, on which all readers must agree."""
         record = tuple(self._writer.entries)
         generated = GeneratedLog(0, self._writer.world, record, record, tuple(self._stages), False)
-        oracle = PinOracle(record, accepted)
-        assert compare_pinned(generated, self._folder, [PinOracle(record), oracle]) == []
+        plain = Expected.of(generated)
+        oracle = Expected(record, plain.audited, accepted)
+        assert compare_pinned(generated, self._folder, [plain, oracle]) == []
         work = next(work for work in oracle.log.attestations if work.index == entry.index)
         return {code for code, _ in expect(oracle, work)}
 

@@ -7,8 +7,9 @@ import pytest
 
 from glasslog.claims.verdict.objections import Code
 from verdict.compare import compare_readers
+from verdict.expected import RESULT_FLAGS, Expected
 from verdict.generator import DEFAULT_SEEDS, make_log
-from verdict.oracle import CODES, Oracle
+from verdict.oracle import CODES
 from verdict.oracle_pins import PIN_CODES
 from verdict.pin_generator import make_pinned_log
 
@@ -33,14 +34,16 @@ def test_every_reader_agrees_with_the_oracle_on_releases_beside_pins(seed, tmp_p
 
 def test_the_default_seeds_reach_every_objection():
     logs = [make_log(seed) for seed in DEFAULT_SEEDS]
-    reached = set()
+    reached, flags = set(), set()
     for generated in logs:
-        oracle = Oracle(generated.record)
+        oracle = Expected.of(generated)
+        flags.update(*(oracle.flags_of_claim(*claim) for claim in oracle.list_claims()))
         for release in oracle.releases:
             # `not-credited` needs a reader who gives another name than the envelope's.
             names = {name for key_set in oracle.log.key_sets[release.author] for name in key_set.body.names}
             reached |= {code for name in (None, *names) for code, _ in oracle.objections(release, name)}
     assert reached == CODES - {"unreadable-withdrawal"}  # `test_dishonest_logs` reaches that one
+    assert flags >= RESULT_FLAGS
     assert any(generated.is_indexed for generated in logs)
     assert any(generated.world.membership.epoch > 1 for generated in logs)
 
@@ -59,7 +62,7 @@ def test_a_seed_always_gives_the_same_log():
 
 
 @pytest.mark.parametrize(
-    "module", ["oracle", "oracle_headline", "oracle_lineage", "oracle_log", "oracle_pins", "oracle_weights", "record"]
+    "module", ["oracle", "oracle_lineage", "oracle_log", "oracle_pins", "oracle_weights", "record"]
 )
 def test_the_oracle_imports_nothing_of_glasslog(module):
     nodes = list(ast.walk(ast.parse(Path(__file__).with_name(f"{module}.py").read_text())))

@@ -102,14 +102,14 @@ def test_verify_finds_a_competing_claim_that_is_only_a_release(scene):
 
 
 def test_the_monitor_keeps_watching_what_a_retracted_model_declared(scene):
-    root = scene.model(LAB, 0)
+    original, root = scene.model(THIRD_LAB, 3), scene.model(LAB, 0)
     base = scene.model(LAB, 1, cite(root))
     model = scene.model(OTHER_LAB, 2, cite(base))
     release = scene.release(model)
     withdrawal = scene.withdraw(model, "error")
     assert scene.monitor(release) == {("withdrawn", (withdrawal.index,))}
-    references = Reference(MODEL, root.body.contents.root), Reference(MODEL, bytes(32))
-    finding = scene.attest(THIRD_LAB, Finding(*references, "linked", "evidence", "evidence"))
+    references = Reference(MODEL, root.body.contents.root), Reference(MODEL, original.body.contents.root)
+    finding = scene.attest(scene.writer.validators[0], Finding(*references, "linked", "evidence", "evidence"))
     assert scene.monitor(release) == {("evidence", (finding.index,))}
 
 
