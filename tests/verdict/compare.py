@@ -27,6 +27,7 @@ import glasslog
 from explorer.mirrors import write_mirror
 from glasslog.claims.lineage.lineage import trace
 from glasslog_api.publish.own_entries import OwnEntries
+from glasslog_api.verify.rules import checkpoint_age
 from glasslog_reader._log_view import open_lookup
 from support.command_line import run_cli
 from verdict import readers
@@ -309,6 +310,7 @@ def main():
     parser.add_argument("--seconds", type=float, default=math.inf, help="stop after this time")
     arguments = parser.parse_args()
     gc.freeze()  # collections would otherwise spend most of their time on the imported modules
+    checkpoint_age.AHEAD_SECONDS_MAX = math.inf  # the logs' clock is fixed, and may be ahead of the real one
     generate = make_pinned_log if arguments.pins else make_log
     started, done, disagreements = time.monotonic(), 0, []
     while done < arguments.count and time.monotonic() - started < arguments.seconds:
