@@ -206,11 +206,12 @@ def _list_cases(own: Claims, report: Report, lineage: Lineage, results: WeighedR
             found = {claim.index: claim for claim in _list_about(view, node, traced)}
             history |= found
             scope |= found if traced is lineage else {}
-    # A result that flags the model may be about weights that it replaces, which are not in its lineage.
-    flagged = [each.work.entry for each in results.findings if each.flags and each.claim.index in results.former]
-    flagged += [each.run for each in results.replays if each.flags and each.claim.index in results.former]
+    # A result that flags the model may be about a work that the drawn lineage lacks, such as replaced weights.
+    flagged = [each.work.entry for each in results.findings if each.flags]
+    flagged += [each.run for each in results.replays if each.flags]
     for work in filter(None, flagged):
-        scopes.setdefault((work.author, None), ({}, {}))[1][work.index] = work
+        if not any(work.index in history for _, history in scopes.values()):
+            scopes.setdefault((work.author, None), ({}, {}))[1][work.index] = work
     counted = results.counted
     return [
         Case(own.everyone.by(*key), report, _in_log_order(scope), _in_log_order(history), counted)

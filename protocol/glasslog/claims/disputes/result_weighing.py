@@ -96,7 +96,7 @@ class _Weighing:
         self._claims = claims.effective().everyone.trusting([self._author])
         self._own = self._claims.by(work.author or "")
         self._work, self._card_bases = work, card_bases
-        self._results, self._seen = WeighedResults(), set[bytes]()
+        self._results, self._seen = WeighedResults(), set[tuple[type, bytes]]()
         self._add_lineage(work, is_cited=True)
         for model in list_replaced(claims, work.author or "", work.digest):
             self._add_lineage(name_entry(claims, model.weights or b"", model), is_cited=True)
@@ -129,9 +129,9 @@ class _Weighing:
         # An author cannot escape a result by withdrawing the tested run or model as an error (Q14).
         parts += list_parts(own.logged, kind, start.digest) if own.has_errors else []
         for part in sorted(parts, key=lambda part: not part.is_cited):
-            if part.digest in self._seen or not (part.attestations or part.digest == start.digest):
+            if (part.kind, part.digest) in self._seen or not (part.attestations or part is parts[0]):
                 continue
-            self._seen.add(part.digest)
+            self._seen.add((part.kind, part.digest))
             for result in self._weigh_part(part, start):
                 if start is not self._work:
                     if result.outcome in ("exact", "within-tolerance", "not-linked"):
@@ -151,7 +151,7 @@ class _Weighing:
             replays = self._limit_quoted(list_replays(claims, part.digest), run.author)
             yield from (WeighedReplay(claims, replay, run) for replay in replays)
         elif findings := list_findings(claims, part.digest):
-            work = start if part.digest == start.digest else name_entry(claims, part.digest, part.attestations[0])
+            work = name_entry(claims, part.digest, part.attestations[0]) if part.attestations else start
             yield from self._weigh_findings(findings, work, start)
 
     def _weigh_findings(

@@ -74,7 +74,8 @@ def find_work(claims: Claims, digest: bytes, author: str | None = None, called: 
     unclaimed = list[LoggedWork]()
     for each, entries in group_commitments(claims, digest).items():
         if author in (None, each):
-            entry = next((entry for entry in entries if not isinstance(entry.predicate, Pin)), entries[0])
+            # An author can attest a dataset with the root of its model, which must not hide that model's runs.
+            entry = next((entry for entry in entries if not isinstance(entry.predicate, Pin | Dataset)), entries[0])
             if (work := name_entry(claims, digest, entry)).author is not None:
                 return work
             unclaimed.append(work)
