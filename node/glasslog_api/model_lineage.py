@@ -11,7 +11,10 @@ from typing import Any
 from glasslog.audit import Report
 from glasslog.claims import Lineage, list_terms, trace
 from glasslog.claims.assessment.lineage_pins import PinOfPart, list_lineage_pins
+from glasslog.claims.assessment.weighed_examinations import weigh_examinations
 from glasslog.claims.disputes.finding_descriptions import Examination, list_examinations, list_links
+from glasslog.claims.disputes.headline import find_model
+from glasslog.claims.disputes.result_weighing import weigh_for_headline
 from glasslog.claims.lineage.usage_terms import Terms
 from glasslog.claims.verdict.release_status import ReleaseStatus, list_statuses
 from glasslog_api.arguments import OnProgress, StrPath, translate_errors
@@ -134,7 +137,10 @@ def _collect_details(
     found: LoggedModel, traced: Lineage, pins: tuple[PinOfPart, ...], policy: PolicyUsed, view: LogView
 ) -> LineageDetails:
     claims, report, _, _, listed = found
-    terms, tested = list_terms(claims, traced), tuple(list_links(traced, list_examinations(claims, traced)))
+    relied_on = claims.effective().trusting([traced.publisher or ""])
+    results = weigh_for_headline(relied_on, find_model(relied_on, traced.publisher, traced.root))
+    examinations = weigh_examinations(relied_on, traced, list_examinations(claims, traced), results)
+    terms, tested = list_terms(claims, traced), tuple(list_links(traced, examinations))
     statuses = tuple(list_statuses(claims, traced.publisher or "", traced.root))
     covered = [*traced.indices, *(link.index for link in tested), *(each.pin.index for each in pins), claims.size - 1]
     value: dict[str, Any] = {
@@ -159,9 +165,10 @@ def _collect_details(
 
 def _make_result(details: LineageDetails) -> LineageResult:
     traced, status = details.lineage, details.report.status
+    is_found = traced.indices or details.pins or any(link.flagged for link in details.tested)
     return LineageResult(
         content_root=traced.root.hex(),
-        status=_NOT_FOUND if not (traced.indices or details.pins) and status == 0 else status,
+        status=_NOT_FOUND if not is_found and status == 0 else status,
         publisher=traced.publisher,
         nodes=tuple(deepcopy(details.value["nodes"])),
         edges=tuple(deepcopy(details.value["edges"])),

@@ -273,7 +273,8 @@ def test_replay_counts_only_from_another_member(network: Network) -> None:
     submit(network, replay("exact"), lab=1)
     assert glasslog.verify(folder, publisher=LAB, **demand).release.runs == ("replayed, step 3",)
     submit(network, replay("diverged"), lab=1)
-    assert refusal(folder, match="to explain the difference", **demand) == [("no-replay", None)]
+    assert glasslog.verify(folder, publisher=LAB, **demand).release.runs, "only a divergence that counts defeats it"
+    assert refusal(folder, match="to explain the difference", trust=[OTHER], **demand) == [("no-replay", None)]
 
 
 @pytest.mark.parametrize("target", ["release", "model", "weights"])

@@ -85,7 +85,7 @@ def test_assess_tells_findings_and_keeps_links_apart(case: Story, ask: Ask) -> N
     assert "FLAGGED" in ask("assess", STUDENT).splitlines()[0]
     text = ask("assess", STUDENT, "--verbose")
     assert LINK in text
-    assert "Tests of “student” by Institute for Examinations, attested by examiner.example" in text
+    assert f"Tests of “student” by Institute for Examinations, attested by {EXAMINER}" in text
     assert "The probability of such a result by chance is at most 1 in 1,000 million." in text
     assert "What it does not show, according to the examiner: “Who asked," in text
     value = json.loads(ask("assess", STUDENT, "--json"))

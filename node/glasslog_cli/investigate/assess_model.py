@@ -86,7 +86,7 @@ def describe(details: AssessDetails, search: str, *, verbose: bool = False) -> l
     lines = [*describe_result(details.assessment), *([] if details.listed is None else details.listed.describe())]
     lines += describe_headline(assessment.headline)
     if verbose or not has_summary(assessment):
-        lines += _describe_in_full(assessment, details, search)
+        lines += _describe_in_full(assessment, details, search, verbose=verbose)
     else:
         lines += [*summarise(assessment), *_describe_documented(assessment)]
         lines += [describe_policy_briefly(details.policy), describe_limits(assessment)]
@@ -95,10 +95,12 @@ def describe(details: AssessDetails, search: str, *, verbose: bool = False) -> l
     return lines if report.next_step is None else [*lines, report.sentence, f"Next: {report.next_step}"]
 
 
-def _describe_in_full(assessment: Assessment, details: AssessDetails, search: str) -> list[str]:
+def _describe_in_full(assessment: Assessment, details: AssessDetails, search: str, *, verbose: bool) -> list[str]:
     report = assessment.judgement.report
     has_root = all(status.work.digests(TENSORS) for status in assessment.statuses)
-    lines = [f"model  {'content root' if has_root else 'files digest'} {assessment.root.hex()}"]
+    kind = "content root" if has_root else "files digest"
+    is_only_tested = assessment.headline is not None and not assessment.answers[0].indices  # it may be an API
+    lines = [f"model  {'digest' if is_only_tested else kind} {assessment.root.hex()}"]
     lines += [f"as of  size {assessment.size}, {assessment.date}", details.policy.line]
     lines += [f"trust  {caution}" for caution in assessment.cautions]
     lines += describe_rival_claims(assessment.lineage, report)
@@ -111,6 +113,7 @@ def _describe_in_full(assessment: Assessment, details: AssessDetails, search: st
         return [
             *lines,
             *describe_answers(answers),
+            *(_describe_tests(assessment.examinations) if verbose else ()),
             *describe_pins(assessment.pins),
             *describe_unweighed(assessment.lineage),
             f"Next: {search}",
@@ -129,7 +132,7 @@ def _describe_tests(examinations: Iterable[Examination]) -> list[str]:
     lines: list[str] = []
     for group in group_examinations(examinations):
         first = group[0]
-        names = {"suspect": first.suspect_called, "examiner": first.examiner, "author": first.author}
+        names = {"suspect": first.suspect_name, "examiner": first.examiner, "author": first.author}
         lines.append(say("finding.group", **names))
         for examination in group:
             lines.append(f"  {examination.brief}{format_log_indices([examination.index])}")

@@ -46,12 +46,15 @@ class _Row(NamedTuple):
 def describe_result(assessment: Assessment) -> list[str]:
     """Return the first lines of an assessment: its result, with whatever the result alone would hide."""
     result = assessment.result
+    flags = dict.fromkeys(notice.title for notice in assessment.notices if notice.kind != result.value)
     if not assessment.known and result is not ClaimsResult.UNDETERMINED:
+        if flags:
+            unconfirmed = "" if assessment.judgement.ledger is Verdict.INTACT else " in an unconfirmed log"
+            return [f"UNCLAIMED{unconfirmed}, and FLAGGED: {'; '.join(flags)}"]
         return ["NO CLAIM FOUND: glasslog can read no claim on these weights in this log."]
     headline, meaning = say(f"result.{result.value}").upper(), say(f"result.{result.value}.means")
     if has_summary(assessment) and (counted := _count_gaps(assessment)) is not None:
         meaning = f"{_name_claim(assessment.lineage)} has {counted} and no contradiction"
-    flags = dict.fromkeys(notice.title for notice in assessment.notices if notice.kind != result.value)
     if assessment.judgement.ledger is not Verdict.INTACT and result is not ClaimsResult.UNDETERMINED:
         headline += " in an unconfirmed log"
     if flags:

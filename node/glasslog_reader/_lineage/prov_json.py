@@ -133,10 +133,10 @@ def _add_test(document: ProvDocument, lineage: Lineage, test: Examination) -> No
     }
     document.activity(name, None, None, facts)
     document.wasAssociatedWith(name, examiner)
-    if test.reference.digest and test.reference.digest not in lineage.nodes:
-        label = test.reference.name or test.reference.digest.hex()
-        document.entity(_name(test.reference), {"prov:label": label, "glasslog:kind": test.reference.kind.value})
     for part in (test.suspect, test.reference):
+        if part.digest and part.digest not in lineage.nodes:
+            label = part.name or part.digest.hex()
+            document.entity(_name(part), {"prov:label": label, "glasslog:kind": part.kind.value})
         if part.digest:
             document.used(name, _name(part))
 

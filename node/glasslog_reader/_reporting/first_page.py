@@ -21,7 +21,15 @@ from glasslog_reader._reporting.blocks import Block, Bullets, Drawing, Panel, Ro
 _FINDINGS_MAX = 3  # on the first page; their section has all
 _CAUTIONS_MAX = 8  # on the first page; the sentence on what the log proves has all
 _GRADES = ("evidence", "lead")
+_LINK_TONES = {
+    "site.status.evidence": "flagged",
+    "site.status.lead": "flagged",
+    "page.linked-others": "plain",
+    "page.uncounted": "plain",
+}
 _ALWAYS_ANSWERED = ("against", "for")  # in a dispute, a reader must see that these sections are empty
+_OPEN_SECTIONS = ("order", "parties")  # any member can add points to these
+_OPEN_POINTS_MAX = 4  # of such a section on the first page, so that the examiners' results stay on it
 _SOUND = ("intact", "known")
 _EXAMPLE_NAME = re.compile(r"(.+\.)?example(\.(com|net|org))?")  # reserved by RFC 2606
 
@@ -100,7 +108,7 @@ def _conclude(document: ReportDocument) -> Panel:
     if count := document.summary.unexamined:
         further.append((say("page.conclusion.unexamined", count=count, size=document.log.size), "flagged"))
     details = [f"{wording.title_verdict(answer)}." for answer in document.summary.answers]
-    links = sum(test.links for group in document.examined for test in group.tests)
+    links = sum(test.flagged is not None for group in document.examined for test in group.tests)
     if document.asked.model is None and links:
         details.append(say("page.conclusion.links", count=links))
     blocks = [Text(say("page.conclusion"), "label"), Text(headline, "value", tone)]
@@ -117,7 +125,7 @@ def _list_conclusions(document: ReportDocument) -> list[tuple[str, str]]:
     sentence = quote(headline.sentence, 1200)
     if headline.kind in POINTING:
         return [(sentence, tone), (status, tone)]
-    if tone == "plain":
+    if tone in ("plain", "missing"):  # the headline itself says so if nobody claims the model
         return [(sentence, "plain")]
     return [(status, tone), (sentence, "plain")] if summary.notices else [(sentence, "plain"), (status, tone)]
 
@@ -125,14 +133,28 @@ def _list_conclusions(document: ReportDocument) -> list[tuple[str, str]]:
 def _lay_out_points(headline: Headline) -> Iterator[Panel]:
     """Yield the facts behind the headline, one panel for each section (DS8)."""
     for section in SECTIONS:
-        points = [point for point in headline.points if point.section == section]
-        lines = [quote(wording.read_dates(each.sentence), 4000) + format_log_indices(each.indices) for each in points]
+        lines = points = _list_points(headline, section)
+        if section in _OPEN_SECTIONS and len(points) > _OPEN_POINTS_MAX:
+            lines = [*points[:_OPEN_POINTS_MAX], say("page.more-points", section=say("section.model"))]
         if not lines and headline.is_disputed and section in _ALWAYS_ANSWERED and headline.kind != "diverged":
             lines = [say("headline.nothing")]
         if lines:
             tone = "flagged" if section == "against" and points else "plain"
             heading = Text(say(f"headline.section.{section}"), "strong", tone)
             yield Panel([heading, *(Text(line, "small") for line in lines)], tone, is_bar=True)
+
+
+def lay_out_further_points(headline: Headline) -> Iterator[Block]:
+    """Yield the points for which the first page has no room."""
+    for section in _OPEN_SECTIONS:
+        if further := _list_points(headline, section)[_OPEN_POINTS_MAX:]:
+            yield Text(say("page.continued", heading=say(f"headline.section.{section}")), "subheading")
+            yield Bullets(further)
+
+
+def _list_points(headline: Headline, section: str) -> list[str]:
+    points = [point for point in headline.points if point.section == section]
+    return [quote(wording.read_dates(each.sentence), 4000) + format_log_indices(each.indices) for each in points]
 
 
 def _describe_status(document: ReportDocument) -> tuple[str, str]:
@@ -146,14 +168,15 @@ def _describe_status(document: ReportDocument) -> tuple[str, str]:
         tone = wording.find_tone(claims if is_contradictory or signer.word in _SOUND else signer)
         return say("page.conclusion.whole", result=wording.name_verdict(claims)), tone
     part = document.lineage.parts[0] if document.lineage else None
-    if not summary.cards or part is None or not part.author:
+    if not summary.cards or part is None or not (part.author or summary.notices):
         return say("page.conclusion.unclaimed"), "missing"
     names = {"name": quote(truncate(part.name or part.digest[:16])), "author": quote(part.author, 80)}
     flags = [notice.title.lower() for notice in summary.notices]
     flags += [wording.title_verdict(signer).lower()] if signer.word not in _SOUND else []
     flags += [wording.title_verdict(claims).lower()] if is_contradictory and flags else []
     if flags:
-        sentence = say("page.conclusion.flagged", flags="; ".join(dict.fromkeys(flags)), **names)
+        key = "page.conclusion.flagged" if part.author else "page.conclusion.flagged.unclaimed"
+        sentence = say(key, flags="; ".join(dict.fromkeys(flags)), **names)
         return sentence, "failed" if is_contradictory else "flagged"
     if is_contradictory:
         return say("page.conclusion.contradictory", **names), "failed"
@@ -207,7 +230,8 @@ def _name_model(document: ReportDocument) -> Iterator[Block]:
     yield Text(" ".join(sentences), "small")
     yield from _quote_author(document, "organisation")
     yield from _quote_author(document, "description")
-    yield Text(root, "note")
+    is_of_weights = bool(same.indices)  # an API is known only by the digest of its outputs
+    yield Text(root if is_of_weights else say("page.digest", digest=document.asked.model), "note")
 
 
 def _list_notices(document: ReportDocument) -> Iterator[Panel]:
@@ -255,20 +279,13 @@ def _lay_out_findings(document: ReportDocument) -> Iterator[Panel]:
 
     A model is not flagged because another model was linked with it. What its headline covers is not repeated.
     """
-    root, tests = document.asked.model, [(group, test) for group in document.examined for test in group.tests]
-    linking = [(group, test) for grade in _GRADES for group, test in tests if test.links and test.grade == grade]
-    sources = {part.digest for part in document.lineage.parts} if document.lineage else set[str]()
-    if (headline := document.summary.headline) is not None:
-        covered = headline.covered
-        linking = [(group, test) for group, test in linking if test.index not in covered]
-    titled = [
-        (say(f"site.status.{test.grade}") if root is None or group.digest in sources else "", test)
-        for group, test in linking
-    ]
-    shown = sorted(titled, key=lambda pair: not pair[0])[:_FINDINGS_MAX]
+    covered = set[int]() if document.summary.headline is None else document.summary.headline.covered
+    tests = [test for group in document.examined for test in group.tests if test.links and test.index not in covered]
+    linking = [(_title_link(document, test), test) for grade in _GRADES for test in tests if test.grade == grade]
+    shown = sorted(linking, key=lambda pair: list(_LINK_TONES).index(pair[0]))[:_FINDINGS_MAX]
     for title, found in groupby(shown, lambda pair: pair[0]):
-        tone = "flagged" if title else "plain"
-        blocks = [Text(title or say("page.linked-others"), "strong", tone)]
+        tone = _LINK_TONES[title]
+        blocks = [Text(say(title), "strong", tone)]
         blocks += [text for _, test in found for text in _describe_finding(test)]
         if title == shown[-1][0] and len(linking) > len(shown):
             kinds = {test.test for _, test in linking} - {test.test for _, test in shown}
@@ -277,6 +294,14 @@ def _lay_out_findings(document: ReportDocument) -> Iterator[Panel]:
                 Text(" ".join([say("page.more-findings", count=len(linking) - len(shown)), *caveats]), "small")
             )
         yield Panel(blocks, tone)
+
+
+def _title_link(document: ReportDocument, test: ShownTest) -> str:
+    """Return the key of the title above a link."""
+    if test.flagged is None:
+        return "page.uncounted"
+    is_own = document.lineage is None or any(part.digest == test.flagged for part in document.lineage.parts)
+    return f"site.status.{test.grade}" if is_own else "page.linked-others"
 
 
 def _describe_finding(test: ShownTest) -> Iterator[Text]:

@@ -23,7 +23,7 @@ from glasslog_reader._reporting.blocks import (
     list_texts,
     quote,
 )
-from glasslog_reader._reporting.first_page import explain_verdicts, lay_out_summary
+from glasslog_reader._reporting.first_page import explain_verdicts, lay_out_further_points, lay_out_summary
 from glasslog_reader._reporting.glossary import list_terms
 from glasslog_reader._reporting.safe_text import isolate, show, show_lines
 
@@ -74,6 +74,8 @@ def _answer_questions(document: ReportDocument) -> Iterator[Block]:
         yield Text(answer.question, "subheading")
         sentences = [quote(wording.read_dates(sentence), 1200) for sentence in (answer.says, *answer.more)]
         yield Text(" ".join(sentences) + format_log_indices(answer.indices))
+    if document.summary.headline is not None:
+        yield from lay_out_further_points(document.summary.headline)
 
 
 def _describe_tests(document: ReportDocument) -> Iterator[Block]:
@@ -83,7 +85,8 @@ def _describe_tests(document: ReportDocument) -> Iterator[Block]:
         return
     tests = [test for group in document.examined for test in group.tests]
     yield Text(say("tested.about"))
-    kinds = dict.fromkeys(test.test for test in tests)
+    of_records = say("finding.test.dataset-watermark")
+    kinds = dict.fromkeys("dataset-watermark" if test.test_name == of_records else test.test for test in tests)
     yield Bullets([say("tested.grades"), *(say(f"tested.by.{kind}") for kind in kinds)])
     for group in document.examined:
         suspect = quote(group.suspect, 80) or f"{(group.digest or '')[:16]}…"
@@ -91,7 +94,8 @@ def _describe_tests(document: ReportDocument) -> Iterator[Block]:
         yield Text(say("finding.group", **names), "subheading")
         for test in group.tests:
             dated = Text(f"{wording.show_date(test.date)}, {test.date_basis}{format_log_indices([test.index])}", "note")
-            yield Panel([dated, Text(quote(test.sentence, 1200))], "flagged" if test.links else "plain", is_bar=True)
+            tone = "plain" if test.flagged is None else "flagged"
+            yield Panel([dated, Text(quote(test.sentence, 2000))], tone, is_bar=True)
             yield Bullets([
                 *(quote(fact, 1200) for fact in test.facts),
                 f"{say('finding.says')} “{quote(test.says, 1000)}”",

@@ -12,7 +12,9 @@ from glasslog.audit.log_fork_detection import Comparison
 from glasslog.audit.report import RULES, FindingKind, Report, Software, Verdict
 from glasslog.claims import RULE_SET, Claims, Judgement, Outcome, Result, check_claims
 from glasslog.claims.assessment.model_assessment import Assessment, assess
-from glasslog.claims.disputes.finding_descriptions import Examination, group_examinations, list_examinations, list_links
+from glasslog.claims.assessment.weighed_examinations import weigh_all_examinations
+from glasslog.claims.disputes.finding_descriptions import Examination, group_examinations
+from glasslog.claims.disputes.headline import find_model
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.weights_attribution import Basis
 from glasslog.claims.lineage.lineage import Lineage, Node
@@ -101,7 +103,7 @@ _CONTROLLED_CLOCKS = Clock(
 
 
 def truncate_lineage(traced: Lineage, date: DateOf, examinations: Sequence[Examination] = ()) -> ShownLineage:
-    """Truncate a lineage for reports and drawings, adding node depths and the links that tests found."""
+    """Truncate a lineage for reports and drawings, adding node depths and the links that flag one of its parts."""
     depths = _depths(traced)
     ordered = sorted(traced.nodes.values(), key=lambda node: (depths[node.digest], node.digest))
     parts = [_part(node, depths[node.digest], date) for node in ordered[:PARTS_MAX]]
@@ -118,9 +120,9 @@ def truncate_lineage(traced: Lineage, date: DateOf, examinations: Sequence[Exami
     missing = [MissingInput(fact, None if index < 0 else index) for fact, index in traced.missing]
     root, named = traced.root.hex(), tuple(missing[:MISSING_MAX])
     tested = [
-        TestedLink(test.suspect.digest.hex(), _part(test.reference, 0, date), test.test, test.grade, test.index)
-        for test in list_links(traced, examinations)
-        if test.suspect.digest.hex() in shown
+        TestedLink(test.flagged.hex(), _part(test.earlier, 0, date), test.test, test.grade, test.index)
+        for test in examinations
+        if test.flagged and test.flagged.hex() in shown
     ]
     by_name = [
         NamedLink(
@@ -147,6 +149,9 @@ def _show_family(claims: Claims, assessment: Assessment, date: DateOf) -> ShownL
     discounted = frozenset(assessment.headline.discounted if assessment.headline else ())
     counted = [test for test in assessment.examinations if test.index not in discounted]
     lineage = truncate_lineage(assessment.lineage, date, counted)
+    if assessment.headline is not None and assessment.lineage.publisher is None:
+        model, *sources = lineage.parts
+        lineage = replace(lineage, parts=(replace(model, name=find_model(claims, None, assessment.root).name), *sources))
     return replace(lineage, derived=tuple(derived), derived_count=len({child.node.digest for child in found}))
 
 
@@ -185,14 +190,15 @@ def group_tests(examinations: Sequence[Examination], date: DateOf) -> tuple[Test
 def _show_group(found: Sequence[Examination], date: DateOf) -> TestGroup:
     suspect, tests = found[0].suspect, tuple([_show_test(test, date) for test in found])
     digest = suspect.digest.hex() or None
-    return TestGroup(found[0].suspect_called, suspect.kind.value, digest, found[0].examiner, found[0].author, tests)
+    return TestGroup(found[0].suspect_name, suspect.kind.value, digest, found[0].examiner, found[0].author, tests)
 
 
 def _show_test(test: Examination, date: DateOf) -> ShownTest:
     dated = date(test.index, test.time)
     return ShownTest(
         test.index, dated.moment, dated.basis, test.test, test.outcome, test.grade, test.stated_grade, test.brief,
-        test.facts, test.says, test.does_not_show, test.headline, test.figure, test.caveats,
+        test.facts, test.says, test.does_not_show, test.headline, test.figure, test.caveats, test.test_name,
+        None if test.flagged is None else test.flagged.hex(),
     )  # fmt: skip
 
 
@@ -232,7 +238,7 @@ def build_report(claims: Claims, report: Report, order: ReportInputs) -> ReportD
     judgement = check_claims(claims, report) if assessment is None else assessment.judgement
     bft = select_validators(Policy.parse(order.policy)).bft()
     rules = tuple([_custody_rule(result) for result in judgement.results])
-    examinations = list_examinations(claims, None) if assessment is None else assessment.examinations
+    examinations = weigh_all_examinations(claims) if assessment is None else assessment.examinations
     stated, stated_count = list_stated(judgement, order.model, examinations)
     lineage = None if assessment is None else _show_family(claims, assessment, report.date)
     reply = None if order.reply is None else Reply(sha256(order.reply).hexdigest(), order.reply.decode())

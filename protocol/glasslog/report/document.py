@@ -450,7 +450,8 @@ class ShownTest:
     """A derivation test's result: ``sentence``, ``facts`` and ``grade`` are recomputed from its numbers.
 
     ``stated_grade``, ``says`` and ``does_not_show`` are the examiner's own. ``headline``, ``figure`` and ``caveats``
-    are the result in one sentence, its one number, and its limits.
+    are the result in one sentence, its one number, and its limits. ``flagged`` is the digest of the work that it flags.
+    A link that flags nothing has the reason in ``sentence`` and ``caveats``.
     """
 
     index: int
@@ -467,6 +468,8 @@ class ShownTest:
     headline: str
     figure: str
     caveats: tuple[str, ...]
+    test_name: str = ""
+    flagged: str | None = None
 
     @property
     def links(self) -> bool:

@@ -36,13 +36,13 @@ class Descendant:
 
 
 def list_descendants(claims: Claims, lineage: Lineage, examinations: Iterable[Examination]) -> list[Descendant]:
-    """Return the suspects that tests link with a model, strongest first, then its declared children in log order.
+    """Return the later works that a link with a model flags, strongest first, then its children in log order.
 
     Other publishers' children come last, so that they cannot displace any of the others.
     """
-    tests = [test for test in examinations if test.links and test.reference.digest == lineage.root]
+    tests = [test for test in examinations if test.flagged and test.earlier.digest == lineage.root]
     found = [
-        Descendant(test.suspect, test.test, test.index, grade=test.grade)
+        Descendant(test.later, test.test, test.index, grade=test.grade)
         for test in sorted(tests, key=lambda test: test.grade != "evidence")
     ]
     weighed = claims.effective().trusting([lineage.publisher or ""])

@@ -130,7 +130,8 @@ def _digest(resource: Resource) -> str:
 
 def show_claims(lineage: Lineage, report: Report) -> ShownClaims | None:
     """Return competing claims on the weights in log order (Q6, G1); None if there are none or the log is unusable."""
-    claimants, publisher, conflicts = lineage.claimants, lineage.publisher, lineage.conflicts
+    claimants, publisher = lineage.claimants, lineage.publisher
+    conflicts = lineage.conflicts if lineage.is_contested else ()
     if report.verdict is Verdict.BROKEN or report.is_partial or all(c.author == publisher for c in claimants):
         return None
     notes = [say("model.claims.order")]
@@ -180,7 +181,7 @@ def list_stated(
     """Return the first attestations about a model, prepared for display, and their total number."""
     if model is None:
         return (), 0
-    found = judgement.claims.about(TENSORS, model)
+    found = judgement.claims.about(TENSORS, model) or judgement.claims.about("sha256", model)
     briefs = {test.index: test.brief for test in examinations}
     return tuple([_stated(judgement, claim, briefs.get(claim.index)) for claim in found[:STATED_MAX]]), len(found)
 

@@ -15,7 +15,7 @@ from glasslog_reader._lineage.layout import Layout, lay_out_family
 from glasslog_reader._reporting.blocks import Drawing, Panel, Table, Text, list_texts
 from glasslog_reader._reporting.outline import lay_out_report
 from support.audit_ledger import LAB, OTHER_LAB, flip
-from support.claims_ledger import Step, Story, names, root, withdrawal_of
+from support.claims_ledger import EXAMINER, Step, Story, names, root, withdrawal_of
 from support.graded_findings import CAVEATS, make_case, make_leak
 from support.reports import make_order, report_on, report_story
 
@@ -56,7 +56,7 @@ def find_family(document: ReportDocument) -> Layout:
 
 def test_the_report_opens_with_its_conclusion_and_names_the_log(leak: ReportDocument) -> None:
     label, headline, flags, verdicts, log = read_summary(leak)[2:7]
-    assert headline.startswith(f"The log points at “student” by {OTHER_LAB}: examiner.example reports evidence")
+    assert headline.startswith(f"{EXAMINER} reports evidence that links “student” by {OTHER_LAB} with “tuned”")
     assert (label, flags) == ("Conclusion", f"“student”, attested by {OTHER_LAB}, is flagged: evidence of reuse.")
     assert verdicts.startswith("The log: intact. The signers: known.")
     assert log.startswith(f"Log: {leak.log.origin}. Demo log.")
@@ -200,7 +200,7 @@ def test_first_page_has_finding_cards_and_family(leak: ReportDocument, printed: 
     parts = [
         "Conclusion",
         QUESTION,
-        "What speaks against the model",
+        "Results that flag the model",
         "1 in ",
         *(card.title for card in leak.summary.cards),
         "THIS MODEL",

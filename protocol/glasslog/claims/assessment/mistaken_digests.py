@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.examiner_checks import list_findings
 from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, STATEMENT, STEPS, TENSORS
 
 _KINDS = {
@@ -36,6 +37,8 @@ def identify(claims: Claims, digest: bytes) -> DigestDescription | None:
     if stated is not None:
         what = f"the id of the {stated.predicate.NAME} attestation at log index {stated.index}"
         return DigestDescription(what, stated.weights)
+    if any(digest in finding.digests("sha256") for finding in list_findings(claims, digest)):
+        return None  # a tested API is known by the digest of its outputs
     for algorithm, kind in _KINDS.items():
         for claim in claims.about(algorithm, digest):
             name = next(subject.called for subject in claim.subjects if subject.digest.get(algorithm) == digest)

@@ -10,6 +10,7 @@ from glasslog.claims.assessment.compliance_profiles import Coverage, Requirement
 from glasslog.claims.assessment.lineage_pins import PinOfPart, list_lineage_pins
 from glasslog.claims.assessment.model_cards import Card, Notice, list_cards, list_notices
 from glasslog.claims.assessment.model_summary import Answer, answer_about
+from glasslog.claims.assessment.weighed_examinations import weigh_examinations
 from glasslog.claims.disputes.finding_descriptions import Examination, list_examinations
 from glasslog.claims.disputes.headline import Headline, find_model, write_headline
 from glasslog.claims.disputes.result_weighing import WeighedResults, weigh_for_headline
@@ -167,7 +168,8 @@ def assess(
         contested=(root,) if publisher is None and lineage.is_contested else (),
         has_gaps=bool(lineage.missing) or any(answer.coverage is Coverage.MISSING for _, answer in documented),
     )
-    examinations, terms = tuple(list_examinations(claims, lineage)), list_terms(claims, lineage)
+    listed, terms = list_examinations(claims, lineage), list_terms(claims, lineage)
+    examinations = tuple(weigh_examinations(claims, lineage, listed, results))
     pins = tuple(list_lineage_pins(claims, lineage, files, publisher))
     answers = answer_about(claims, report, lineage, examinations, pins)
     concerned = _list_concerned(claims, lineage, cases)
@@ -190,7 +192,7 @@ def assess(
     return replace(
         assessment,
         headline=write_headline(claims, model, results, report.date),
-        cards=list_cards(claims, lineage, terms, examinations, results),
+        cards=list_cards(claims, lineage, terms, listed, results),
         notices=list_notices(claims, lineage, statuses, results),
         statuses=tuple(statuses),
     )

@@ -84,14 +84,17 @@ def answer_about(
     if pins and lineage.publisher is None:
         checked = _answer_checked(claims, lineage, stated, examinations)
         return _answer_pinned(report, lineage, pins), *([checked] if checked.is_answered else [])
-    if lineage.publisher is None and (examinations or list_findings(claims, lineage.root)):
-        dating = [claim for claim in stated if isinstance(claim.predicate, Model)][:1]
+    models = [claim for claim in stated if isinstance(claim.predicate, Model)]
+    dating = [claim for claim in models if only_dates(claims, claim, lineage.root)][:1]
+    is_examined = bool(examinations or list_findings(claims, lineage.root))
+    if lineage.publisher is None and (is_examined or dating):
         dates = [
             say("model.same.dated", author=each.author, date=report.date(each.index, each.time)) for each in dating
         ]
         more = [*dates, *_count_unweighed(lineage)]
         more += [] if report.verdict is Verdict.INTACT else [say("model.unconfirmed")]
-        same = Answer(say("model.same"), say("model.same.unclaimed"), tuple(more), tuple(each.index for each in dating))
+        says = say("model.same.unclaimed" if is_examined else "page.conclusion.unclaimed")
+        same = Answer(say("model.same"), says, tuple(more), tuple(each.index for each in dating))
         return same, _answer_checked(claims, lineage, stated, examinations)
     if not stated:
         more = [say("model.unknown"), say("model.searched", size=claims.size)]
@@ -508,7 +511,8 @@ def _is_sponsored(claims: Claims, one: str, other: str) -> bool:
 
 def _describe_tests(examinations: Iterable[Examination]) -> list[_Sentence]:
     """Describe logged test results, strongest evidence first, because the report's first page fits only a few."""
-    return [(test.brief, test.index) for test in sorted(examinations, key=lambda test: _WEIGHT[test.grade])]
+    ranked = sorted(examinations, key=lambda test: (bool(test.remarks) and test.flagged is None, _WEIGHT[test.grade]))
+    return [(test.brief, test.index) for test in ranked]
 
 
 def name_or_digest(resource: Resource) -> str:

@@ -51,6 +51,8 @@ class Examination:
     ``brief`` summarises the outcome. ``facts`` give the p-value bound, broken or unchecked rules, and overstatements.
     ``says``, ``does_not_show``, ``suspect_called`` and ``reference_called`` are the examiner's own text.
     ``headline``, ``figure`` and ``caveats`` are a link's short form (Z10); without a link, ``headline`` is ``brief``.
+    ``suspect_name`` and ``reference_name`` are the logged names. Once a link is weighed, ``flagged`` is the digest of
+    the work that it flags, and ``remarks`` say why that is not its suspect.
     """
 
     index: int
@@ -76,6 +78,20 @@ class Examination:
     figure: str = ""
     caveats: tuple[str, ...] = ()
     test_name: str = ""
+    suspect_name: str = ""
+    reference_name: str = ""
+    flagged: bytes | None = None
+    remarks: tuple[str, ...] = ()
+
+    @property
+    def earlier(self) -> Node:
+        """The work that a link does not flag."""
+        return self.suspect if self.flagged == self.reference.digest else self.reference
+
+    @property
+    def later(self) -> Node:
+        """The work that a link flags, or else its suspect."""
+        return self.reference if self.flagged == self.reference.digest else self.suspect
 
     @property
     def links(self) -> bool:
@@ -123,17 +139,18 @@ def group_examinations(examinations: Iterable[Examination]) -> list[list[Examina
 
 def list_links(lineage: Lineage, examinations: Iterable[Examination]) -> list[Examination]:
     """Return the test results that relate a model or dataset of the lineage to another, declared or not (Z8)."""
-    return [test for test in examinations if test.links and test.suspect.digest in lineage.nodes]
+    nodes = lineage.nodes
+    return [test for test in examinations if test.links and nodes.keys() & {test.suspect.digest, test.reference.digest}]
 
 
 def describe_link(test: Examination) -> str:
     """Describe a relation between two artifacts that a test found, without implying a direction or a declaration."""
     suspect, reference = _distinguish(
-        NamedSide(test.suspect_called, test.suspect.author), NamedSide(test.reference_called, test.reference.author)
+        NamedSide(test.suspect_name, test.suspect.author), NamedSide(test.reference_name, test.reference.author)
     )
     values = {"suspect": suspect, "reference": reference, "author": test.author}
     link = say("finding.link", grade=say(f"finding.grade.{test.grade}"), test=test.test_name, **values)
-    return ". ".join([link, *list_caveats(test.test)]).removesuffix(".")
+    return " ".join([f"{link}.", *test.remarks, *list_caveats(test.test)]).removesuffix(".")
 
 
 def _distinguish(one: NamedSide, other: NamedSide) -> tuple[str, str]:
@@ -184,6 +201,7 @@ def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None
         (*describe_grade(finding, recomputed), *_describe_aliases(suspect), *_describe_aliases(reference)),
         truncate(finding.says, _WORDS_MAX), truncate(finding.does_not_show, _WORDS_MAX), test is not None,
         suspect.called, reference.called, recomputed.log10_bound, not counts, *short, test_name,
+        suspect.named.name, reference.named.name,
     )  # fmt: skip
 
 
