@@ -254,7 +254,7 @@ def test_acceptance_7_a_thousand_hostile_publishers_change_no_members_verdict() 
     claims = collect(1, relay(1, inserted))
     assert claims.store.count_publishers() == (1_000, 1_000)
     assert summarize(1, claims) == summarize(1, collect(1, []))
-    accusers = claims.trusting([f"p0@{SPONSOR}"])
+    accusers = claims.with_examiners([f"p0@{SPONSOR}"])
     assert assess(accusers, tell(1)[1].report, root("tuned")).status == 1
 
 

@@ -21,7 +21,7 @@ CORPUS, OWN_ORDER = fixes(RECORDS, "corpus"), fixes(ORDER, "corpus", "order")
 
 def judge(story, name="tuned", trust=()):
     whole = story.tell()
-    return assess(whole.claims.trusting(trust), whole.report, root(name))
+    return assess(whole.claims.with_examiners(trust), whole.report, root(name))
 
 
 def check_data(story, trust=()):
@@ -70,7 +70,7 @@ def test_a_declared_order_alone_passes_as_self_reported() -> None:
         (lambda s: s.by("replay", LAB), "order committed, not examined"),
         (lambda s: s.change("replay", batches=False), "order committed, not examined"),
         (lambda s: s.change("replay", outcome="unable"), "order committed, not examined"),
-        (lambda s: s.add("void", Step(OTHER_LAB, withdrawal_of("replay"))), "order committed, not examined"),
+        (lambda s: s.add("void", Step(told.EXAMINER, withdrawal_of("replay"))), "order committed, not examined"),
         (lambda s: s.change("replay", data_roots=()), "did not show that they come from the declared"),
         (lambda s: s.change("replay", data_roots=(CORPUS, fixes(RECORDS, "holdout"))), "did not show"),
         (lambda s: s.change("replay", data_roots=(fixes(ORDER, "corpus"),)), "did not show"),
@@ -99,10 +99,16 @@ def test_an_unshuffled_order_passes_only_with_a_replay() -> None:
 
 
 @pytest.mark.parametrize(
-    ("examiner", "outcome"), [(OTHER_LAB, Outcome.PASS), (LAB, Outcome.UNABLE), (RIVAL, Outcome.UNABLE)]
+    ("examiner", "trust", "outcome"),
+    [
+        (OTHER_LAB, [OTHER_LAB], Outcome.PASS),
+        (OTHER_LAB, [], Outcome.UNABLE),
+        (LAB, [LAB], Outcome.UNABLE),
+        (RIVAL, [], Outcome.UNABLE),
+    ],
 )
-def test_neither_a_sponsor_nor_a_publisher_examines_the_order(examiner: str, outcome: Outcome) -> None:
+def test_neither_a_sponsor_nor_an_untrusted_author_examines_the_order(examiner: str, trust: list[str], outcome: Outcome) -> None:
     story = make_budgeted(RelayedStory()).hand_over(ACME).drop("agreement", "usage")
     story.drop(*[name for name, step in story.steps.items() if step.author != ACME])
     story.add("replay", Step(examiner, told.replay, members={"batches": True, "data_roots": (CORPUS,)}))
-    assert check_data(story, trust=[RIVAL]).outcome is outcome
+    assert check_data(story, trust=trust).outcome is outcome

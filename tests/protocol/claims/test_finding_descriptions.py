@@ -299,10 +299,12 @@ def outcome_of(story: Story, name: str) -> tuple[Outcome, list[str]]:
 def test_only_evidence_asks_for_a_declaration() -> None:
     name = "undeclared-derivation"
     outcome, facts = outcome_of(make_story().add("found", Step(EXAMINER, graded())), name)
-    said = f"a test links “student” with “tuned”: evidence, by text watermark, says {EXAMINER}"
+    pair = f"“student” by {OTHER_LAB} with “tuned” (version 1) by {LAB}"
+    said = f"{EXAMINER} reports evidence that links {pair} (text watermark)"
     assert (outcome, facts) == (Outcome.FAIL, [said])
     for members in (OF_WEIGHTS, NEGATIVE, UNTESTED, {"rules": with_rule("unknown")}):
-        assert outcome_of(make_story().add("found", Step(EXAMINER, graded(**members))), name)[0] is Outcome.PASS
+        story = make_story().add("found", Step(EXAMINER, graded(**members)))
+        assert outcome_of(story, name) == (Outcome.NOT_APPLICABLE, [])
 
 
 def test_declared_answers_of_a_model_are_a_declaration() -> None:
@@ -313,13 +315,11 @@ def test_declared_answers_of_a_model_are_a_declaration() -> None:
     assert outcome_of(story.add("found", found), "undeclared-derivation")[0] is Outcome.PASS
 
 
-def test_link_with_what_nobody_can_trace_is_undecided() -> None:
+def test_link_asks_for_no_declaration_if_nobody_attested_the_later_work() -> None:
     story = make_story().add("found", Step(EXAMINER, graded(reference=Resource(name="a secret"))))
-    assert outcome_of(story, "undeclared-derivation") == (
-        Outcome.UNABLE, ["the finding does not identify two models or two datasets by their roots"],
-    )  # fmt: skip
+    assert outcome_of(story, "undeclared-derivation") == (Outcome.NOT_APPLICABLE, [])
     story = make_story().drop("student").add("found", Step(EXAMINER, graded()))
-    assert outcome_of(story, "undeclared-derivation")[0] is Outcome.UNABLE
+    assert outcome_of(story, "undeclared-derivation") == (Outcome.NOT_APPLICABLE, [])
 
 
 def test_evidence_against_one_model_does_not_weigh_against_the_other(case: Story, judged: Judgement) -> None:

@@ -14,7 +14,7 @@ from glasslog.encoding.statement import decode_statement
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Operation
 from support.audit_ledger import LAB, OTHER_LAB, flip, make_statement
-from support.claims_ledger import Step, Story, model, names, root, withdrawal, withdrawal_of
+from support.claims_ledger import EXAMINER, Step, Story, model, names, root, withdrawal, withdrawal_of
 from support.hostile_attestations import SPOILERS, STRANGER, make_unspoilt
 from support.reports import report_story
 
@@ -42,7 +42,7 @@ def test_five_questions_are_answered_with_who_says_so() -> None:
     )
     assert (
         answers[CHECKED].says
-        == f"{OTHER_LAB} says that it replayed 1 of 2 segments of the training run, with the same result."
+        == f"{EXAMINER} says that it replayed 1 of 2 segments of the training run, with the same result."
     )
     assert story.indices["replay"] in answers[CHECKED].indices
     for one in answers:
@@ -88,7 +88,7 @@ def test_what_was_done_to_the_numbers_is_told_with_whose_word_it_is() -> None:
 
 def test_who_states_the_same_weights_too_is_no_independent_examiner() -> None:
     """A thief who enters stolen weights as its own, and repeats a part of the training."""
-    story = Story().copy("taken", "tuned").by("taken", OTHER_LAB)
+    story = Story().copy("taken", "tuned").by("taken", OTHER_LAB).by("replay", OTHER_LAB)
     answers = ask(story)
     assert f"The same weights were also attested by {OTHER_LAB}." in answers[SAME].more
     assert answers[CHECKED].says == "Nobody else, according to the attestations that glasslog can read."
@@ -142,7 +142,7 @@ def test_a_diverged_replay_and_many_results_are_told_as_they_are() -> None:
     answers = ask(story)
     assert (
         answers[CHECKED].says
-        == f"{OTHER_LAB} says that it replayed 1 of 2 segments of the training run, and that the result diverged."
+        == f"{EXAMINER} says that it replayed 1 of 2 segments of the training run, and that the result diverged."
     )
     assert answers[GOOD].says.startswith(
         f"{LAB} says that it measured accuracy 0.95 on “holdout”, and that this met the threshold"
@@ -197,7 +197,7 @@ def test_who_states_the_weights_of_a_run_before_its_lab_does_not_hide_the_run() 
     document = report_story(story)
     assert document.summary.claims is not None
     assert [(row.author, row.origin) for row in document.summary.claims.rows] == [
-        (STRANGER, "not stated"), (LAB, "produced by its own run “tune-run”; fine-tuned from “base”"),
+        (LAB, "produced by its own run “tune-run”; fine-tuned from “base”"), (STRANGER, "not stated"),
     ]  # fmt: skip
 
 
@@ -211,11 +211,11 @@ def test_result_or_check_that_its_author_took_back_is_told_as_that() -> None:
     story = (
         Story()
         .add("gone", Step(LAB, withdrawal_of("evaluation")))
-        .add("void", Step(OTHER_LAB, withdrawal_of("replay")))
+        .add("void", Step(EXAMINER, withdrawal_of("replay")))
     )
     answers = ask(story.add("not-gone", Step(LAB, withdrawal_of("finding"))))
     assert answers[GOOD].indices[1] == story.indices["secret-result"]
     assert answers[GOOD].says.startswith(f"{LAB} says that it measured")
     assert answers[GOOD].more[0].startswith(f"Withdrawn by {LAB} as of 2027-03-01 (reason: error). It said: {LAB}")
-    assert answers[CHECKED].says.startswith(f"Withdrawn by {OTHER_LAB} as of 2027-03-01")
+    assert answers[CHECKED].says.startswith(f"Withdrawn by {EXAMINER} as of 2027-03-01")
     assert answers[CHECKED].more[0].startswith(f"{OTHER_LAB} tested whether")

@@ -78,7 +78,8 @@ def honest() -> Judgement:
 
 def test_honest_history_passes_every_rule(honest: Judgement) -> None:
     outcomes = {one.rule.name: one.outcome for one in honest.results if one.outcome is not Outcome.PASS}
-    assert outcomes == {"split-view": Outcome.UNABLE}
+    # No examiner reports evidence in this history, so nothing has to be declared.
+    assert outcomes == {"split-view": Outcome.UNABLE, "undeclared-derivation": Outcome.NOT_APPLICABLE}
     assert honest.ledger is Verdict.INTACT
     assert honest.signer is SignerVerdict.KNOWN
     assert honest.consistency is ClaimsVerdict.CONSISTENT
@@ -122,16 +123,11 @@ UNDECIDED = [
     History("bar outside the log", "bar-after-result",
               lambda s: s.change("evaluation", bar=Resource(digest={STATEMENT: root("no bar")})), "evaluation"),
     History("notice of one stranger", "signed-after-compromise",
-              lambda s: s.by("notice", LAB).change("notice", last_trusted_entry=1), "finding"),
+              lambda s: s.by("notice", LAB).change("notice", last_trusted_entry=0), "finding"),
     History("notice about nobody's key", "signed-after-compromise",
               lambda s: s.change("notice", key=fixes("sha256", "a key")), "notice"),
     History("parent model without statement", "dangling-reference",
               lambda s: s.change("tune-run", parent=names(TENSORS, "wild")), "tune-run"),
-    History("finding about nobody's model", "undeclared-derivation",
-              lambda s: s.change("finding", suspect=names(TENSORS, "wild")).about("finding", subject(TENSORS, "wild")),
-              "finding"),
-    History("finding without content root", "undeclared-derivation",
-              lambda s: s.change("finding", reference=undated("base")), "finding"),
     History("prohibition under bounds", "licence-forbids",
               lambda s: other_terms(s).change("no", prohibitions=(
                   Term(action="train", constraints=(Constraint(left="users", operator="gt", right="1"),)),)), "no"),

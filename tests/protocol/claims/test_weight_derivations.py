@@ -350,14 +350,12 @@ def hide_history(story: Story) -> Story:
 
 
 def with_replay(story: Story) -> Story:
-    return story.add("replay", Step(OTHER_LAB, told.replay))
+    return story.add("replay", Step(told.EXAMINER, told.replay))
 
 
 def with_finding(story: Story) -> Story:
-    story.add("foreign", Step(OTHER_LAB, told.model("foreign"))).add(
-        "finding", Step(OTHER_LAB, told.evidence("tuned", "foreign"))
-    )
-    return story
+    story.steps = {"foreign": Step(OTHER_LAB, told.model("foreign")), **story.steps}
+    return story.add("finding", Step(told.EXAMINER, told.evidence("tuned", "foreign")))
 
 
 def retry_result(story: Story) -> Story:
@@ -371,7 +369,6 @@ def later(story: Story) -> Story:
 
 ESCAPES: dict[str, Edit] = {
     "replay-diverged": lambda s: hide_history(with_replay(s).change("replay", outcome="diverged")),
-    "beacon-early": lambda s: withdraw(with_replay(s).copy("tune-3", "tune-2", number=3), "tune-3"),
     "undeclared-derivation": lambda s: withdraw(with_finding(s), "tuned", "release"),
     "released-below-bar": lambda s: retry_result(s.change("evaluation", value="0.50", passed=False)),
     "bar-changed": lambda s: withdraw(s.change("evaluation", threshold="0.10"), "evaluation", "release", "bar"),
@@ -389,9 +386,14 @@ def test_withdrawal_escapes_no_replay_finding_or_threshold(rule: str) -> None:
     )
 
 
+def test_withdrawing_a_later_segment_does_not_raise_a_replays_coverage() -> None:
+    story = withdraw(with_replay(make_published()).copy("tune-3", "tune-2", number=3), "tune-3")
+    assert "replayed 1 of 3 segments" in assess_story(story).answers[4].says
+
+
 def test_examiner_can_withdraw_its_own_replay() -> None:
     story = with_replay(make_published()).change("replay", outcome="diverged")
-    assert assess_story(withdraw(story, "replay", author=OTHER_LAB)).status == 0
+    assert assess_story(withdraw(story, "replay", author=told.EXAMINER)).status == 0
 
 
 def test_mistyped_result_without_a_pre_registered_threshold_can_be_corrected() -> None:

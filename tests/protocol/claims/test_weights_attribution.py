@@ -27,7 +27,8 @@ def assess_story(story: Story, name: str, publisher: str | None = None) -> Asses
 
 def test_conflicting_licences_are_contested_until_a_publisher_is_chosen() -> None:
     judgement = Story().copy("taken", "tuned", license="MIT").by("taken", OTHER_LAB).tell()
-    claims, report = judgement.claims, judgement.report
+    claims, report = judgement.claims.with_examiners([OTHER_LAB]), judgement.report
+    assert assess(judgement.claims, report, root("tuned")).status == 0, "a later claim counts only if it is trusted"
     first, chosen = (assess(claims, report, root("tuned"), publisher=name).to_value() for name in (None, LAB))
     assert (first["result"], first["status"], first["contested"]) == ("contested", 3, True)
     assert (chosen["result"], chosen["status"], chosen["contested"]) == ("consistent", 0, True)
@@ -110,8 +111,11 @@ def test_a_release_of_another_authors_model_follows_the_cited_attestation() -> N
     assert assessment.result is ClaimsResult.INCOMPLETE
 
 
-def test_an_ungraded_finding_is_only_a_note() -> None:
+def test_an_ungraded_finding_is_only_quoted() -> None:
     story = Story().change("finding", reference=names(TENSORS, "foreign"))
     assessment = assess_story(story, "tuned")
     (result,) = (result for result in assessment.judgement.results if result.rule.name == "undeclared-derivation")
-    assert (assessment.status, [note.model for note in result.notes]) == (0, ["tuned"])
+    assert (assessment.status, result.kept, assessment.notices) == (0, [], ())
+    assert assessment.headline is not None
+    quoted = [point.indices for point in assessment.headline.points if point.section == "parties"]
+    assert quoted == [(story.indices["finding"],)]
