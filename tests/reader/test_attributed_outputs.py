@@ -18,7 +18,7 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_api.logged_model import read_logged_model
 from glasslog_api.model_argument_resolution import WeightsIdentity
 from glasslog_reader._log_view import LogView
-from support.audit_ledger import LAB, OTHER_LAB, World, make_author, write_tiles_folder
+from support.audit_ledger import LAB, OTHER_LAB, write_tiles_folder
 from support.claims_ledger import Said, Step, Story, model, names, root, subject
 from support.command_line import run_command
 from support.graded_findings import EXAMINER, OF_WEIGHTS, graded
@@ -58,7 +58,6 @@ def retract(story: Story) -> Said:
 def folder(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     """Lab 1 enters a public model as its own, and withdraws it. Lab 2 enters it later, and builds on it."""
     story = Story()
-    story.world = World(authors=[make_author(name) for name in (LAB, OTHER_LAB, EXAMINER)])
     base = replace(names(TENSORS, "public"), name="gpt2")
     tested = {**OF_WEIGHTS, "suspect": names(TENSORS, "suspect"), "reference": replace(base, name="the original")}
     story.steps = {
@@ -67,7 +66,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
         "distilled": entered(OTHER_LAB, "distilled", "small", base_model=(base,), base_model_relation="distilled"),
         "citing": Step(OTHER_LAB, cite),
         "named": entered(LAB, "named", "mini", base_model=(Resource(name="org/base"),), base_model_relation="finetune"),
-        "suspect": entered(EXAMINER, "suspect", "suspect"),
+        "suspect": entered(EXAMINER, "suspect", "suspect", license=None),
         "tested": Step(EXAMINER, graded(subject(TENSORS, "suspect"), **tested)),
         "matched": entered(LAB, "matched", "grandchild", base_model=(replace(names(TENSORS, "distilled"), name="s"),)),
         "merged": Step(EXAMINER, merge),
@@ -96,7 +95,7 @@ def assess(weights: str) -> str:
         ("merged", ["FLAGGED: ", f"base Aurora, attested by {LAB}", "WITHDRAWN since 2027-03-01, reason: safety"]),
         ("matched", [f"base small, attested by {OTHER_LAB}, which {LAB} calls “s”, matched by digest"]),
         ("named", ["“org/base”, by name only"]),
-        ("suspect", [f"What the parties themselves claim {EXAMINER} reported a link between “suspect” by {EXAMINER}"]),
+        ("suspect", [f"Results that flag the model A lead, says {EXAMINER}: the weights of “suspect” resemble"]),
     ],
 )
 def test_the_summary_keeps_warnings_and_attributions(weights: str, phrases: list[str]) -> None:
@@ -112,12 +111,17 @@ def test_claims_stand_side_by_side_before_any_name(command: str) -> None:
     assert rows[:3] == [
         ["Attested by", LAB, OTHER_LAB], ["Name", "Aurora", "gpt2"], ["Licence", "LicenseRef-Aurora", "MIT"],
     ]  # fmt: skip
-    assert output.index(ORDER) < output.index("Contested: ") < output.index("Aurora")
+    assert output.index(ORDER) < output.index("Aurora")
     assert next(row[2] for row in rows if row[0] == "Withdrawal") == "none"
 
 
+def test_a_later_claim_is_called_a_contest_only_if_its_author_is_trusted() -> None:
+    assert "Contested: " not in run_command(f"assess {PUBLIC} {LOG}")[1]
+    assert "Contested: " in run_command(f"assess {PUBLIC} {LOG} --trust {OTHER_LAB}")[1]
+
+
 def test_publisher_selects_one_claim() -> None:
-    first, chosen = (glasslog.assess(PUBLIC, log="log", policy="policy", publisher=name) for name in (None, OTHER_LAB))
+    first, chosen = (glasslog.assess(PUBLIC, log="log", policy="policy", publisher=name, trust=[OTHER_LAB]) for name in (None, OTHER_LAB))
     assert (first.result, first.publisher, first.status) == ("contested", LAB, 3)
     assert (chosen.result, chosen.publisher, chosen.contested) == ("incomplete", OTHER_LAB, True)
     assert [claim["name"] for claim in chosen.claims] == ["Aurora", "gpt2"]
@@ -179,9 +183,9 @@ def test_base_with_only_a_name_is_shown_in_every_format() -> None:
 
 def test_examiner_who_entered_a_suspect_is_not_its_owner_and_keeps_its_words() -> None:
     answers = assess("suspect").partition("\nlineage\n")[0]
-    assert f"{EXAMINER} attested them" in answers
-    assert "“suspect” is linked with “the original”" in answers
-    assert f"{EXAMINER} itself attested the suspect that it tested." in answers
+    assert ("only dates them" in answers, "itself attested" in answers) == (True, False)
+    assert "“suspect” is linked with “Aurora”" in answers
+    assert f"What the examiner calls “the original” was attested by {OTHER_LAB} as “gpt2”." in answers
 
 
 def test_drawing_and_prov_have_each_claim() -> None:
@@ -200,7 +204,7 @@ def test_drawing_and_prov_have_each_claim() -> None:
 @pytest.mark.extended
 def test_first_page_has_the_claims_above_the_answers() -> None:
     pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")
-    run_command(f"{REPORT} --model {PUBLIC} -o contested.pdf")
+    run_command(f"{REPORT} --model {PUBLIC} --trust {OTHER_LAB} -o contested.pdf")
     page = " ".join(pdfium.PdfDocument("contested.pdf")[0].get_textpage().get_text_range().split())
     parts = (ORDER, "Contested: ", "Aurora", "gpt2", "What follows is about", "Trained on")
     places = [page.index(part, page.index(ORDER)) for part in parts]
@@ -209,7 +213,7 @@ def test_first_page_has_the_claims_above_the_answers() -> None:
 
 def test_results_have_their_own_words_and_colours() -> None:
     for weights, colour, word in (("public", "flagged", "contested"), ("named", "missing", "incomplete")):
-        run_command(f"{REPORT} --model {root(weights).hex()} -o page.html")
+        run_command(f"{REPORT} --model {root(weights).hex()} --trust {OTHER_LAB} -o page.html")
         page = Path("page.html").read_text("utf-8")
         assert f'>The attestations</p>\n<p class="strong {colour}">{word}</p>' in page
         assert (ORDER in page) == (weights == "public")

@@ -18,7 +18,7 @@ class GrownLog:
     """`at` has each entry's log index by name. With a `country`, the log begins with four validators there."""
 
     def __init__(self, *, country=None):
-        authors = [make_author(LAB), make_author(EXAMINER)]
+        authors = [make_author(LAB)]
         if country is None:
             self.world = make_single_operator(authors)
         else:

@@ -78,9 +78,9 @@ def test_every_module_of_0_6_0_imports_with_the_same_names(tmp_path):
     assert released.keys() > CURRENT_PATHS.keys()
     assert "hash_leaf" in released["glasslog.merkle"]
     del released["glasslog.claims.repeated_attestations"]  # internal, and replaced by the allowance
-    for path, names in released.items():
-        module = import_module(path)
-        assert {name for name in names if not hasattr(module, name)} == REMOVED.get(path, set()), path
+    modules = {path: import_module(path) for path in released}
+    removed = {path: {name for name in names if not hasattr(modules[path], name)} for path, names in released.items()}
+    assert {path: names for path, names in removed.items() if names} == REMOVED
 
 
 @pytest.mark.parametrize(

@@ -216,10 +216,16 @@ export class PointList {
   }
 }
 
+/** An author's result about its own later work counts against that work. For the earlier one it is only a claim. */
+function isClaim(result: WeighedResult): boolean {
+  if (isQuoted(result)) return true;
+  return "later" in result && result.later !== result.work && result.claim.author === result.later.author;
+}
+
 function rank(findings: readonly WeighedFinding[]): WeighedFinding[] {
   return prioritize(
     findings,
-    (finding) => !isQuoted(finding),
+    (finding) => !isClaim(finding),
     flags,
     ({ weight, outcome }) => weight !== "declared" && outcome !== "not-linked",
     ({ test }) => !test,
@@ -228,7 +234,7 @@ function rank(findings: readonly WeighedFinding[]): WeighedFinding[] {
 }
 
 function chooseSection(result: WeighedResult): Point["section"] {
-  if (isQuoted(result)) return "parties";
+  if (isClaim(result)) return "parties";
   if (flags(result)) return "against";
   if (result.outcome === "not-linked") return "for";
   const isRefusal = result.claim.kind === "finding:v1" && result.outcome === "inconclusive";

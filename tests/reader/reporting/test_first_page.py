@@ -60,7 +60,8 @@ def test_the_report_opens_with_its_conclusion_and_names_the_log(leak: ReportDocu
     assert (label, flags) == ("Conclusion", f"“student”, attested by {OTHER_LAB}, is flagged: evidence of reuse.")
     assert verdicts.startswith("The log: intact. The signers: known.")
     assert log.startswith(f"Log: {leak.log.origin}. Demo log.")
-    assert read_summary(report_story(Story(), model=root("base")))[3].endswith("not flagged. That is not an approval.")
+    unaccused = report_story(Story().drop("finding"), model=root("base"))
+    assert read_summary(unaccused)[3].endswith("not flagged. That is not an approval.")
     assert read_summary(report_story(Story(), model=root("unknown")))[3].startswith("No author's claim")
 
 
@@ -132,7 +133,7 @@ def test_cards_and_notices_are_those_of_the_assessment(leak: ReportDocument) -> 
 def test_a_model_is_not_flagged_because_another_is_linked_with_it() -> None:
     document = report_story(make_leak(), model=root("tuned"))
     assert "flagged" not in {panel.tone for panel in list_panels(document)}
-    assert "Tests link other models with this one" in read_summary(document)
+    assert "Results that neither flag nor clear the model" in read_summary(document)
     family = find_family(document)
     assert [box.part.name for box in family.boxes if box.tone == "flagged"] == ["student"]
     assert [[line.text for line in arrow.label] for arrow in family.arrows if not arrow.head] == [

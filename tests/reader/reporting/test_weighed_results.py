@@ -87,11 +87,6 @@ def test_a_model_that_nobody_claims_gets_its_evidence_and_no_author(algorithm: s
     assert list_flagged_boxes(report_about(world, "tuned")) == ["outsider"]
 
 
-def test_an_institute_that_dates_untested_weights_is_not_their_author() -> None:
-    text = " ".join(read_summary(report_about(examine_outsider(TENSORS).drop("found").grow(), "outsider")))
-    assert ("only dates them" in text, f"{EXAMINER} attested" in text, "has findings" in text) == (True, False, False)
-
-
 def test_a_suspect_has_its_logged_name_and_not_that_of_the_examiners_folder(tmp_path: Path) -> None:
     suspect = Resource(name="download", digest={TENSORS: root("student")})
     world = begin_story().add("found", Step(EXAMINER, graded(**OF_WEIGHTS, suspect=suspect))).grow()

@@ -84,17 +84,14 @@ def answer_about(
     if pins and lineage.publisher is None:
         checked = _answer_checked(claims, lineage, stated, examinations)
         return _answer_pinned(report, lineage, pins), *([checked] if checked.is_answered else [])
-    models = [claim for claim in stated if isinstance(claim.predicate, Model)]
-    dating = [claim for claim in models if only_dates(claims, claim, lineage.root)][:1]
-    is_examined = bool(examinations or list_findings(claims, lineage.root))
-    if lineage.publisher is None and (is_examined or dating):
+    if lineage.publisher is None and (examinations or list_findings(claims, lineage.root)):
+        dating = [claim for claim in stated if isinstance(claim.predicate, Model)][:1]
         dates = [
             say("model.same.dated", author=each.author, date=report.date(each.index, each.time)) for each in dating
         ]
         more = [*dates, *_count_unweighed(lineage)]
         more += [] if report.verdict is Verdict.INTACT else [say("model.unconfirmed")]
-        says = say("model.same.unclaimed" if is_examined else "page.conclusion.unclaimed")
-        same = Answer(say("model.same"), says, tuple(more), tuple(each.index for each in dating))
+        same = Answer(say("model.same"), say("model.same.unclaimed"), tuple(more), tuple(each.index for each in dating))
         return same, _answer_checked(claims, lineage, stated, examinations)
     if not stated:
         more = [say("model.unknown"), say("model.searched", size=claims.size)]

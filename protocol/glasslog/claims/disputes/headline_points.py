@@ -235,10 +235,18 @@ class PointList:
         return [say("headline.excluded", names=join_names(names))] if names else []
 
 
+def _is_claim(result: WeighedFinding | WeighedReplay) -> bool:
+    """An author's result about its own later work counts against that work. For the earlier one it is only a claim."""
+    if result.weight in QUOTED:
+        return True
+    is_of_other = isinstance(result, WeighedFinding) and result.later is not result.work
+    return is_of_other and result.claim.author == result.later.author
+
+
 def _rank(finding: WeighedFinding) -> tuple[bool, bool, bool, bool, bool]:
     is_expected = finding.weight is Weight.DECLARED or finding.outcome == "not-linked"
     return (
-        finding.weight in QUOTED,
+        _is_claim(finding),
         not finding.flags,
         is_expected,
         finding.test is not None,
@@ -247,7 +255,7 @@ def _rank(finding: WeighedFinding) -> tuple[bool, bool, bool, bool, bool]:
 
 
 def _choose_section(result: WeighedFinding | WeighedReplay) -> Section:
-    if result.weight in QUOTED:
+    if _is_claim(result):
         return "parties"
     if result.flags:
         return "against"

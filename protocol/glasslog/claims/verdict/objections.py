@@ -411,8 +411,8 @@ _UNCOUNTED = {
     Weight.FAULTY: "that result contradicts the log, so it does not count",
     Weight.PARTY: "{author} is a party to the dispute, so that is only its claim",
     Weight.UNTRUSTED: (
-        "{author} was no validator, so that is only its claim; if you rely on it as an examiner, add --trust {author}, "
-        "or name it under trust in your allowlist"
+        "{author} was no validator, so that is only its claim; if you rely on it as an examiner, add --trust {author} "
+        "to `verify` or `model assess`, or name it under trust in your allowlist"
     ),
     Weight.DECLARED: "the lineage declares that relation",
     Weight.REPLACED: "the same examiner's later result replaces it",
