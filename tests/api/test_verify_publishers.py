@@ -13,7 +13,7 @@ from glasslog.bundle.verifier import verify_bundle
 from glasslog.encoding.statement import from_json, to_json
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.examiner_results import Replay, ReplayedSegment
-from glasslog.predicates.field_types import HEAD, STATEMENT, Commitment, Resource
+from glasslog.predicates.field_types import STATEMENT, Commitment, Resource
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_api.proof_bundles import make_from_log, write_proofs
@@ -223,7 +223,9 @@ def test_a_required_replay_is_by_a_member_that_is_no_sponsor(scene, online):
     (segment,) = (statement for statement in scene.statements if "training-segment" in statement["predicateType"])
     log, friend = scene.log, FakePublisher(f"friend@{OTHER_LAB}", scene.log.genesis_hash)
     indices = [*scene.proved, *scene.release(), *log.add(OTHER_LAB, friend.key_set(), friend.admission())]
-    indices += log.add(LAB, make_replay(segment)) + log.relay(friend, make_replay(segment), make_replay(segment, "diverged"))
+    indices += log.add(LAB, make_replay(segment)) + log.relay(
+        friend, make_replay(segment), make_replay(segment, "diverged")
+    )
     scene.write(indices)
     assert scene.refusal(online=online, require="replay") == ["no-replay"]
     indices += log.add(OTHER_LAB, make_replay(segment))

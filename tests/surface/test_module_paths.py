@@ -20,6 +20,10 @@ from support.waiting import PATIENCE
 # Internal names that were deleted or moved since 0.6.0. No release has promised them.
 REMOVED = {
     "glasslog.claims.attestation_index": {"extend_view"},
+    "glasslog.claims.examiner_checks": {"list_linking_findings"},
+    "glasslog.claims.headline_points": {"name_bases"},
+    "glasslog.claims.replay_coverage": {"count_reproduced"},
+    "glasslog.claims.result_weighing": {"WeighedFinding"},
     "glasslog.claims.declared_bases": {"is_declared_relation", "list_bases", "list_common_bases"},
     "glasslog.consensus.block_download": {
         "FORGIVEN_MS",

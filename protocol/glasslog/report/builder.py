@@ -151,7 +151,9 @@ def _show_family(claims: Claims, assessment: Assessment, date: DateOf) -> ShownL
     lineage = truncate_lineage(assessment.lineage, date, counted)
     if assessment.headline is not None and assessment.lineage.publisher is None:
         model, *sources = lineage.parts
-        lineage = replace(lineage, parts=(replace(model, name=find_model(claims, None, assessment.root).name), *sources))
+        lineage = replace(
+            lineage, parts=(replace(model, name=find_model(claims, None, assessment.root).name), *sources)
+        )
     return replace(lineage, derived=tuple(derived), derived_count=len({child.node.digest for child in found}))
 
 

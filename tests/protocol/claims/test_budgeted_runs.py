@@ -107,7 +107,9 @@ def test_an_unshuffled_order_passes_only_with_a_replay() -> None:
         (RIVAL, [], Outcome.UNABLE),
     ],
 )
-def test_neither_a_sponsor_nor_an_untrusted_author_examines_the_order(examiner: str, trust: list[str], outcome: Outcome) -> None:
+def test_neither_a_sponsor_nor_an_untrusted_author_examines_the_order(
+    examiner: str, trust: list[str], outcome: Outcome
+) -> None:
     story = make_budgeted(RelayedStory()).hand_over(ACME).drop("agreement", "usage")
     story.drop(*[name for name, step in story.steps.items() if step.author != ACME])
     story.add("replay", Step(examiner, told.replay, members={"batches": True, "data_roots": (CORPUS,)}))

@@ -209,9 +209,7 @@ def test_licence_rests_on_the_entry_that_names_it() -> None:
 
 def test_result_or_check_that_its_author_took_back_is_told_as_that() -> None:
     story = (
-        Story()
-        .add("gone", Step(LAB, withdrawal_of("evaluation")))
-        .add("void", Step(EXAMINER, withdrawal_of("replay")))
+        Story().add("gone", Step(LAB, withdrawal_of("evaluation"))).add("void", Step(EXAMINER, withdrawal_of("replay")))
     )
     answers = ask(story.add("not-gone", Step(LAB, withdrawal_of("finding"))))
     assert answers[GOOD].indices[1] == story.indices["secret-result"]

@@ -84,7 +84,7 @@ def test_a_publisher_that_attests_first_does_not_displace_or_contest_a_member() 
     assert all(r.outcome is Outcome.PASS for r in found.judgement.results if r.rule.name == "same-tensors-elsewhere")
     for name in (RIVAL, story.publisher(RIVAL).id.hex()):
         assert assess(whole.claims, whole.report, root("tuned"), publisher=name).lineage.publisher == RIVAL
-    assert assess(whole.claims.with_examiners([RIVAL]), whole.report, root("tuned")).result.value == "contested"
+    assert assess(whole.claims.with_examiners([RIVAL, LAB]), whole.report, root("tuned")).result.value == "contested"
     with pytest.raises(ProtocolError, match=f"ASSESS-03.*{LAB}, {RIVAL}"):
         assess(whole.claims, whole.report, root("tuned"), publisher=ACME)
 

@@ -355,7 +355,8 @@ def with_replay(story: Story) -> Story:
 
 def with_finding(story: Story) -> Story:
     story.steps = {"foreign": Step(OTHER_LAB, told.model("foreign")), **story.steps}
-    return story.add("finding", Step(told.EXAMINER, told.evidence("tuned", "foreign")))
+    excluded = {"evidence": (names(TENSORS, "base"),)}  # otherwise the base from the Hub might explain the link
+    return story.add("finding", Step(told.EXAMINER, told.evidence("tuned", "foreign"), members=excluded))
 
 
 def retry_result(story: Story) -> Story:

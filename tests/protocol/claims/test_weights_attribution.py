@@ -26,7 +26,7 @@ def assess_story(story: Story, name: str, publisher: str | None = None) -> Asses
 
 
 def test_conflicting_licences_are_contested_until_a_publisher_is_chosen() -> None:
-    judgement = Story().copy("taken", "tuned", license="MIT").by("taken", OTHER_LAB).tell()
+    judgement = Story().drop("finding").copy("taken", "tuned", license="MIT").by("taken", OTHER_LAB).tell()
     claims, report = judgement.claims.with_examiners([OTHER_LAB]), judgement.report
     assert assess(judgement.claims, report, root("tuned")).status == 0, "a later claim counts only if it is trusted"
     first, chosen = (assess(claims, report, root("tuned"), publisher=name).to_value() for name in (None, LAB))

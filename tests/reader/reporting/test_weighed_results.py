@@ -80,7 +80,13 @@ def test_a_model_that_nobody_claims_gets_its_evidence_and_no_author(algorithm: s
     run_cli("log", "report", *log, *options, "-o", tmp_path / "report.html")
     for text in (" ".join(read_summary(document)), assessed.stdout, (tmp_path / "report.html").read_text()):
         assert "correlates with the watermark" in text
-        for wrong in (f"“outsider” by {EXAMINER}", f"Attested by {EXAMINER}", "itself attested", "by None", ":  neither"):
+        for wrong in (
+            f"“outsider” by {EXAMINER}",
+            f"Attested by {EXAMINER}",
+            "itself attested",
+            "by None",
+            ":  neither",
+        ):
             assert wrong not in text
     traced = run_cli("model", "lineage", digest, *log).stdout
     assert ("a test links “outsider” with “tuned”" in traced, f"attested by {EXAMINER}" in traced) == (True, False)
