@@ -42,9 +42,9 @@ class ResultCache:
 
     def __init__(self) -> None:
         self.reads = 0
-        self.queries = set[StoreQuery]()
-        self.overflows = set[Overflow]()
-        self.sources = set[tuple[str, str]]()
+        self.queries: set[StoreQuery] = set()
+        self.overflows: set[Overflow] = set()
+        self.sources: set[tuple[str, str]] = set()
         self._recent = OrderedDict[Hashable, _Cached]()
         self._lasting = dict[Hashable, _Cached]()
         self._computed = Counter[int]()
@@ -65,7 +65,7 @@ class ResultCache:
             self.sources |= cached.sources
             return cast("_T", cached.value)
         earlier_reads, outer = self.reads, (self.queries, self.overflows, self.sources)
-        self.queries, self.overflows, self.sources = set[StoreQuery](), set[Overflow](), set[tuple[str, str]]()
+        self.queries, self.overflows, self.sources = set(), set(), set()
         try:
             value = compute(*arguments)
         finally:
