@@ -168,7 +168,7 @@ def _assemble_with_proved_base(
         warning = Reason("base-not-cited", fact, f"check with {proved.author} that you may build on the base")
         return _add_warnings(assembled, request, warning)
     if assembled.warnings:  # a conflict that exists without the citation still stops the publication
-        _assemble(replace(empty, on_note=lambda _: None), request, provenance, inputs)
+        _assemble(replace(empty, on_note=list[str]().append), request, provenance, inputs)
     if empty.earlier is None:
         held.insert(0, f"{describe_citation(provenance, proved)} The proof file beside its weights names that release.")
     for line in held:
