@@ -29,7 +29,9 @@ def test_a_diverged_replay_still_counts(prepare, tmp_path):
     replay = log.log_run(ACCUSED, "beta", ROOT, None)
     log.log_model(ACCUSED, "beta", ROOT, *bases)
     log.attest(log.validators[0], replace(replay, outcome="diverged"))
-    assessed = run_cli("model", "assess", ROOT.hex(), *log.write(tmp_path), "--json").json
+    outcome = run_cli("model", "assess", ROOT.hex(), *log.write(tmp_path), "--json")
+    assert outcome.returncode == 1, outcome.stderr
+    assessed = outcome.json
     codes = [each["code"] for status in assessed["release_status"] for each in status["objections"]]
     assert (assessed["headline"]["kind"], assessed["result"], codes) == (
         "diverged",

@@ -227,7 +227,7 @@ def _answer_data(lineage: Lineage) -> Answer:
 def _describe_source(lineage: Lineage, edge: Derivation, model: bytes) -> Iterator[str]:
     """Describe a lineage edge in its author's words, noting a Hub reference, an ambiguity or a match by digest."""
     source, found = lineage.nodes[edge.source], edge.attestation
-    if source.kind is PartKind.RUN:
+    if source.kind is PartKind.RUN or edge.key == "trained-by":  # an author can give a run and a model one digest
         return
     if model != edge.target and any((other.source, other.target) == (edge.source, model) for other in lineage.edges):
         return  # the model's own attestation names the base that its run started from

@@ -11,7 +11,6 @@ from bisect import bisect_left, bisect_right
 from collections import OrderedDict, defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import fields
-from datetime import date
 from itertools import islice
 from math import inf
 from operator import attrgetter
@@ -205,7 +204,7 @@ def _describe_field(whole: Claims, value: object) -> object:
 
 def _rank(whole: Claims, claim: Claim[Predicate]) -> _Ranks:
     period = claim.predicate.collected if isinstance(claim.predicate, Dataset) else None
-    collected = 0 if period is None or period.end is None else date.fromisoformat(period.end).toordinal()
+    collected = 0 if period is None or period.end is None else int(period.end.replace("-", ""))
     withdrawals = _list_withdrawing(whole, claim, inf)
     withdrawn = withdrawals[0].index if withdrawals else inf
     for_cause = next((each.index for each in withdrawals if each.predicate.reason not in NOT_FOR_CAUSE), inf)
