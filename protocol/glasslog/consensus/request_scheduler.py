@@ -252,7 +252,9 @@ class RequestScheduler:
         if not self._needs:
             return []
         for need in [need for need in self._needs.values() if not need.is_declared]:
-            self._settle(need, max([attempt.asked_at for attempt in need.attempts.values()], default=0))
+            # Blocks also arrive unrequested or for another request, so only ``answered`` shows who was overtaken.
+            attempts = () if need.piece else need.attempts.values()
+            self._settle(need, max([attempt.asked_at for attempt in attempts], default=0))
             del self._needs[need.key]
         while expired := [(peer, key) for peer, key, at in self._list_expiries() if at <= self._now]:
             peer, key = expired[0]

@@ -102,7 +102,7 @@ def record_blocks(network, receiver):
     return senders
 
 
-@pytest.mark.parametrize(("slow", "copies_max"), [("v3", 5), ("observer", 2)], ids=["validator", "observer"])
+@pytest.mark.parametrize(("slow", "copies_max"), [("v3", 3), ("observer", 2)], ids=["validator", "observer"])
 def test_node_with_slow_links_downloads_few_duplicates(slow, copies_max):
     """Nobody is faulty. Six blocks of 1 MB reach one node over links of 1 Mbit/s.
 
