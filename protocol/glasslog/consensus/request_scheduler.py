@@ -202,7 +202,8 @@ class RequestScheduler:
     def answered(self, peer: str, key: Key) -> None:
         """Record that the bytes just received end a response. What is still missing is requested at once.
 
-        A peer that delivered only a small part of a known size goes last, so that it cannot keep the request.
+        A peer that delivered only a small part of a known size goes last, so that it cannot keep the request. So does
+        a peer that left out proven blocks.
         """
         need = self._needs[key]
         attempt, record = need.attempts[peer], self._record(peer, key[0])
@@ -214,7 +215,10 @@ class RequestScheduler:
         if not need.piece and SLACK * attempt.received < need.size:
             record.add_failure(self._now)
         self._settle(need, attempt.asked_at)
-        need.failures.clear()
+        if need.piece and need.for_others is not None:
+            need.failures[peer] = need.failures.get(peer, 0) + 1  # it counts only if blocks are still missing
+        else:
+            need.failures.clear()
 
     def fail(self, peer: str, now: int) -> None:
         """Stop waiting for a peer that has disconnected or sent an invalid response, and ask it nothing for a while."""

@@ -7,6 +7,7 @@ import pytest
 from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.messages import (
     BlockBody,
+    BlockRequest,
     CheckpointMessage,
     Cosignature,
     Have,
@@ -40,6 +41,22 @@ def test_labs_that_trickle_blocks_do_not_delay_catching_up():
         network.send_filters[lab] = trickle
     network.start("late")
     assert network.run(20_000, lambda: network.height("late") >= height)
+
+
+def test_validator_that_serves_only_last_blocks_does_not_delay_catching_up():
+    """Each of its responses comes just before the next peer would be asked."""
+    network = SimulatedNetwork(observers=("late",), faulty=("v0",), down=("late",), delay=10)
+    submissions = [network.submit() for _ in range(60)]
+    assert network.await_publication(submissions[-1], 5_000)
+
+    def serve_last_block(peer, message):
+        if isinstance(message, BlockRequest):
+            network.later(600, lambda: network.send("v0", peer, network.serve("v0", message)[-1]))
+        return not isinstance(message, BlockRequest)
+
+    network.receive_filters["v0"] = serve_last_block
+    network.start("late")
+    assert network.run(3_000, lambda: network.height("late") == network.height("v1"))
 
 
 def test_lab_that_serves_single_heights_does_not_delay_catching_up():
