@@ -75,9 +75,9 @@ class BlockExchange:
         header = r.read_header(body.header)
         ref = ref_of(header, body.header)
         is_accused = self._accuse_fork(ref, body.header)
-        if not self._is_in_window(ref) or ref in r.block_pool or ref in r.validation:
-            return is_accused
         asked = self._find_requests(peer, ref)
+        if not self._is_in_window(ref) or ref in r.block_pool or ref in r.validation:
+            return self._end_responses(peer, ref, asked) or is_accused
         if r.needs_name(ref) and not self._is_named(ref):
             if asked:
                 self._remember_link(peer, ref, header.prev)
@@ -170,12 +170,20 @@ class BlockExchange:
             return
         self._sync.download.measure(block)
         r.requests.received(peer, asked[0][0], block.body_bytes, r.now.mono)
-        for key, request in asked:
-            if request.last_hash == block.hash:
-                r.requests.answered(peer, key)
+        self._end_responses(peer, block.ref, asked)
         is_proposed = any(isinstance(key[1], Ref) for key, _ in asked)
         if is_proposed and not self._sync.download.is_active:
             r.block_pool.penalise(author, r.now.mono)  # a view had to wait for this block
+
+    def _end_responses(self, peer: str, ref: Ref, asked: list[tuple[Key, BlockRequest]]) -> bool:
+        """End the requests whose last block this is, and return whether there were any.
+
+        The block was missing when it was requested, so this is progress even if another peer's copy came first.
+        """
+        keys = [key for key, request in asked if (request.last_seq, request.last_hash) == (ref.seq, ref.hash)]
+        for key in keys:
+            self._r.requests.answered(peer, key)
+        return bool(keys)
 
     def _store(self, block: Block) -> None:
         r, ref, body = self._r, block.ref, BlockBody(block.leaf, block.entries)

@@ -200,15 +200,16 @@ class RequestScheduler:
                 queued.active_at = now
 
     def answered(self, peer: str, key: Key) -> None:
-        """Record that the bytes just received end a response. What is still missing is requested at once.
+        """Record that a response has ended. What is still missing is requested at once.
 
         A peer that delivered only a small part of a known size goes last, so that it cannot keep the request. So does
         a peer that left out proven blocks.
         """
         need = self._needs[key]
         attempt, record = need.attempts[peer], self._record(peer, key[0])
-        record.ms_per_byte = (self._now - attempt.asked_at + 1) / max(attempt.received, 1)
-        record.answered_at = self._now
+        if attempt.received:
+            record.ms_per_byte = (self._now - attempt.asked_at + 1) / attempt.received
+            record.answered_at = self._now
         for other in self._links[peer].in_flight.values() if need.is_bulk else ():
             if other.attempts[peer].asked_at >= attempt.asked_at:
                 other.attempts[peer].queued_behind += min(attempt.received, need.size)

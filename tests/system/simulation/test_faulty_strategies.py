@@ -149,6 +149,25 @@ def test_invented_have_does_not_cause_duplicate_downloads():
     assert len(copies) <= 15 + 3
 
 
+def test_validator_that_overtakes_responses_does_not_delay_a_lab():
+    """The lab reaches only v1. Its blocks come first from v3, whose invented Have keeps the request for them open."""
+    network = SimulatedNetwork(faulty=("v3",))
+    network.disconnect("lab", "v0")
+    network.disconnect("lab", "v2")
+    network.send_filters["v3"] = lambda peer, message: not isinstance(message, Have | BlockBody)
+    network.every(500, lambda: network.send("v3", ["v0", "v2"], Have((Ref("lab", 60, bytes(32)),))))
+
+    def overtake(peer, message):
+        if isinstance(message, BlockRequest):
+            for body in network.serve("v3", message):
+                network.send("v3", peer, body)
+        return True
+
+    network.receive_filters["v1"] = overtake
+    network.run(3_000)
+    assert network.publish(6, within=4_000, entries=entries_of_50_kb(2))
+
+
 @pytest.mark.parametrize("count", [49, 50])
 def test_peer_can_verify_the_checkpoint_of_a_large_network(count):
     """Otherwise it cannot fetch checkpoints, and reports the honest member that serves a transition proof."""
