@@ -256,6 +256,8 @@ class CosignaturePool:
         if len(lines) <= room:
             return lines
         order = sorted(lines, key=lambda voter: (voter != self.index, voter not in self._noted, voter))
+        log_signer = next((voter for voter in order if lines[voter].log), None)
+        order.sort(key=lambda voter: voter != log_signer)  # a checkpoint needs one log signature
         return {voter: lines[voter] for voter in order[:room]}
 
     def _is_better(self, size: int, lines: dict[int, Cosignature]) -> bool:

@@ -1,10 +1,11 @@
 """Members that stay faulty, and slow links, do not keep an honest node behind (T1, T3, A23). Times are simulated."""
 
 from collections import Counter
+from dataclasses import replace
 
 import pytest
 
-from glasslog.consensus.cosigning import Cosigners
+from glasslog.consensus.cosigning import CosignaturePool, Cosigners
 from glasslog.consensus.messages import (
     BlockBody,
     BlockRequest,
@@ -15,6 +16,7 @@ from glasslog.consensus.messages import (
 )
 from glasslog.crypto.checkpoint import Checkpoint
 from glasslog.ledger.block import Ref
+from glasslog.ledger.membership import Membership
 from support.audit_ledger import NETWORK, ORIGIN, make_keys, make_validator
 from system.simulation.persistent.network import SimulatedNetwork
 from system.simulation.suite import make_statement_entry
@@ -181,3 +183,22 @@ def test_peer_can_verify_the_checkpoint_of_a_large_network(count):
     note = scheme.make_note(checkpoint.size, checkpoint.root, lines)
     assert sum(map(scheme.verify, scheme.read_note(note))) >= quorum
     assert scheme.make_note(checkpoint.size, checkpoint.root, scheme.read_note(note)) == note
+
+
+def test_copy_without_log_signatures_does_not_block_a_large_checkpoint():
+    """The honest copy's only log signature is by the last validator, for which the other copy leaves no room."""
+    members = Membership(1, bytes(32), tuple(sorted(map(make_validator, range(50)), key=lambda member: member.name)))
+    checkpoint, time = Checkpoint(ORIGIN, 100, bytes(32)), 1_900_000_000
+    lines = [
+        Cosignature(checkpoint.size, checkpoint.root, time, *make_keys(member.name).cosign.sign(checkpoint, time), n)
+        for n, member in enumerate(members.validators[: members.quorum + 1])
+    ]
+    sender = Cosigners(ORIGIN, NETWORK, members.validators, own=members.quorum)
+    pool = CosignaturePool(members, None, sender.of_epoch(members), None, None)
+    pool.executed(checkpoint.size, checkpoint.root)
+    for copy in [replace(lines[0], log=b"")], lines[1:]:
+        for line in sender.read_note(sender.make_note(checkpoint.size, checkpoint.root, copy)):
+            pool.add(line)
+    published = pool.publish(0, 0)
+    assert published is not None
+    assert any(line.log for line in sender.read_note(published.note))
