@@ -161,7 +161,8 @@ class ChangeFile:
         """Return this file merged with another.
 
         Raises:
-            AdmissionError: CHANGE-05 if the other file has another network, epoch, membership or decision.
+            AdmissionError: CHANGE-05 if the other file has another network, epoch, membership or decision;
+                CHANGE-01 if the result would have too many closing statements to be read again.
         """
         if (other.genesis, other.present) != (self.genesis, self.present):
             fact = f"the other file reconfigures epoch {other.present.epoch} of {other.founded.network}"
@@ -173,6 +174,8 @@ class ChangeFile:
             raise AdmissionError("CHANGE-05", "the other file approves a reconfiguration with another fingerprint")
         added = other.closings if any(map(joined.needs, other.closings)) else ()
         closings = {closing.encode(): closing for closing in (*joined.closings, *added)}
+        if len(closings) > _CLOSINGS_MAX:
+            raise AdmissionError("CHANGE-01", f"the files together have more than {_CLOSINGS_MAX} closing statements")
         if len(closings) > len(joined.closings):  # another statement can lead to another tip
             joined = replace(joined.undecided(), expires=None)
         if joined.change is None and other.change is not None:

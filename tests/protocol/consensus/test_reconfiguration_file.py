@@ -107,6 +107,15 @@ def test_approvals_are_gathered_from_files() -> None:
     assert joined.change == DECIDED.change
 
 
+def test_join_refuses_more_closing_statements_than_a_reader_accepts():
+    """One validator can sign any number of statements that lead to the same decision."""
+    extra = tuple(close("v3", replace(TIP, view=6, size=size)) for size in range(125))
+    full = DECIDED.join(replace(DECIDED, closings=extra[:-1]))
+    assert ChangeFile.decode(full.encode()).decided() == DECIDED.change
+    with pytest.raises(ProtocolError, match="CHANGE-01"):
+        full.join(replace(DECIDED, closings=extra[-1:]))
+
+
 def close_by(*names):
     return EMPTY.join(replace(EMPTY, closings=tuple(map(close, names)))).decide((TIP,))
 
