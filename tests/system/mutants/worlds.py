@@ -12,9 +12,6 @@ from glasslog.consensus.replica import Replica
 from system.mutants.liars import Liar
 from system.simulation.changes import make_cluster
 from system.simulation.invariants import Violation
-from system.simulation.persistent import command as persistent
-from system.simulation.persistent.plan import Plan, draw_plan
-from system.simulation.persistent.run import Run
 from system.simulation.swarm import DRAWS, SCENARIOS, Swarm, draw_online
 
 
@@ -56,23 +53,6 @@ class World:
         except Exception as error:  # noqa: BLE001 - whatever a broken core falls over is a finding
             return f"CRASH {type(error).__name__} {error}"
         return None
-
-
-@dataclass(frozen=True)
-class PersistentWorld(World):
-    """The seeds in which faults last until the end. ``selects`` skips the plans that cannot reveal a mutant.
-
-    Findings begin with PUBLICATION, CATCH-UP, RECONFIGURATION, MEMORY, DISK, TRAFFIC, FORK, HALT, ACCUSATION or CRASH.
-    """
-
-    about: str = persistent.ABOUT
-    selects: Callable[[Plan], bool] | None = None
-    first_seed: int = 0
-
-    def run(self, seed: int) -> str | None:
-        """Run the selected plan with this number, and return what was violated."""
-        plans = (draw_plan(self.validators, number) for number in count(self.first_seed))
-        return Run(next(islice(filter(self.selects, plans), seed, None))).find_violation()
 
 
 def _storms(swarm: Swarm) -> Swarm:
@@ -126,7 +106,6 @@ def _silent(swarm: Swarm) -> Swarm:
 
 
 ORDINARY = World()
-PERSISTENT = PersistentWorld("persistent faults")
 FIVE = World("n = 5", 5)
 LOST = World("state lost", about="lost")
 CLOCKS = World("wrong clocks", about="clocks")

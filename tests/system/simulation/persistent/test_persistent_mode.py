@@ -17,7 +17,6 @@ from glasslog.consensus.replica import Replica
 from glasslog.ledger.block import Ref
 from glasslog_node.config import Pacing, Timers
 from glasslog_node.startup import timing_of
-from system.mutants.worlds import PersistentWorld
 from system.simulation.__main__ import main
 from system.simulation.campaign import run_chunk
 from system.simulation.persistent.generator import BUILDERS, RESPONSES
@@ -109,9 +108,8 @@ def test_replay_prints_the_same_account_each_time(
     assert "lab -> v1: Status(epoch=1" in first
 
 
-def test_campaign_and_mutants_run_the_mode() -> None:
+def test_campaign_runs_the_mode() -> None:
     assert run_chunk((4, "persistent"), (1, 2)).tally.seeds == 1
-    assert PersistentWorld("without catching up", selects=lambda plan: plan.absent is None, first_seed=1).run(0) is None
 
 
 # --- the oracles ------------------------------------------------------------------------------------
