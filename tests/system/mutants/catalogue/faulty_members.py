@@ -201,4 +201,28 @@ MUTANTS = (
         SLOW + "validators_that_suspect_different_honest_leaders_do_not_leave_the_log_to_a_censor",
         Edit("consensus/view_timer.py", "if len(successful) <= r.membership.faults:", "if False:"),
     ),
+    _mutant(
+        "blames the peers that were asked first for a block that arrived otherwise",
+        "A23",
+        STRATEGIES + "node_with_slow_links_downloads_few_duplicates[validator]",
+        Edit("consensus/request_scheduler.py", "attempts = () if need.piece else need", "attempts = need"),
+    ),
+    _mutant(
+        "lets a peer that leaves out proven blocks keep the request",
+        "A23",
+        STRATEGIES + "validator_that_serves_only_last_blocks_does_not_delay_catching_up",
+        Edit("consensus/request_scheduler.py", "if need.piece and need.for_others is not None:", "if False:"),
+    ),
+    _mutant(
+        "keeps waiting for a peer whose response was overtaken",
+        "A23",
+        STRATEGIES + "validator_that_overtakes_responses_does_not_delay_a_lab",
+        Edit("consensus/block_exchange.py", "self._end_responses(peer, ref, asked) or is_accused", "is_accused"),
+    ),
+    _mutant(
+        "drops the only log signature of a large checkpoint",
+        "A23",
+        STRATEGIES + "copy_without_log_signatures_does_not_block_a_large_checkpoint",
+        Edit("consensus/cosigning.py", "voter != log_signer", "False"),
+    ),
 )

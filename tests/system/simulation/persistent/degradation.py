@@ -24,6 +24,16 @@ def only_statuses(network):
     network.send_filters[FAULTY] = lambda peer, message: isinstance(message, Status)
 
 
+def reconnecting(network):
+    def reconnect():
+        for peer in network.peers(FAULTY):
+            network.disconnect(FAULTY, peer)
+            network.connect(FAULTY, peer)
+
+    only_statuses(network)
+    network.every(900, reconnect)
+
+
 def late_proposals(delay, every=1):
     def apply(network):
         def passes(peer, message):
@@ -57,6 +67,7 @@ FAULTS = {
     "a validator has 400 ms links": slow_links(400),
     "a validator has 1,000 ms links": slow_links(1_000),
     "a validator sends only statuses": only_statuses,
+    "a validator sends only statuses, and reconnects every 0.9 s": reconnecting,
     "a validator proposes 1.6 s late": late_proposals(1_600),
     "a validator proposes 1.6 s late in every second turn": late_proposals(1_600, every=2),
     "a validator proposes 0.2 s late": late_proposals(200),
