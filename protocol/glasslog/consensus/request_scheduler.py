@@ -200,21 +200,26 @@ class RequestScheduler:
                 queued.active_at = now
 
     def answered(self, peer: str, key: Key) -> None:
-        """Record that the bytes just received end a response. What is still missing is requested at once.
+        """Record that a response has ended. What is still missing is requested at once.
 
-        A peer that delivered only a small part of a known size goes last, so that it cannot keep the request.
+        A peer that delivered only a small part of a known size goes last, so that it cannot keep the request. So does
+        a peer that left out proven blocks.
         """
         need = self._needs[key]
         attempt, record = need.attempts[peer], self._record(peer, key[0])
-        record.ms_per_byte = (self._now - attempt.asked_at + 1) / max(attempt.received, 1)
-        record.answered_at = self._now
+        if attempt.received:
+            record.ms_per_byte = (self._now - attempt.asked_at + 1) / attempt.received
+            record.answered_at = self._now
         for other in self._links[peer].in_flight.values() if need.is_bulk else ():
             if other.attempts[peer].asked_at >= attempt.asked_at:
                 other.attempts[peer].queued_behind += min(attempt.received, need.size)
         if not need.piece and SLACK * attempt.received < need.size:
             record.add_failure(self._now)
         self._settle(need, attempt.asked_at)
-        need.failures.clear()
+        if need.piece and need.for_others is not None:
+            need.failures[peer] = need.failures.get(peer, 0) + 1  # it counts only if blocks are still missing
+        else:
+            need.failures.clear()
 
     def fail(self, peer: str, now: int) -> None:
         """Stop waiting for a peer that has disconnected or sent an invalid response, and ask it nothing for a while."""
@@ -252,7 +257,9 @@ class RequestScheduler:
         if not self._needs:
             return []
         for need in [need for need in self._needs.values() if not need.is_declared]:
-            self._settle(need, max([attempt.asked_at for attempt in need.attempts.values()], default=0))
+            # Blocks also arrive unrequested or for another request, so only ``answered`` shows who was overtaken.
+            attempts = () if need.piece else need.attempts.values()
+            self._settle(need, max([attempt.asked_at for attempt in attempts], default=0))
             del self._needs[need.key]
         while expired := [(peer, key) for peer, key, at in self._list_expiries() if at <= self._now]:
             peer, key = expired[0]

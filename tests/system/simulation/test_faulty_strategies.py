@@ -1,12 +1,14 @@
 """Members that stay faulty, and slow links, do not keep an honest node behind (T1, T3, A23). Times are simulated."""
 
 from collections import Counter
+from dataclasses import replace
 
 import pytest
 
-from glasslog.consensus.cosigning import Cosigners
+from glasslog.consensus.cosigning import CosignaturePool, Cosigners
 from glasslog.consensus.messages import (
     BlockBody,
+    BlockRequest,
     CheckpointMessage,
     Cosignature,
     Have,
@@ -14,6 +16,7 @@ from glasslog.consensus.messages import (
 )
 from glasslog.crypto.checkpoint import Checkpoint
 from glasslog.ledger.block import Ref
+from glasslog.ledger.membership import Membership
 from support.audit_ledger import NETWORK, ORIGIN, make_keys, make_validator
 from system.simulation.persistent.network import SimulatedNetwork
 from system.simulation.suite import make_statement_entry
@@ -40,6 +43,22 @@ def test_labs_that_trickle_blocks_do_not_delay_catching_up():
         network.send_filters[lab] = trickle
     network.start("late")
     assert network.run(20_000, lambda: network.height("late") >= height)
+
+
+def test_validator_that_serves_only_last_blocks_does_not_delay_catching_up():
+    """Each of its responses comes just before the next peer would be asked."""
+    network = SimulatedNetwork(observers=("late",), faulty=("v0",), down=("late",), delay=10)
+    submissions = [network.submit() for _ in range(60)]
+    assert network.await_publication(submissions[-1], 5_000)
+
+    def serve_last_block(peer, message):
+        if isinstance(message, BlockRequest):
+            network.later(600, lambda: network.send("v0", peer, network.serve("v0", message)[-1]))
+        return not isinstance(message, BlockRequest)
+
+    network.receive_filters["v0"] = serve_last_block
+    network.start("late")
+    assert network.run(3_000, lambda: network.height("late") == network.height("v1"))
 
 
 def test_lab_that_serves_single_heights_does_not_delay_catching_up():
@@ -102,7 +121,7 @@ def record_blocks(network, receiver):
     return senders
 
 
-@pytest.mark.parametrize(("slow", "copies_max"), [("v3", 5), ("observer", 2)], ids=["validator", "observer"])
+@pytest.mark.parametrize(("slow", "copies_max"), [("v3", 3), ("observer", 2)], ids=["validator", "observer"])
 def test_node_with_slow_links_downloads_few_duplicates(slow, copies_max):
     """Nobody is faulty. Six blocks of 1 MB reach one node over links of 1 Mbit/s.
 
@@ -132,6 +151,25 @@ def test_invented_have_does_not_cause_duplicate_downloads():
     assert len(copies) <= 15 + 3
 
 
+def test_validator_that_overtakes_responses_does_not_delay_a_lab():
+    """The lab reaches only v1. Its blocks come first from v3, whose invented Have keeps the request for them open."""
+    network = SimulatedNetwork(faulty=("v3",))
+    network.disconnect("lab", "v0")
+    network.disconnect("lab", "v2")
+    network.send_filters["v3"] = lambda peer, message: not isinstance(message, Have | BlockBody)
+    network.every(500, lambda: network.send("v3", ["v0", "v2"], Have((Ref("lab", 60, bytes(32)),))))
+
+    def overtake(peer, message):
+        if isinstance(message, BlockRequest):
+            for body in network.serve("v3", message):
+                network.send("v3", peer, body)
+        return True
+
+    network.receive_filters["v1"] = overtake
+    network.run(3_000)
+    assert network.publish(6, within=4_000, entries=entries_of_50_kb(2))
+
+
 @pytest.mark.parametrize("count", [49, 50])
 def test_peer_can_verify_the_checkpoint_of_a_large_network(count):
     """Otherwise it cannot fetch checkpoints, and reports the honest member that serves a transition proof."""
@@ -145,3 +183,22 @@ def test_peer_can_verify_the_checkpoint_of_a_large_network(count):
     note = scheme.make_note(checkpoint.size, checkpoint.root, lines)
     assert sum(map(scheme.verify, scheme.read_note(note))) >= quorum
     assert scheme.make_note(checkpoint.size, checkpoint.root, scheme.read_note(note)) == note
+
+
+def test_copy_without_log_signatures_does_not_block_a_large_checkpoint():
+    """The honest copy's only log signature is by the last validator, for which the other copy leaves no room."""
+    members = Membership(1, bytes(32), tuple(sorted(map(make_validator, range(50)), key=lambda member: member.name)))
+    checkpoint, time = Checkpoint(ORIGIN, 100, bytes(32)), 1_900_000_000
+    lines = [
+        Cosignature(checkpoint.size, checkpoint.root, time, *make_keys(member.name).cosign.sign(checkpoint, time), n)
+        for n, member in enumerate(members.validators[: members.quorum + 1])
+    ]
+    sender = Cosigners(ORIGIN, NETWORK, members.validators, own=members.quorum)
+    pool = CosignaturePool(members, None, sender.of_epoch(members), None, None)
+    pool.executed(checkpoint.size, checkpoint.root)
+    for copy in [replace(lines[0], log=b"")], lines[1:]:
+        for line in sender.read_note(sender.make_note(checkpoint.size, checkpoint.root, copy)):
+            pool.add(line)
+    published = pool.publish(0, 0)
+    assert published is not None
+    assert any(line.log for line in sender.read_note(published.note))
