@@ -1,10 +1,11 @@
 /** Read the search index files in `index/`: head, lists and shards (specs/protocol/search.md, J1 and J5 to J9). */
 
-import { equal, fromHex, toHex } from "../verifier/bytes.ts";
+import { equal, fromHex, join, startSha256, toHex } from "../verifier/bytes.ts";
 import { Cache } from "../verifier/cache.ts";
 import { Fields } from "../verifier/fields.ts";
 import { HASH_BYTES, isIncluded, leafHash, splitHashes } from "../verifier/merkle.ts";
 import { about, asRefusal, Refusal } from "../verifier/refusal.ts";
+import { TooLongError } from "../verifier/sources.ts";
 import { WIDTH } from "../verifier/tree.ts";
 import type { Source } from "../verifier/types.ts";
 import { keyOf, type QueryTerm, ROLES, type Role } from "./keys.ts";
@@ -14,7 +15,10 @@ const LARGE = 65_536;
 const SIZE_MAX = 4096 * LARGE;
 const HEAD_BYTES_MAX = 2 ** 15;
 const LIST_BYTES_MAX = 2 ** 18;
-const SHARD_BYTES_MAX = 2 ** 24;
+/** A larger shard is streamed (J25). */
+const SHARD_BYTES_MAX = 2 ** 22;
+/** One key has at most a row for each leaf and role of a digest. */
+const ROWS_PER_LEAF_MAX = 3;
 const SHARD_BYTES_KEPT = 2 ** 25;
 const LISTS_KEPT = 256;
 const ROW_BYTES_MIN = 14;
@@ -51,7 +55,7 @@ export function listPath(size: number): string {
 export class IndexFolder {
   readonly #source: Source;
   readonly #lists = new Cache<number, Uint8Array | null>(LISTS_KEPT);
-  readonly #shards = new Cache<string, Uint8Array>(SHARD_BYTES_KEPT, (rows) => rows.length + 1024);
+  readonly #shards = new Cache<string, Uint8Array | null>(SHARD_BYTES_KEPT, (rows) => (rows?.length ?? 0) + 1024);
   readonly #names = new Cache<string, string>(SHARD_BYTES_KEPT, (text) => text.length + 1024);
 
   constructor(source: Source) {
@@ -90,7 +94,11 @@ export class IndexFolder {
     const leaves = range.end - range.start;
     const shard = ((((key[0] ?? 0) << 8) | (key[1] ?? 0)) * (leaves / 64)) >> 16;
     const path = `index/${leaves}/${range.start / leaves}/${shard}`;
-    const data = await this.#shards.get(`${path} ${toHex(range.root)}`, () => this.#readShard(path, shard, range));
+    const name = `${path} ${toHex(range.root)}`;
+    const data =
+      (await this.#shards.get(name, () => this.#readShard(path, shard, range))) ??
+      (await this.#shards.get(`${name} ${toHex(key)}`, () => this.#streamShard(path, shard, range, key))) ??
+      missingFile(path);
     const rows: Row[] = [];
     for (let at = 0; at < data.length; ) {
       const row = data.subarray(at, at + ROW_BYTES_MIN + (data[at + 12] ?? 0));
@@ -130,16 +138,62 @@ export class IndexFolder {
     }));
   }
 
-  async #readShard(path: string, shard: number, range: Range): Promise<Uint8Array> {
-    const data = (await this.#source.read(path, SHARD_BYTES_MAX)) ?? missingFile(path);
-    const shards = (range.end - range.start) / 64;
-    const begins = Math.round(Math.log2(shards)) * HASH_BYTES;
+  /** Return a shard's verified rows; null if it has to be streamed. */
+  async #readShard(path: string, shard: number, range: Range): Promise<Uint8Array | null> {
+    let data: Uint8Array;
+    try {
+      data = (await this.#source.read(path, SHARD_BYTES_MAX)) ?? missingFile(path);
+    } catch (error) {
+      if (error instanceof TooLongError && this.#source.stream) return null;
+      throw error;
+    }
+    const begins = countProofBytes(range);
     if (data.length < begins) throw new Refusal("unreadable", "a shard of the search index is truncated", path);
     const rows = data.subarray(begins);
-    if (!isIncluded(shard, shards, leafHash(rows), splitHashes(data.subarray(0, begins)), range.root)) {
-      throw new Refusal("index", "a shard of the search index does not match the root in its list", path);
-    }
+    verifyShard(path, shard, range, leafHash(rows), data.subarray(0, begins));
     return rows;
+  }
+
+  /** Verify a shard of any size, and return only one key's rows. */
+  async #streamShard(path: string, shard: number, range: Range, key: Uint8Array): Promise<Uint8Array | null> {
+    const prefix = key.subarray(1, 6);
+    const rows = await this.#source.stream?.(path, async (parts) => {
+      const hash = startSha256().update(Uint8Array.of(0)); // the leaf hash of RFC 9162
+      const kept: Uint8Array[] = [];
+      let [proof, rest] = [join([]), join([])];
+      for await (const part of parts) {
+        const missing = countProofBytes(range) - proof.length;
+        proof = join([proof, part.subarray(0, missing)]);
+        hash.update(part.subarray(missing));
+        rest = selectRows(join([rest, part.subarray(missing)]), prefix, kept);
+        if (kept.length > (range.end - range.start) * ROWS_PER_LEAF_MAX) {
+          throw new Refusal("index", "a shard of the search index repeats a row", path);
+        }
+      }
+      verifyShard(path, shard, range, hash.digest(), proof);
+      return join([...kept, rest]); // the caller refuses an incomplete row
+    });
+    return rows ?? null;
+  }
+}
+
+/** Add the complete rows with a prefix to `kept`, and return the bytes after the last complete row. */
+function selectRows(data: Uint8Array, prefix: Uint8Array, kept: Uint8Array[]): Uint8Array {
+  for (let at = 0; ; ) {
+    const end = at + ROW_BYTES_MIN + (data[at + 12] ?? 0);
+    if (end > data.length) return data.subarray(at);
+    if (data[at] === prefix[0] && equal(data.subarray(at, at + prefix.length), prefix)) kept.push(data.slice(at, end));
+    at = end;
+  }
+}
+
+function countProofBytes({ start, end }: Range): number {
+  return Math.round(Math.log2((end - start) / 64)) * HASH_BYTES;
+}
+
+function verifyShard(path: string, shard: number, range: Range, hash: Uint8Array, proof: Uint8Array): void {
+  if (!isIncluded(shard, (range.end - range.start) / 64, hash, splitHashes(proof), range.root)) {
+    throw new Refusal("index", "a shard of the search index does not match the root in its list", path);
   }
 }
 

@@ -73,6 +73,11 @@ export function fromBase64(text: string): Uint8Array | null {
 }
 
 /** Return SHA-256 of the parts, one after another. */
+/** Return the state of a hash whose input arrives in parts. */
+export function startSha256() {
+  return digest.create();
+}
+
 export function sha256(...parts: Uint8Array[]): Uint8Array {
   const state = digest.create();
   for (const part of parts) state.update(part);

@@ -2,7 +2,7 @@
 
 import { join, toHex } from "./bytes.ts";
 import { Refusal } from "./refusal.ts";
-import type { Source } from "./types.ts";
+import type { Condense, Source } from "./types.ts";
 
 const PASSING = [429, 502, 503, 504];
 /** The files that a complete copy may lack. Some servers answer every unknown path with a web page. */
@@ -24,33 +24,34 @@ const LIMITS: WebLimits = { silence: 15_000, patience: 300_000, pause: 500, inFl
 /** A transient failure. */
 class TransientError extends Refusal {}
 
+/** A file exceeds its size limit. */
+export class TooLongError extends Refusal {}
+
 /** Return a source for the copy at an absolute URL. Requests send no cookie and no referrer. */
 export function webSource(url: string, limits: Partial<WebLimits> = {}): Source {
   const within = { ...LIMITS, ...limits };
   const base = url.replace(/\/*$/, "/");
   const waiting: (() => void)[] = [];
   let free = within.inFlight;
-  return {
-    name: url,
-    async read(path, limit, bypassCache = false) {
-      if (free-- <= 0) await new Promise<void>((go) => waiting.push(go));
-      const cache = bypassCache ? "reload" : path.startsWith("tile/") ? "default" : "no-cache";
-      const get = () => request(base, path, limit, cache, within);
-      try {
-        return await get().catch(async (error) => {
-          if (!(error instanceof TransientError)) throw error;
-          await new Promise((go) => setTimeout(go, within.pause));
-          return get();
-        });
-      } finally {
-        free += 1;
-        waiting.shift()?.();
-      }
-    },
+  const read = async (path: string, limit: number | Condense, bypassCache = false) => {
+    if (free-- <= 0) await new Promise<void>((go) => waiting.push(go));
+    const cache = bypassCache ? "reload" : path.startsWith("tile/") ? "default" : "no-cache";
+    const get = () => request(base, path, limit, cache, within);
+    try {
+      return await get().catch(async (error) => {
+        if (!(error instanceof TransientError)) throw error;
+        await new Promise((go) => setTimeout(go, within.pause));
+        return get();
+      });
+    } finally {
+      free += 1;
+      waiting.shift()?.();
+    }
   };
+  return { name: url, read, stream: read };
 }
 
-async function request(base: string, path: string, limit: number, cache: RequestCache, within: WebLimits) {
+async function request(base: string, path: string, limit: number | Condense, cache: RequestCache, within: WebLimits) {
   const control = new AbortController();
   const { signal } = control;
   const deadline = setTimeout(() => control.abort(), within.patience);
@@ -76,6 +77,7 @@ async function request(base: string, path: string, limit: number, cache: Request
       );
     }
     hasBegun = true;
+    if (typeof limit !== "number") return await limit(readParts(answer.body, heard));
     const data = await receive(answer, limit, heard);
     if (isWebPage(answer, data) && !path.endsWith(".html")) {
       if (OPTIONAL.test(path)) return null;
@@ -100,16 +102,24 @@ async function request(base: string, path: string, limit: number, cache: Request
 
 /** Read a response body to its end, or to the first chunk that exceeds the size limit. */
 async function receive(answer: Response, limit: number, heard: () => void): Promise<Uint8Array> {
-  const reader = answer.body?.getReader();
   const parts: Uint8Array[] = [];
-  for (let length = 0; reader !== undefined && length <= limit; ) {
-    heard();
-    const { done, value } = await reader.read();
-    if (done) break;
-    parts.push(value);
-    length += value.length;
+  let length = 0;
+  for await (const part of readParts(answer.body, heard)) {
+    parts.push(part);
+    length += part.length;
+    if (length > limit) break;
   }
   return join(parts);
+}
+
+async function* readParts(body: ReadableStream<Uint8Array> | null, heard?: () => void): AsyncIterable<Uint8Array> {
+  const reader = body?.getReader();
+  while (reader !== undefined) {
+    heard?.();
+    const { done, value } = await reader.read();
+    if (done) return;
+    yield value;
+  }
 }
 
 /**
@@ -130,7 +140,7 @@ function requireUncompressed(path: string, data: Uint8Array): Uint8Array {
 }
 
 function refuseLength(path: string, limit: number): never {
-  throw new Refusal("unreadable", `the file exceeds its limit of ${limit} bytes`, path);
+  throw new TooLongError("unreadable", `the file exceeds its limit of ${limit} bytes`, path);
 }
 
 /** Return a source for a local folder's files, keyed by their paths in the copy, such as `tile/entries/000`. */
@@ -141,10 +151,17 @@ export function filesSource(name: string, files: ReadonlyMap<string, Blob>): Sou
       const file = files.get(path);
       if (file === undefined) return null;
       if (file.size > limit) refuseLength(path, limit);
-      const data = await file.arrayBuffer().catch(() => {
-        throw new Refusal("unreachable", "the file was changed or removed since it was chosen", path);
-      });
+      const data = await file.arrayBuffer().catch((error) => refuseChanged(path, error));
       return requireUncompressed(path, new Uint8Array(data));
     },
+    async stream(path, condense) {
+      const file = files.get(path);
+      return file ? condense(readParts(file.stream())).catch((error) => refuseChanged(path, error)) : null;
+    },
   };
+}
+
+function refuseChanged(path: string, error: unknown): never {
+  if (error instanceof Refusal) throw error;
+  throw new Refusal("unreachable", "the file was changed or removed since it was chosen", path);
 }

@@ -96,7 +96,11 @@ export interface Source {
    * `bypassCache` bypasses all caches, for use after a cached file failed verification.
    */
   read(path: string, limit: number, bypassCache?: boolean): Promise<Uint8Array | null>;
+  /** Like `read`, for a file of any size: return what `condense` keeps of it. A retry calls `condense` again. */
+  stream?(path: string, condense: Condense): Promise<Uint8Array | null>;
 }
+
+export type Condense = (parts: AsyncIterable<Uint8Array>) => Promise<Uint8Array>;
 
 /** Hints for finding the leaves that end a block or a height. The leaves found are always verified. */
 export interface Signposts {

@@ -6,6 +6,7 @@ import type { Finder, Paging, Query } from "../../../node/glasslog_explorer/sear
 import { fromHex } from "../../../node/glasslog_explorer/verifier/bytes.ts";
 import { Log } from "../../../node/glasslog_explorer/verifier/log.ts";
 import { asRefusal } from "../../../node/glasslog_explorer/verifier/refusal.ts";
+import { webSource } from "../../../node/glasslog_explorer/verifier/sources.ts";
 import { folderSource } from "./folder.ts";
 
 /** A digest is in hexadecimal. */
@@ -16,6 +17,8 @@ type Search =
 
 interface Visit {
   folder: string;
+  /** Read from this server instead of the folder. */
+  url?: string;
   policy: string;
   files: Record<string, string | null>;
   searches: Search[];
@@ -34,13 +37,13 @@ async function search(finder: Finder, request: Search): Promise<unknown> {
   return { indexes: entries.map(({ index }) => index), hasMore };
 }
 
-async function visit({ folder, policy, files, searches }: Visit) {
+async function visit({ folder, url, policy, files, searches }: Visit) {
   const source = folderSource(folder);
   const read = async (path: string, limit: number) => {
     const served = files[path];
     return served === undefined ? source.read(path, limit) : served === null ? null : fromHex(served);
   };
-  const finder = await openFinder(await Log.open({ name: folder, read }, { policy }));
+  const finder = await openFinder(await Log.open(url ? webSource(url) : { name: folder, read }, { policy }));
   const [answers, reads] = [[] as unknown[], [] as unknown[]];
   for (const request of searches) {
     const before = source.reads.length;
