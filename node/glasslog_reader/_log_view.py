@@ -83,6 +83,7 @@ class LogView(ExitStack):
         self._parsed_policy = policy if isinstance(policy, Policy) else None
         self._options, self._progress = options, progress
         self._source = source
+        self._answer: tuple[Lookup, Claims] | None = None  # a further ``read_claims`` can rely on more authors
 
     @cached_property
     def trusted(self) -> Policy | None:
@@ -201,11 +202,16 @@ class LogView(ExitStack):
         if at not in (None, report.size):
             fact = f"the index answers only for the log's present size, {report.size}"
             refuse("LOOKUP-01", fact, "leave out --at or --indexed")
-        lookup = self.lookup
-        if about is not None:
-            lookup = lookup.limit_to(trust)
-            rely_on_works(lookup, [*about.digests, *files], about.author)
-        return open_indexed_claims(lookup, files, trust), report
+        if about is None:
+            return open_indexed_claims(self.lookup, files, trust), report
+        lookup, known = self._answer or (self.lookup.limit_to(trust), None)
+        before = lookup.relied_on
+        lookup.rely_on(trust)
+        rely_on_works(lookup, [*about.digests, *files], about.author)
+        if known is None or lookup.relied_on != before:
+            known = open_indexed_claims(lookup, files)
+        self._answer = lookup, known
+        return known, report
 
     def search(self, search: Search | NameSearch, queries: Iterable[Query]) -> Report:
         """Show a search every entry or, if indexed, those that the queries find. Raises as ``read_claims``."""

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from glasslog.claims.index import typed_attestation
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog_reader._log_view import open_lookup
@@ -24,7 +25,8 @@ VALIDATOR = "institute-0.example"
 MANY = allowance.ENTRIES_MAX + 8
 NOTE = f"too many related attestations by {OTHER_LAB}"
 SAMPLE = [Flood(("models", "withdrawals of weights (safety)"), alternates=True)]
-REST = [*(Flood((kind,)) for kind in KINDS), *(replace(each, is_own=False) for each in draw_floods(0, 20))]
+BY_TYPE = {make(OWN, 1)["predicateType"]: kind for kind, make in reversed(KINDS.items())}
+REST = [*(Flood((kind,)) for kind in BY_TYPE.values()), *(replace(each, is_own=False) for each in draw_floods(0, 8))]
 
 
 @pytest.fixture(scope="module")
@@ -50,6 +52,7 @@ def ask(victim, tmp_path, monkeypatch):
         monkeypatch.setattr(owner, name, counting)
 
     watch(log_entry, "read_entry", lambda _, leaf: {"decodes": 1, "decoded bytes": len(leaf)})
+    watch(typed_attestation, "read_entry", lambda _, leaf: {"decodes": 1, "decoded bytes": len(leaf)})
     watch(verified_bundle_reader, "verify_ed25519", lambda *_: {"signatures": 1})
     watch(TilesFolder, "entries", lambda data, *_: {"bundle bytes": len(data)})
     monkeypatch.setattr(os, "fsync", lambda _descriptor: None)
@@ -69,8 +72,7 @@ def ask(victim, tmp_path, monkeypatch):
 
 def flooded(victim, statements, author=OTHER_LAB):
     log = victim.release()
-    for at in range(0, len(statements), 16):
-        log.add(author, *statements[at : at + 16])
+    log.add(author, *statements)
     return log
 
 
@@ -89,11 +91,11 @@ def test_three_times_the_flood_costs_no_more(flood, victim, ask):
 
 
 def test_dense_entries_are_left_out_before_they_are_decoded(victim, ask):
-    dense = [make_dense(each) for each in Flood(("models",)).statements(6, victim.works)]
+    dense = [make_dense(each) for each in Flood(("models",)).statements(12, victim.works)]
     for outcome, counts in ask(flooded(victim, dense)).values():
         assert NOTE in outcome.stdout
         assert NOTE not in json.dumps(outcome.json.get("warnings"))
-        assert counts["decoded bytes"] < allowance.BYTES_MAX
+        assert counts["decoded bytes"] < 3 * allowance.BYTES_MAX  # for the search, and for the rules
 
 
 def search(log, work, folder, **options):

@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import cached_property, partial
+from functools import cache, cached_property, partial
 from hashlib import sha256
 from typing import TypeAlias
 
@@ -15,6 +15,7 @@ from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.encoding.statement import ENVELOPE_TYPE
 from glasslog.errors import ProtocolError
 from glasslog.predicates.network_members import SearchIndex
+from glasslog.predicates.registry import BY_TYPE
 from glasslog.search_index.attested_index_lists import (
     HEAD_PATH,
     IndexAttestation,
@@ -48,7 +49,6 @@ ReadFile: TypeAlias = Callable[[str, int], bytes | None]
 StreamFile: TypeAlias = Callable[[str, Callable[[Iterable[bytes]], bytes]], bytes]
 """A function that passes the parts of the file at a path to another function, and returns its result."""
 
-_ENVELOPE_TAG = make_key(Role.TYPE, ENVELOPE_TYPE.encode())[:TYPE_BYTES]
 _WORDS_MAX = 4
 _SHARDS_AHEAD = 32
 SHARDS_PER_BUNDLE = 16  # an entry bundle is at least as large as this many ordinary shards
@@ -164,7 +164,7 @@ class AttestedIndex:
         Raises:
             OperatingError: LOOKUP-02, a shard does not lead to its range's root, or an attestation is not signed.
         """
-        tags = {make_key(Role.TYPE, uri.encode())[:TYPE_BYTES] for uri in query.types}
+        tags = frozenset(map(_make_tag, query.types))
         candidates = {span: set(span.bundles) if within is None else within & {*span.bundles} for span in self.ranges}
         for index in self._unverified:  # only now, because finding the authors' keys uses the ranges
             self._log.read_signed(index)
@@ -174,7 +174,7 @@ class AttestedIndex:
             asked = [span for span, bundles in candidates.items() if self._is_worth_asking(span, term, bundles)]
             self._load((span, key) for span in asked for key in term.keys)
             for span in asked:
-                if (named := self._list_bundles(span, term, tags)) is not None:
+                if (named := self._list_bundles(span, term, tags, query.type_prefix)) is not None:
                     candidates[span] &= named
                     answered.add(span)
                 elif span not in answered:
@@ -232,16 +232,16 @@ class AttestedIndex:
         rows = verify_condensed(self._files.stream(path, partial(condense_shard, span, keys)), span, number, root)
         self._streamed.setdefault(path, {}).update(dict.fromkeys(keys, rows))
 
-    def _list_bundles(self, span: Range, term: _Term, tags: Collection[bytes]) -> set[int] | None:
+    def _list_bundles(self, span: Range, term: _Term, tags: Collection[bytes], prefix: str = "") -> set[int] | None:
         """Return the entry bundles that the index lists for a search term; None if an index shard is missing."""
-        found = set[int]()
+        found, excluded = set[int](), _list_excluded_tags(prefix)
         for key in term.keys:
             path = _shard_path(span, key)
             shard = self._streamed[path][key] if path in self._streamed else self._shards[path]
             if shard is None:
                 return None
             for row in shard.find(key):
-                if row.role in term.roles and (row.type_tag in tags if tags else row.type_tag != _ENVELOPE_TAG):
+                if row.role in term.roles and (row.type_tag in tags if tags else row.type_tag not in excluded):
                     found |= row.bundles
         return found
 
@@ -335,6 +335,16 @@ class AttestedIndex:
 def _count_needed(validators: Bft) -> int:
     """Return f + 1, the number of validators among whom at least one is honest."""
     return len(validators.members) - validators.quorum + 1
+
+
+def _make_tag(uri: str) -> bytes:
+    return make_key(Role.TYPE, uri.encode())[:TYPE_BYTES]
+
+
+@cache
+def _list_excluded_tags(prefix: str) -> frozenset[bytes]:
+    """Return the tags of envelopes, and of the known types that do not begin with a prefix."""
+    return frozenset(map(_make_tag, [ENVELOPE_TYPE, *(uri for uri in BY_TYPE if not uri.startswith(prefix))]))
 
 
 def _shard_path(span: Range, key: bytes) -> str:

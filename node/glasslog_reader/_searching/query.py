@@ -47,7 +47,7 @@ class Query:
     A condition that is empty or None matches everything. ``author`` is a member's name, or a publisher's name or
     hexadecimal ID, and ``members_only`` leaves out all envelopes. Two fields serve the replay of a publisher's
     history: ``publisher`` is the ID that envelopes must claim, and ``text`` is an ID or a label that leaves must have.
-    With ``type_prefix``, a type must begin with that; the search index cannot narrow a search by it.
+    With ``type_prefix``, a type must begin with that; the search index can only rule out the known types.
     A leaf that has none of the ``fragments`` may be skipped without being decoded.
     """
 

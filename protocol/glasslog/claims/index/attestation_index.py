@@ -42,7 +42,8 @@ _Arguments = TypeVarTuple("_Arguments")
 _SOUGHT_MAX = 10_000  # ids of foreign attestations to search for: any author can cite arbitrarily many
 _BUFFERED = 1_024  # attestations buffered before a write: on-disk stores are faster in batches
 _CLAIMS_CACHED = 4_096
-_CACHED_LEAF_BYTES_MAX = 4_096  # larger leaves are not cached: 60 kB decode to many objects
+_CACHED_LEAF_BYTES_MAX = 4_096  # few larger leaves are cached: 60 kB decode to many objects
+_LARGE_CLAIMS_CACHED = 8
 
 
 def cached(compute: Callable[[Claims, *_Arguments], _T]) -> Callable[[Claims, *_Arguments], _T]:
@@ -78,6 +79,7 @@ class Claims(Listener):
         self._reader = ClaimsReader(up_to)
         self._is_flushed = True
         self._decoded: dict[int, Claim[Predicate]] = {}  # by log index; all views share this cache
+        self._large: list[int] = []  # the large leaves in it, oldest first
         self._part = reader(up_to)
         self._near: tuple[int, Height | None] = (
             0,
@@ -536,8 +538,11 @@ class Claims(Listener):
         if len(self._decoded) >= _CLAIMS_CACHED:
             self._decoded.clear()
             self._retracted_at.clear()
-        if len(leaf) <= _CACHED_LEAF_BYTES_MAX:
-            self._decoded[index] = claim
+        if len(leaf) > _CACHED_LEAF_BYTES_MAX:
+            self._large.append(index)
+            if len(self._large) > _LARGE_CLAIMS_CACHED:
+                self._decoded.pop(self._large.pop(0), None)
+        self._decoded[index] = claim
         return claim
 
 
