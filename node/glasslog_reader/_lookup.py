@@ -171,6 +171,10 @@ class Lookup:
     def _admit(self, query: Query, author: str, index: int, leaf: bytes) -> bool:
         return self._allowances is None or self._allowances.admit(Purpose.of(query), author, index, leaf)
 
+    def _admit_envelope(self, query: Query, index: int, leaf: bytes) -> bool:
+        """Charge all publishers of a sponsor together, because only the sponsor is known before decoding."""
+        return self._admit(query, f"publishers of {read_author(leaf)}", index, leaf)
+
     def expect_searches(self, count: int) -> None:
         """Prepare for searches about so many models: read an author's or a type's entries once, if that costs less."""
         self._expected = count
@@ -359,9 +363,10 @@ class Lookup:
         return (entry for entry, _ in groupby(merge(*found, key=lambda entry: entry.index)))
 
     def search_all_publishers(self, query: Query) -> Iterator[Entry]:
-        """Yield every publisher's attestations that match a query. Errors as ``find``."""
-        outer = query.for_envelopes()
-        envelopes = filter(query.may_match_inside, self._raw.select(outer, self._limit(*self._raw.plan(outer))))
+        """Yield every publisher's attestations that match a query, within any allowances. Errors as ``find``."""
+        outer = replace(query.for_envelopes(), fragments=frozenset(map(str.encode, query.types)))
+        selected = self._raw.select(outer, self._limit(*self._raw.plan(outer)), partial(self._admit_envelope, query))
+        envelopes = filter(query.may_match_inside, selected)
         return filter(query.matches, map(self._publishers.credit, envelopes))
 
     def has_envelopes(self) -> bool:
@@ -492,8 +497,8 @@ class Lookup:
         """Return the earliest matches among all envelopes or those that match ``outer``, and whether they are all."""
         rejected: list[int] = []
 
-        def admit(index: int, leaf: bytes) -> bool:  # only the sponsor is known before an envelope is decoded
-            if not (is_admitted := self._admit(query, f"publishers of {read_author(leaf)}", index, leaf)):
+        def admit(index: int, leaf: bytes) -> bool:
+            if not (is_admitted := self._admit_envelope(query, index, leaf)):
                 rejected.append(index)
             return is_admitted
 

@@ -86,6 +86,8 @@ def test_three_times_the_flood_costs_no_more(flood, victim, ask):
     for name, (outcome, counts) in large.items():
         assert outcome.returncode == small[name][0].returncode != 2
         assert len(counts) == 4
+        if "relayed" in flood.kinds:
+            del counts["bundle bytes"]  # the index does not have the types inside envelopes (search.md, Limits)
         for operation, count in counts.items():
             assert count <= 1.5 * small[name][1][operation], (name, operation)
 

@@ -31,7 +31,7 @@ from glasslog.publishers.statements import ID_BYTES, OUTER_TYPES
 from glasslog.search_index.search_keys import Role
 from glasslog_host.errors import refuse
 from glasslog_reader._lookup import Lookup, query_name
-from glasslog_reader._searching.log_entry import Entry
+from glasslog_reader._searching.log_entry import Entry, is_publisher
 from glasslog_reader._searching.query import DIGEST_ROLES, Query
 from glasslog_reader._weights_search import split_keys
 
@@ -93,6 +93,8 @@ class IndexedClaimStore(MemoryClaimStore):
         self._search_author(query)
         if publisher is None and self.has_publishers:
             self.load(self._lookup.search_all_publishers(query))
+            for each in filter(is_publisher, self._lookup.relied_on):
+                self._search_author(replace(query, author=each))
         return iter(sorted(super().every(type_uri, publisher)))
 
     def named(self, statement: bytes) -> Sequence[int]:

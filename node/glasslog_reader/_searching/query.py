@@ -19,6 +19,7 @@ from glasslog_reader._searching.log_entry import Entry, read_id
 
 DIGEST_ROLES = frozenset((Role.SUBJECT, Role.MENTION, Role.ID))
 SUBJECT_ROLES = frozenset((Role.SUBJECT, Role.ID))
+_ONLY_ID = frozenset([Role.ID])
 _TYPE_START_BYTES = 64
 _AFTER_TYPE_KEY = re.compile(codec.encode("predicateType") + b"(?=(.{0,%d}))" % _TYPE_START_BYTES, re.DOTALL)
 
@@ -127,7 +128,7 @@ class Query:
 
     def _may_have_digest(self, leaf: bytes) -> bool:
         """Filter a leaf cheaply by its raw bytes, so that most non-matching leaves are never decoded."""
-        if not self.digests or (self.roles != {Role.ID} and self._contains_digest(leaf)):
+        if not self.digests or (self.roles != _ONLY_ID and self._contains_digest(leaf)):
             return True
         if Role.ID not in self.roles:
             return False

@@ -84,7 +84,8 @@ class RawSearch:
 
     def select_within(self, allowances: Allowances, query: Query, bundles: Iterable[int]) -> Iterator[Entry]:
         """Yield the members' own matches that their allowances admit, and skip the bundles of exhausted members."""
-        purpose, waiting, skipped, count = Purpose.of(query), sorted(bundles), set[str](), _FIRST_BUNDLES
+        waiting: list[int] = sorted(bundles)
+        purpose, skipped, count = Purpose.of(query), set[str](), _FIRST_BUNDLES
 
         def admit(index: int, leaf: bytes) -> bool:
             author = read_author(leaf)
@@ -104,7 +105,8 @@ class RawSearch:
                 if not (exhausted and allowances.is_excluded(purpose, read_author(leaf), index))
             )
             yield from self._verify(query, leaves, admit)
-            waiting, count = waiting[count:], _BATCH
+            del waiting[:count]
+            count = _BATCH
 
     def _skip_authors(self, query: Query, bundles: set[int], skipped: set[str]) -> set[int]:
         """Return the entry bundles that may have a match by a member who is not skipped."""
