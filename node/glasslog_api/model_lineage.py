@@ -13,8 +13,7 @@ from glasslog.claims import Lineage, list_terms, trace
 from glasslog.claims.assessment.lineage_pins import PinOfPart, list_lineage_pins
 from glasslog.claims.assessment.weighed_examinations import weigh_examinations
 from glasslog.claims.disputes.finding_descriptions import Examination, list_examinations, list_links
-from glasslog.claims.disputes.headline import find_model
-from glasslog.claims.disputes.result_weighing import weigh_for_headline
+from glasslog.claims.disputes.result_weighing import find_model, weigh_for_headline
 from glasslog.claims.lineage.usage_terms import Terms
 from glasslog.claims.verdict.release_status import ReleaseStatus, list_statuses
 from glasslog_api.arguments import OnProgress, StrPath, translate_errors

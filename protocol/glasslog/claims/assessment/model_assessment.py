@@ -12,8 +12,8 @@ from glasslog.claims.assessment.model_cards import Card, Notice, list_cards, lis
 from glasslog.claims.assessment.model_summary import Answer, answer_about
 from glasslog.claims.assessment.weighed_examinations import weigh_examinations
 from glasslog.claims.disputes.finding_descriptions import Examination, list_examinations
-from glasslog.claims.disputes.headline import Headline, find_model, write_headline
-from glasslog.claims.disputes.result_weighing import WeighedResults, weigh_for_headline
+from glasslog.claims.disputes.headline import Headline, write_headline
+from glasslog.claims.disputes.result_weighing import WeighedResults, find_model, weigh_for_headline
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.run_segments import list_outputs, list_segments
 from glasslog.claims.index.typed_attestation import Claim, list_mentions

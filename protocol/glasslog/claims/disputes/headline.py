@@ -21,10 +21,9 @@ from glasslog.claims.disputes.result_sentences import (
     name_work,
     name_works,
 )
-from glasslog.claims.disputes.result_weighing import WeighedResults, weigh_for_headline
+from glasslog.claims.disputes.result_weighing import WeighedResults, find_model, weigh_for_headline
 from glasslog.claims.index.attestation_index import Claims
-from glasslog.claims.index.examiner_checks import WORK_DIGESTS, list_findings
-from glasslog.claims.lineage.declared_bases import LoggedWork, find_work
+from glasslog.claims.lineage.declared_bases import LoggedWork
 from glasslog.claims.lineage.usage_terms import Trait, read_traits
 from glasslog.ledger.timestamps import DateOf
 from glasslog.predicates.field_types import HEAD, TENSORS
@@ -74,21 +73,6 @@ class Headline:
             ],
             "discounted": list(self.discounted),
         }
-
-
-def find_model(claims: Claims, author: str | None, root: bytes) -> LoggedWork:
-    """Return one author's model. Without an author, it has the name that a validator or an examiner gave it."""
-    if author is not None:
-        return find_work(claims, root, author)
-    findings = sorted(list_findings(claims, root), key=lambda each: not claims.is_examiner(each))
-    called = None
-    for first in findings[:1]:
-        is_suspect = any(root in first.digests(algorithm) for algorithm in WORK_DIGESTS)
-        called = (
-            (first.predicate.suspect.name or first.subjects[0].name) if is_suspect else first.predicate.reference.name
-        )
-    # The reader relies on nobody who merely pinned or dated the weights, so such an author's results are not its own.
-    return LoggedWork(root, find_work(claims, root, called=called).name)
 
 
 def decide_headline(claims: Claims, author: str | None, root: bytes, date: DateOf) -> Headline:

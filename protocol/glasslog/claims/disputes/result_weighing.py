@@ -14,11 +14,17 @@ from typing import TYPE_CHECKING, TypeVar, cast
 from glasslog.claims.disputes.examiners import Weight
 from glasslog.claims.disputes.replay_weighing import WeighedReplay
 from glasslog.claims.index.attestation_index import Claims
-from glasslog.claims.index.examiner_checks import AnyFinding, list_findings, list_replays, list_watermark_tests
+from glasslog.claims.index.examiner_checks import (
+    WORK_DIGESTS,
+    AnyFinding,
+    list_findings,
+    list_replays,
+    list_watermark_tests,
+)
 from glasslog.claims.index.logged_releases import list_version, pair_release
 from glasslog.claims.index.typed_attestation import Claim, key_title
 from glasslog.claims.index.withdrawals import stands
-from glasslog.claims.lineage.declared_bases import LoggedWork, name_entry
+from glasslog.claims.lineage.declared_bases import LoggedWork, find_work, name_entry
 from glasslog.claims.lineage.lineage_parts import Part, list_parts
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examiner_results import Finding, GradedFinding, Replay
@@ -65,6 +71,21 @@ class WeighedResults:
         results: list[WeighedFinding | WeighedReplay] = [*self.findings, *self.replays]
         indices = frozenset(each.claim.index for each in results if each.outcome != "pending")
         return (indices | self.unread) - self.counted
+
+
+def find_model(claims: Claims, author: str | None, root: bytes) -> LoggedWork:
+    """Return one author's model. Without an author, it has the name that a validator or an examiner gave it."""
+    if author is not None:
+        return find_work(claims, root, author)
+    findings = sorted(list_findings(claims, root), key=lambda each: not claims.is_examiner(each))
+    called = None
+    for first in findings[:1]:
+        is_suspect = any(root in first.digests(algorithm) for algorithm in WORK_DIGESTS)
+        called = (
+            (first.predicate.suspect.name or first.subjects[0].name) if is_suspect else first.predicate.reference.name
+        )
+    # The reader relies on nobody who merely pinned or dated the weights, so such an author's results are not its own.
+    return LoggedWork(root, find_work(claims, root, called=called).name)
 
 
 def weigh_results(claims: Claims, work: LoggedWork, card_bases: Collection[bytes | None] = ()) -> WeighedResults:
