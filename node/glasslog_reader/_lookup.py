@@ -302,20 +302,6 @@ class Lookup:
         """
         return self.search(query_name(name, _list_uris(types), author))
 
-    def lineage(self, root: bytes, author: str | None = None, *, segments: bool = True) -> list[Entry]:
-        """Return the attestations that make up the lineage of a content root, in log order (J16).
-
-        The part by ``author``, by default the first member to attest the root or else the first publisher, is
-        complete, and so is that of the authors whom it cites. Other authors have an allowance, and
-        ``omitted`` says if it was reached. Without ``segments``, a run comes with only those segments
-        that attest a model of the lineage, so that its length costs nothing. Errors as ``find``.
-        """
-        from glasslog_reader._searching.related_attestations import find_lineage  # imports the custody rules
-
-        found = find_lineage(self, root, author, segments=segments)
-        self.note_omitted(found.omitted)
-        return found.entries
-
     def note_omitted(self, sentences: Iterable[str]) -> None:
         """Add the sentences to ``omitted`` that it does not have yet."""
         self.omitted += [sentence for sentence in sentences if sentence not in self.omitted]

@@ -13,7 +13,7 @@ from glasslog.claims.index.claim_store import Height
 from glasslog.claims.index.examiner_checks import list_replays
 from glasslog.claims.index.publisher_names import find_author
 from glasslog.claims.index.typed_attestation import Claim
-from glasslog.claims.verdict.release_status import check_tests
+from glasslog.claims.verdict.adverse_results import check_tests
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import HEAD, RECORDS
 from glasslog.predicates.model import Model

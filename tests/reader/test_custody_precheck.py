@@ -20,6 +20,7 @@ from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lineage_rules_precheck import Problem, find_problems, precheck
 from glasslog_reader._log_view import open_lookup
 from glasslog_reader._lookup import Entry
+from glasslog_reader._searching.related_attestations import find_lineage
 from support.audit_ledger import LAB, OTHER_LAB, World
 from support.claims_ledger import HONEST, Step, Story, cite_base, fixes, model, names, root, withdrawal, withdrawal_of
 
@@ -171,9 +172,9 @@ def test_the_bundles_of_a_lineage_give_the_same_trace_as_the_whole_log(
     story.add("undo", Step(LAB, withdrawal_of("secret-result")))
     whole = story.tell().claims
     with open_lookup(*mirror(story.world, tmp_path)) as lookup:
-        entries = lookup.lineage(root("tuned"))
+        entries = find_lineage(lookup, root("tuned"))
         assert lookup.omitted == []
-        shorter = lookup.lineage(root("tuned"), LAB, segments=False)
+        shorter = find_lineage(lookup, root("tuned"), LAB, segments=False)
         assert [entry.index for entry in entries if entry not in shorter] == [story.indices["tune-1"]]
         verified = [verify_bundle(lookup.bundle(entry.index), story.world.policy) for entry in entries]
         claims = make_claims(
@@ -193,7 +194,7 @@ def test_verify_shows_competing_claims_and_no_third_partys_withdrawal(tmp_path: 
     story.add("taken", Step(OTHER_LAB, model("tuned", license="MIT")), after="corpus")
     story.add("their gone", Step(OTHER_LAB, withdrawal("base", TENSORS))).add("gone", Step(LAB, withdrawal("corpus")))
     with open_lookup(*mirror(story.grow(), tmp_path)) as lookup:
-        entries = lookup.lineage(root("tuned"), LAB, segments=False)
+        entries = find_lineage(lookup, root("tuned"), LAB, segments=False)
     found = make_claims(entries)
     (released,) = list_releases(found.by(LAB))
     claims, is_contested = list_weights_claims(found, released)

@@ -36,6 +36,7 @@ from glasslog_reader._log_view import open_lookup
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._searching import bundle_cache
 from glasslog_reader._searching.query import Query, locate_types
+from glasslog_reader._searching.related_attestations import find_lineage
 from support.audit_ledger import LAB, OTHER_LAB, World, flip, make_statement, make_validator
 from support.claims_ledger import Story, model, names, root, subject
 from support.long_log import Served, serve_folder
@@ -160,7 +161,7 @@ def test_find_by_id_subject_mention_and_name(log: Log) -> None:
 
 def test_a_lineage_includes_only_the_earliest_attestations_of_a_popular_base(log: Log, served: Served) -> None:
     with open_lookup(served.url, log.policy) as lookup:
-        entries = lookup.lineage(ROOT)
+        entries = find_lineage(lookup, ROOT)
         bases = [entry.index for entry in entries if entry.author == OTHER_LAB]
         assert [entry.index for entry in entries if entry.author == LAB] == [log.needle, *log.withdrawals]
         assert bundles_read(served) < 12
@@ -168,7 +169,7 @@ def test_a_lineage_includes_only_the_earliest_attestations_of_a_popular_base(log
         everybody = lookup.find([root("base")], types=[Model], subjects_only=True)
         assert 0 < len(bases) < len(everybody)
         assert bases[0] == everybody[0].index
-        assert lookup.lineage(root("never attested")) == []
+        assert find_lineage(lookup, root("never attested")) == []
 
 
 def test_a_search_that_matches_too_many_bundles_is_refused(log: Log, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -332,7 +333,10 @@ def test_a_folder_without_an_index_is_read_whatever_its_length(
     with open_lookup(tmp_path / "copy", log.policy) as lookup:
         assert find_withdrawals(lookup) == log.withdrawals
         assert "by reading every entry" in lookup.basis
-        assert [entry.index for entry in lookup.lineage(ROOT) if entry.author == LAB] == [log.needle, *log.withdrawals]
+        assert [entry.index for entry in find_lineage(lookup, ROOT) if entry.author == LAB] == [
+            log.needle,
+            *log.withdrawals,
+        ]
         (tmp_path / "copy" / entries_path(log.withdrawals[0] // 256)).write_bytes(join_entries([b"x"] * 256))
         with pytest.raises(OperatingError, match="LOOKUP-02"):
             find_withdrawals(lookup)

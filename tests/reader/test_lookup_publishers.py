@@ -23,6 +23,7 @@ from glasslog_reader._lookup import Progress
 from glasslog_reader._searching import allowance, publisher_history, raw_search
 from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._searching.query import Query
+from glasslog_reader._searching.related_attestations import find_lineage
 from glasslog_reader._status_search import search_status
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import root
@@ -149,9 +150,9 @@ def test_every_limit_on_other_publishers_is_stated(story, lookup, monkeypatch, l
 
 def test_a_lineage_reaches_only_the_publishers_whose_envelopes_it_cites(story, lookup):
     expected = [story.needle, story.repeated, story.stolen, story.withdrawn, story.restated, story.tuned]
-    assert indices(lookup.lineage(root("tuned"))) == expected
-    assert indices(lookup.lineage(ROOT)) == [story.restated]
-    assert indices(lookup.lineage(ROOT, MOVED)) == [story.needle, story.stolen, story.withdrawn, story.restated]
+    assert indices(find_lineage(lookup, root("tuned"))) == expected
+    assert indices(find_lineage(lookup, ROOT)) == [story.restated]
+    assert indices(find_lineage(lookup, ROOT, MOVED)) == [story.needle, story.stolen, story.withdrawn, story.restated]
     assert lookup.omitted == []
 
 
@@ -169,8 +170,8 @@ def test_a_long_history_needs_a_copy_and_fails_no_lookup_of_a_member_who_does_no
     with serve_folder(story.site) as served, open_lookup(served.url, story.policy) as remote:
         with pytest.raises(OperatingError, match=r"LOOKUP-03.*log mirror sync"):
             remote.find([ROOT], author=MOVED)
-        assert indices(remote.lineage(ROOT, LAB)) == [story.restated]
-        assert indices(remote.lineage(root("tuned"), OTHER_LAB)) == [story.restated, story.tuned]
+        assert indices(find_lineage(remote, ROOT, LAB)) == [story.restated]
+        assert indices(find_lineage(remote, root("tuned"), OTHER_LAB)) == [story.restated, story.tuned]
         assert remote.omitted == [f"the log has too many related attestations by {LAB}; some are left out"]
 
 

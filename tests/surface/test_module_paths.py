@@ -22,6 +22,7 @@ REMOVED = {
     "glasslog.claims.attestation_index": {"extend_view"},
     "glasslog.claims.examiner_checks": {"list_linking_findings"},
     "glasslog.claims.headline_points": {"name_bases"},
+    "glasslog.claims.objections": {"finding", "replay_diverged"},
     "glasslog.claims.replay_coverage": {"count_reproduced"},
     "glasslog.claims.result_weighing": {"WeighedFinding"},
     "glasslog.claims.declared_bases": {"is_declared_relation", "list_bases", "list_common_bases"},

@@ -4,8 +4,7 @@ An oracle could only restate the rules of disputes.md. `verdict.rivals` tests wh
 """
 
 from glasslog.claims.assessment.model_cards import list_notices
-from glasslog.claims.disputes.headline import find_model
-from glasslog.claims.disputes.result_weighing import weigh_for_headline
+from glasslog.claims.disputes.result_weighing import find_model, weigh_for_headline
 from glasslog.claims.lineage.lineage import trace
 from glasslog.claims.verdict.release_status import list_statuses, release_status
 from verdict.oracle import having

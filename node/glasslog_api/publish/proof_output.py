@@ -27,6 +27,7 @@ from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab._locations import Location, find_snapshot_pin
 from glasslog_reader._lookup import Lookup
+from glasslog_reader._searching.related_attestations import find_lineage
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +86,7 @@ def write_proof(
             "PUBLISH-08", fact, None if own.publisher is None else f"see why with `{session.status_command}`"
         )
     root = plan.measured.content_root
-    lineage = [] if root is None else own.lookup.lineage(root, author=own.author)
+    lineage = [] if root is None else find_lineage(own.lookup, root, author=own.author)
     earlier: ModelProof | None = None
     if path is not None or find_proof_name(location) == proof_name(location):  # and not the proof of one of its files
         with suppress(ProtocolError, OperatingError):  # it may have recipes whose source files are gone

@@ -59,10 +59,13 @@ class RelatedEntries:
     has_all_cited: bool = True
 
 
-def find_lineage(log: Lookup, root: bytes, author: str | None, *, segments: bool) -> RelatedEntries:
-    """Return the attestations in a content root's lineage.
+def find_lineage(log: Lookup, root: bytes, author: str | None = None, *, segments: bool = True) -> list[Entry]:
+    """Return the attestations that make up the lineage of a content root, in log order (J16).
 
-    ``author`` defaults to the first member who attested the root, and if there is none, to the first publisher.
+    The part by ``author``, by default the first member to attest the root or else the first publisher, is
+    complete, and so is that of the authors whom it cites. Other authors have an allowance, and
+    ``log.omitted`` says if it was reached. Without ``segments``, a run comes with only those segments
+    that attest a model of the lineage, so that its length costs nothing. Errors as ``Lookup.find``.
     """
     for types in (_MODEL, _ORIGINS | _RESULTS) if author is None else ():
         query = Query(frozenset([root]), _SUBJECT, types=types)
@@ -74,12 +77,14 @@ def find_lineage(log: Lookup, root: bytes, author: str | None, *, segments: bool
         query = Query(frozenset([root]), _SUBJECT, types=types)
         author = author or next((entry.author_key for entry in log.search(query)), None)
     if author is None:
-        return RelatedEntries([], [])
+        return []
     log = log.limit_to([author])
     rely_on_works(log, [root], author)
     walk = _Walk(log, author, segments=segments)
     walk.start([root])
-    return walk.finish()
+    found = walk.finish()
+    log.note_omitted(found.omitted)
+    return found.entries
 
 
 def find_origins(log: Lookup, works: Sequence[Entry], author: str, *, segments: bool) -> RelatedEntries:

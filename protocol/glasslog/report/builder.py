@@ -14,7 +14,7 @@ from glasslog.claims import RULE_SET, Claims, Judgement, Outcome, Result, check_
 from glasslog.claims.assessment.model_assessment import Assessment, assess
 from glasslog.claims.assessment.weighed_examinations import weigh_all_examinations
 from glasslog.claims.disputes.finding_descriptions import Examination, group_examinations
-from glasslog.claims.disputes.headline import find_model
+from glasslog.claims.disputes.result_weighing import find_model
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.weights_attribution import Basis
 from glasslog.claims.lineage.lineage import Lineage, Node

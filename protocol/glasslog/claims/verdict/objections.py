@@ -8,9 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
-from glasslog.claims.disputes.examiners import Weight
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.logged_releases import LoggedRelease, pair_release
 from glasslog.claims.index.typed_attestation import Claim, digest_of
@@ -24,10 +23,6 @@ from glasslog.predicates.publishers import Admission
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import UnreadableWithdrawal, Withdrawal
 from glasslog.text.quoting import quote_name, quote_text, quote_title
-
-if TYPE_CHECKING:
-    from glasslog.claims.disputes.finding_weighing import WeighedFinding
-    from glasslog.claims.disputes.replay_weighing import WeighedReplay
 
 _FILES_NAMED = 3
 _EXPLANATION_MAX = 300  # characters of an author's explanation
@@ -166,7 +161,8 @@ def name_work(claims: Claims, work: Claim[Predicate]) -> str:
     return quote_title(name, getattr(work.predicate, "version", None))
 
 
-def _describe_work(claims: Claims, work: Claim[Predicate]) -> str:
+def describe_work(claims: Claims, work: Claim[Predicate]) -> str:
+    """Return the kind and name of a work."""
     kind = {"training-run": "run", "pin": "pinned model"}.get(work.predicate.NAME, work.predicate.NAME)
     return f"the {kind} {name_work(claims, work)}"
 
@@ -211,7 +207,7 @@ def withdrawn(claims: Claims, work: Claim[Predicate], withdrawal: Claim[Withdraw
 
 def weights_withdrawn(claims: Claims, work: Claim[Predicate], cause: Cause) -> Objection:
     """The author withdrew another attestation of the same weights, which the user may not know by that name."""
-    other = _describe_work(claims, cause.work)
+    other = describe_work(claims, cause.work)
     fact = f"{work.author} withdrew the same weights, in {other}, {_describe_withdrawal(cause.withdrawal)}"
     step = f"do not load it; ask {work.author} what to use instead"
     return Objection(Code.WITHDRAWN, fact, step, work, (cause.withdrawal.index,))
@@ -284,7 +280,7 @@ def source_withdrawn(claims: Claims, source: Claim[Predicate], withdrawal: Claim
         fact = f"{source.author} withdrew {what} {_describe_withdrawal(withdrawal)}"
         step = f"ask {source.author} whether the reason also applies to this model"
         return Objection(Code.SOURCE_WITHDRAWN, fact, step, source, (withdrawal.index,))
-    what = _describe_work(claims, source)
+    what = describe_work(claims, source)
     if withdrawal.index not in index_withdrawals(claims, source):
         what = f"a release of {what}"
     fact = f"{source.author} withdrew {what} in its lineage {_describe_withdrawal(withdrawal)}"
@@ -399,69 +395,12 @@ def former_name(entry: Claim[Predicate], admission: Claim[Admission], active: Se
 
 def source_compromised(claims: Claims, source: Claim[Predicate], cause: Objection) -> Objection:
     """A cited source may not be its author's."""
-    fact = f"{_describe_work(claims, source)} in its lineage may not come from {source.author}: {cause.fact}"
+    fact = f"{describe_work(claims, source)} in its lineage may not come from {source.author}: {cause.fact}"
     step = f"ask {source.author} whether it is theirs"
     return Objection(Code.SOURCE_COMPROMISED, fact, step, source, cause.indices)
 
 
-# --- other members' tests and claims ---
-
-
-_UNCOUNTED = {
-    Weight.FAULTY: "that result contradicts the log, so it does not count",
-    Weight.PARTY: "{author} is a party to the dispute, so that is only its claim",
-    Weight.UNTRUSTED: (
-        "{author} was no validator, so that is only its claim; if you rely on it as an examiner, add --trust {author} "
-        "to `verify` or `model assess`, or name it under trust in your allowlist"
-    ),
-    Weight.DECLARED: "the lineage declares that relation",
-    Weight.REPLACED: "the same examiner's later result replaces it",
-    Weight.OUTVOTED: "more validators than can be dishonest have replayed the same segments exactly",
-    Weight.COMMON_BASE: "both declare a base that the test did not exclude",
-    Weight.UNORDERED: "the log does not show which of the two came first",
-    Weight.UNCITED: "the lineage does not cite that attestation",
-}
-
-
-def _qualify(fact: str, result: WeighedFinding | WeighedReplay, *, is_former: bool) -> str:
-    if is_former:
-        fact += "; that concerns the earlier weights of this name and version"
-    if result.weight is not Weight.COUNTS:
-        fact += f"; {_UNCOUNTED[result.weight].format(author=result.claim.author)}"
-    return fact
-
-
-def replay_diverged(claims: Claims, replay: WeighedReplay, *, is_former: bool) -> Objection:
-    """A replay of a run in the lineage gave another result."""
-    run, examiner, index = replay.run, replay.claim.author, replay.claim.index
-    fact = (
-        f"{examiner} {'replayed' if replay.flags else 'says that it replayed'} {_describe_work(claims, run)} of "
-        f"{run.author} and got a different result (log index {index})"
-    )
-    fact = _qualify(fact, replay, is_former=is_former)
-    if not replay.flags:
-        return Objection(Code.RELATED_RESULT, fact, "", run, (index,))
-    return Objection(
-        Code.REPLAY_DIVERGED,
-        fact,
-        f"ask {run.author} and {examiner} to explain the difference",
-        run,
-        (index,),
-        flags=True,
-    )
-
-
-def finding(claims: Claims, about: Claim[Predicate], link: WeighedFinding, *, is_former: bool) -> Objection:
-    """A test links the model or one of its sources to an earlier work or to a watermark."""
-    index, earlier = link.claim.index, link.earlier
-    other = quote_title(earlier.name, earlier.version) if link.key is None else f"a watermark of {link.owner}"
-    fact = (
-        f"a test by {link.claim.author} links {_describe_work(claims, about)} to {other} (log index {index}), "
-        f"which is {'a lead, not proof' if link.grade == 'lead' else 'graded as evidence'}"
-    )
-    code = Code.LEAD if link.grade == "lead" else Code.EVIDENCE if link.flags else Code.RELATED_RESULT
-    step = "read the finding in the model's assessment, and ask the publisher" if code is Code.EVIDENCE else ""
-    return Objection(code, _qualify(fact, link, is_former=is_former), step, about, (index,), flags=link.flags)
+# --- other members' pins and claims ---
 
 
 def pins_disagree(pin: Claim[Pin], other: Claim[Pin], files: Sequence[str]) -> Objection:

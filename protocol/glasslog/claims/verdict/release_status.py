@@ -24,8 +24,6 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import cast
 
-from glasslog.claims.disputes.examiners import Weight
-from glasslog.claims.disputes.result_weighing import weigh_results
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.compromised_keys import list_compromises
 from glasslog.claims.index.file_listing import NO_DOWNLOAD, Listing, LocalFiles
@@ -49,7 +47,6 @@ from glasslog.claims.index.withdrawals import (
     list_withdrawals,
     stands,
 )
-from glasslog.claims.lineage.declared_bases import name_entry
 from glasslog.claims.lineage.lineage_parts import Link, Part, PartKind, group_cited, list_links, select_parts
 from glasslog.claims.lineage.pinned_sources import (
     PinnedSource,
@@ -61,6 +58,7 @@ from glasslog.claims.verdict import objections
 from glasslog.claims.verdict.objections import Code, Level, Objection
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.examiner_results import GradedFinding, Replay
 from glasslog.predicates.field_types import PUBLISHER, RECORDS
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
@@ -332,7 +330,7 @@ def _check_lineage(
     yield from of_sources
     yield from _check_unreadable_sources(claims, work, parts, relied_on)
 
-    yield from check_tests(claims, work, digest)
+    yield from _check_tests(claims, work, digest)
 
     reported = {index for objection in (*earlier, *of_sources) for index in objection.indices}
     sources = [part for part in parts if part.digest != digest]
@@ -408,19 +406,14 @@ def _find_refusal(found: Iterable[Objection]) -> Objection | None:
     return next((objection for objection in found if objection.level is Level.REFUSAL), None)
 
 
-def check_tests(
+def _check_tests(
     claims: Claims, work: Claim[Predicate], digest: bytes, card_bases: Sequence[PinnedSource] = ()
 ) -> Iterator[Objection]:
-    """Report the diverged replays, and the links that point at the work or a source. Only those that count can warn."""
-    roots = frozenset(LoggedPin(pin).root for source in card_bases for pin in source.pins)
-    results = weigh_results(claims, name_entry(claims, digest, work), roots)
-    for replay in results.replays:
-        if replay.outcome == "diverged":
-            yield objections.replay_diverged(claims, replay, is_former=replay.claim.index in results.former)
-    for finding in results.findings:
-        if finding.is_adverse and finding.weight is not Weight.ITSELF:
-            about = work if finding.work.digest == digest or finding.work.entry is None else finding.work.entry
-            yield objections.finding(claims, about, finding, is_former=finding.claim.index in results.former)
+    store, types = claims.store, (*Replay.type_uris(), *GradedFinding.type_uris())
+    if store.searches_index or any(next(store.every(each), None) is not None for each in types):
+        from glasslog.claims.verdict.adverse_results import check_tests  # only a verdict with a result rests on it
+
+        yield from check_tests(claims, work, digest, card_bases)
 
 
 def _list_uncited_withdrawals(
@@ -473,7 +466,7 @@ def _check_pin(claims: Claims, pin: Claim[Pin], accepted: Collection[str], local
 
     root = LoggedPin(pin).root
     if root is not None:
-        yield from check_tests(claims, pin, root, bases)
+        yield from _check_tests(claims, pin, root, bases)
 
 
 def _check_released_sources(
