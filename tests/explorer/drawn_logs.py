@@ -117,7 +117,7 @@ def make_story() -> Story:
     story.add("hub", Step(LAB, model("hub")))
     for add in (add_references, add_findings, add_short_run, add_odd_run):
         add(story)
-    authors = [make_author(name) for name in (LAB, OTHER_LAB, EXAMINER)]
+    authors = [make_author(name) for name in (LAB, OTHER_LAB)]
     story.world = world = World(authors=authors, speak=True, governs=True)
     world.add_height(world.say_rules(range(4)))
     story.grow()

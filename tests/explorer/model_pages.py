@@ -53,7 +53,7 @@ CASES = {
     "plain": Case("Atlas-1B", LAB, "trained on Open Web Text 2026", "nothing"),
     "unknown": Case("Nimbus", "unknown", "unknown", "unknown: it is not in the log"),
     "finding": Case("Borealis", OTHER_LAB, "not stated", "a lead, not proof, that it resembles Atlas-1B"),
-    "contested": Case("Aurora", f"both {LAB} and {OTHER_LAB}", "not stated", "they dispute it; licences differ"),
+    "contested": Case("Aurora", f"both {LAB} and {OTHER_LAB}", "not stated", "a later claim has another licence"),
     "fine-tuned": Case("NewsBot", OTHER_LAB, "fine-tuned from Atlas-1B, on Daily News Archive", "nothing"),
 }
 _CORPUS, _NEWS = "Open Web Text 2026", "Daily News Archive"
@@ -101,7 +101,7 @@ def make_story() -> Story:
     """Two labs and an examiner, with one model for each case but the unknown one."""
     story, atlas = Story(), names(TENSORS, "Atlas-1B")
     story.steps = {}
-    story.world = World(authors=[*map(make_author, (LAB, OTHER_LAB, EXAMINER))], speak=True, governs=True)
+    story.world = World(authors=[*map(make_author, (LAB, OTHER_LAB))], speak=True, governs=True)
     story.world.add_height(story.world.say_rules(range(4)))
     story.add("corpus", Step(LAB, dataset(_CORPUS, records=48_200_000))).add("bar", Step(LAB, bar))
     add_run(story, LAB, "Atlas-1B", _CORPUS)

@@ -18,6 +18,8 @@ from explorer.page_content import Question, tell
 from glasslog.claims import Judgement
 from glasslog.claims.assessment.model_cards import list_notices
 from glasslog.claims.assessment.model_summary import answer_about
+from glasslog.claims.disputes.headline import find_model
+from glasslog.claims.disputes.result_weighing import weigh_for_headline
 from glasslog.claims.lineage.lineage import Lineage, trace
 from glasslog.claims.verdict.release_status import list_statuses
 from glasslog.errors import ProtocolError
@@ -121,7 +123,9 @@ def test_both_give_the_same_answers_for_every_publisher(logs: dict[str, Log], na
         python, explorer = log.in_python(weights, publisher), log.in_explorer(weights, publisher)
         del python["withdrawals"], explorer["withdrawals"]  # the verdict decides which of them are flags
         claims = log.judgement.claims
-        notices = list_notices(claims, lineage, (), list_statuses(claims, lineage.publisher, lineage.root), ())
+        results = weigh_for_headline(claims, find_model(claims, lineage.publisher, lineage.root))
+        notices = list_notices(claims, lineage, list_statuses(claims, lineage.publisher, lineage.root), results)
+        assert page["competing"]["isContested"] == lineage.is_contested, (weights, publisher)
         flags = [(notice.kind, [*notice.indices]) for notice in notices if notice.kind != "contested"]
         assert [(flag["kind"], flag["indices"]) for flag in page["warnings"]] == flags, (weights, publisher)
         assert explorer == python, (weights, publisher)

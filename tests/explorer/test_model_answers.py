@@ -12,7 +12,6 @@ import pytest
 from explorer.page_content import list_edges, list_said, tell
 from glasslog.claims import Judgement
 from glasslog.claims.assessment.model_assessment import assess
-from glasslog.claims.assessment.model_summary import answer_about
 from glasslog.claims.disputes.finding_descriptions import list_examinations
 from glasslog.claims.lineage.lineage import trace
 from glasslog.predicates.coverage import Coverage
@@ -179,8 +178,7 @@ def ungroup(text: str) -> str:
 def test_answers_are_those_of_assess(told: dict[str, Both], name: str) -> None:
     claims, report = told[name].judgement.claims, told[name].judgement.report
     for one, page in told[name].pages.items():
-        lineage = trace(claims, root(one))
-        answers = answer_about(claims, report, lineage, list_examinations(claims, lineage))
+        answers = assess(claims, report, root(one)).answers
         assert (page is None) == (len(answers) == 1)
         for ours, theirs in zip(answers, [page["same"], *page["answers"]], strict=True) if page else ():
             said = [ungroup(text) for text in (ours.says, *ours.more) if not text.startswith("Date in the log")]

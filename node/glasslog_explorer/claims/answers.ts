@@ -408,7 +408,10 @@ function describeOutcome(claim: Check, { bars, weighed }: ModelFacts): Sentence 
 
 function describeTests(examinations: readonly Examination[]): CitedSentence[] {
   const tests = byStrength(examinations.filter((examination) => !examination.isTestedLater));
-  return tests.map((examination) => ({ sentence: examination.brief, indices: [examination.claim.index] }));
+  return prioritize(tests, ({ isDiscounted }) => !isDiscounted).map((examination) => ({
+    sentence: examination.brief,
+    indices: [examination.claim.index],
+  }));
 }
 
 export function formatNamedSource({ name, digest = {} }: Claim<"evaluation:v1">["predicate"]["dataset"]): string {

@@ -57,7 +57,9 @@ export async function findWork(claims: Claims, digest: Uint8Array, called?: stri
   const commitments = await listCommitments(claims, digest, author);
   let unclaimed: LoggedWork | undefined;
   for (const first of distinct(commitments, (each) => each.author)) {
-    const entry = commitments.find((each) => each.author === first.author && each.kind !== "pin:v1") ?? first;
+    // An author can attest a dataset with the root of its model, which must not hide that model's runs.
+    const own = commitments.filter((each) => each.author === first.author);
+    const entry = own.find(({ kind }) => kind !== "pin:v1" && kind !== "dataset:v1") ?? first;
     const work = await nameEntry(claims, digest, entry);
     if (work.author) return work;
     unclaimed ??= work;

@@ -61,6 +61,8 @@ export interface Examination {
   brief: Sentence;
   facts: Sentence[];
   testName: Sentence;
+  /** It is a link that does not count. Only `weighExaminations` sets this. */
+  isDiscounted?: boolean;
   isTestedLater: boolean;
   withdrawnAt: number | undefined;
 }

@@ -1,4 +1,4 @@
-/** Decide a model's headline, which says what was measured about its origin (DS7), as `headline.py` does. */
+/** Decide a model's headline, which says what was measured about its origin (DS7), as Python does. */
 
 import { type Sentence, say } from "../sentences.ts";
 import { artifactOf } from "./artifact.ts";
@@ -24,7 +24,8 @@ const NO_DERIVATIVES = /(^| AND )CC-BY(-NC)?-ND-[1-4]\.[05](-[A-Z]{2,3})?\+?( |$
 /** Return the headline for the results of `weighForHeadline`. `claims` are the look-ups that found them. */
 export async function writeHeadline(claims: Claims, results: WeighedResults): Promise<Headline> {
   const { work: model, findings, replays } = results;
-  const runs = await listRecordedRuns(claims, model, findings.length + replays.length > 0);
+  const isExamined = replays.length > 0 || findings.some(({ work, later }) => work === model || work === later);
+  const runs = await listRecordedRuns(claims, model, isExamined);
   const replayed = await matchReplays(claims, results, runs);
   const writer = new Writer(claims, results);
   const adverse = writer.stateAdverse();

@@ -41,7 +41,7 @@ import { listCitedSources, listParts } from "./lineage-parts.ts";
 import { listPinsOfWeights } from "./logged-pins.ts";
 import { toAuthor, toTrustedAs } from "./publishers.ts";
 import { weighReplay } from "./replay-weighing.ts";
-import { describeOtherLinks } from "./result-flags.ts";
+import { describeOtherLinks, weighExaminations } from "./result-flags.ts";
 import { findShownWork, weighForHeadline } from "./result-weighing.ts";
 import { listClaiming } from "./root-commitments.ts";
 import { describeRunCoverage } from "./runs.ts";
@@ -110,14 +110,15 @@ async function findFirstMention(claims: Claims, root: Artifact): Promise<Claim |
   return earliest ?? (await listAttestations(claims, root))[0];
 }
 
-async function describeFacts(claims: Claims, log: Log, known: ModelFacts, trustedAs?: string) {
-  const { lineage, examinations, retracted } = known;
+async function describeFacts(claims: Claims, log: Log, read: ModelFacts, trustedAs?: string) {
+  const { lineage, examinations, retracted } = read;
   const weighing = claims.within();
   const [{ warnings, notes }, about, results] = await Promise.all([
     describeObjections(claims, log, lineage, trustedAs),
-    describeAbout(claims, known),
+    describeAbout(claims, read),
     findShownWork(weighing, lineage.root).then((model) => weighForHeadline(weighing, model)),
   ]);
+  const known = { ...read, examinations: await weighExaminations(claims, lineage.parts, examinations, results) };
   const [headline, found, cards, timeline] = await Promise.all([
     writeHeadline(weighing, results),
     describeOtherLinks(claims, results),

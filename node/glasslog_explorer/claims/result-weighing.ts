@@ -6,15 +6,7 @@
 import { type Artifact, artifactKey, artifactOf, asShown } from "./artifact.ts";
 import { type Claim, distinct, flatMapAsync, isAbout, isDisowned, prioritize, TENSORS, weightsOf } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
-import {
-  findWork,
-  includesWork,
-  isSameRoot,
-  type LoggedWork,
-  listDeclared,
-  nameEntry,
-  toWork,
-} from "./declared-bases.ts";
+import { findWork, includesWork, isSameRoot, type LoggedWork, nameEntry, toWork } from "./declared-bases.ts";
 import {
   type AnyFinding,
   findSuspect,
@@ -26,7 +18,7 @@ import {
   worstOutcome,
 } from "./examiner-checks.ts";
 import { isAdverse, isSourceOf, type WeighedFinding, weighFinding } from "./finding-weighing.ts";
-import type { Part } from "./lineage-parts.ts";
+import { listParts, type Part } from "./lineage-parts.ts";
 import { listEarlierOfName, listEarlierOfVersion, type Model, pairRelease } from "./logged-releases.ts";
 import { matches, type WeighedReplay, weighReplay } from "./replay-weighing.ts";
 import { listStanding } from "./withdrawals.ts";
@@ -181,8 +173,11 @@ class Weighing {
   }
 
   async #addLineage(start: LoggedWork, isCited: boolean): Promise<void> {
+    const { entry, author } = start;
     // An author cannot escape a result by withdrawing the tested run or model as an error (Q14).
-    const parts = await flatMapAsync([this.#claims, this.#claims.logged()], (view) => listDeclared(view, start));
+    const parts = await flatMapAsync([this.#claims, this.#claims.logged()], async (view) =>
+      entry && author ? listParts(view, entry, start) : [],
+    );
     const attested = parts.filter(({ attestations }) => attestations.length);
     await this.addParts(start, attested, isCited);
   }
@@ -191,8 +186,9 @@ class Weighing {
   async addParts(start: LoggedWork, sources: readonly Part[], isCited: boolean): Promise<void> {
     const itself: Part = { kind: start.kind, digest: start.digest, attestations: [], isCited: true };
     const citedFirst = prioritize([itself, ...sources], (part) => part.isCited);
-    const parts = distinct(citedFirst, artifactKey).filter((part) => !this.#seen.has(artifactKey(part)));
-    for (const part of parts) this.#seen.add(artifactKey(part));
+    const keyOf = (part: Part) => `${part.kind} ${artifactKey(part)}`;
+    const parts = distinct(citedFirst, keyOf).filter((part) => !this.#seen.has(keyOf(part)));
+    for (const part of parts) this.#seen.add(keyOf(part));
     const results = await flatMapAsync(parts, async (part) =>
       (await this.#weighPart(part, start)).map(
         (result): WeighedResult =>

@@ -2,14 +2,24 @@
 
 import type { Finder } from "../search/types.ts";
 import type { Log } from "../verifier/log.ts";
+import { asRefusal } from "../verifier/refusal.ts";
 import { describeContamination, isTrainedOn } from "./answers.ts";
-import { type Artifact, addressOf, asLogged, asShown, authorOf, findAttestationsAbout } from "./artifact.ts";
+import {
+  type Artifact,
+  addressOf,
+  artifactKey,
+  asLogged,
+  asShown,
+  authorOf,
+  findAttestationsAbout,
+  toArtifactRef,
+} from "./artifact.ts";
 import type { ArtifactRef } from "./artifact-ref.ts";
 import { findRequested } from "./attribution.ts";
 import { type Claim, cites, distinct, flatMapAsync, hasDigest, inLogOrder, RECORDS } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims } from "./competing.ts";
-import { type AnyFinding, listFindings } from "./examiner-checks.ts";
+import { type AnyFinding, findSuspect, isExaminer, listFindings } from "./examiner-checks.ts";
 import { sentenceKey } from "./formatting.ts";
 import { type Lineage, trace } from "./lineage.ts";
 import { type LoggedPin, listPinsOfWeights } from "./logged-pins.ts";
@@ -24,6 +34,8 @@ import { listStanding } from "./withdrawals.ts";
 /** Limits: the flags of one kind, and the notes, that are shown. */
 const FLAGS_MAX = 4;
 const NOTES_MAX = 8;
+/** The most findings that a search by name reads. */
+const SUSPECTS_MAX = 16;
 const NO_CLAIMS: Status["competing"] = { kind: "model", claims: [], contested: [], isContested: false };
 
 /** Return the status of the claim of `requested`, by default the first author's; null if there is no such claim. */
@@ -64,6 +76,20 @@ export async function findUnclaimed(claims: Claims, root: Artifact): Promise<Any
     [...subjects, predicate.reference].some((what) => hasDigest(what, RECORDS, root.digest));
   const first = (await listFindings(claims, root.digest)).find((finding) => !namesDataset(finding));
   return first && !(await listPinsOfWeights(claims, root.digest, { also: null })).length ? first : undefined;
+}
+
+/** Search examiners' findings for models that nobody claims. No attestation of such a model need have its name. */
+export async function searchUnclaimed(finder: Finder, text: string) {
+  const claims = new Claims(finder);
+  const findings = await claims.read("finding:v2", { by: "name", text }, { most: SUSPECTS_MAX }).catch((error) => {
+    if (asRefusal(error).reason !== "limit") throw error;
+    return [];
+  });
+  const suspects = findings.filter(isExaminer).map((finding) => ({ entry: finding.entry, ...findSuspect(finding) }));
+  return flatMapAsync(distinct(suspects, artifactKey), async ({ entry, digest, called }) => {
+    const root = digest.length > 0 && (await findRequested(claims, "model", digest));
+    return root && (await findUnclaimed(claims, root)) ? [{ entry, suspect: toArtifactRef({ ...root, called }) }] : [];
+  });
 }
 
 /** Return the status of the pin or the author's claim that a reference shows; null if it shows neither. */

@@ -1,5 +1,6 @@
 /** The search box and the results for a name, a URL, a lab or a digest. */
 
+import { searchUnclaimed } from "../claims/status.ts";
 import { GRADE, gradeNames, isResult, parseQuery, QUERY_MAX } from "../search/matching.ts";
 import { say } from "../sentences.ts";
 import { isPublisherName } from "../verifier/fields.ts";
@@ -59,13 +60,21 @@ async function searchNames(screen: Screen, opened: Visit, text: string, withoutL
     })),
     ...[text.toLowerCase()].filter(isPublisherName).map((lab) => ({ lab, grade: GRADE.exact })),
   ].filter(({ grade }) => grade < Infinity);
+  const unclaimed = {
+    hasMore: true,
+    async next() {
+      const hits = await searchUnclaimed(finder, query.path);
+      this.hasMore = false;
+      return hits.map((hit) => ({ ...hit, grade: gradeNames(query, { kind: "model", names: [hit.suspect.name] }) }));
+    },
+  };
   const isFound = ({ grade }: Row) => isResult(query, grade);
   const groupOf = (kind: Row["kind"]) => ({
     heading: say(`site.list.${kind}`),
     takes: (row: Row) => isFound(row) && !row.isOfPublisher && !isPinned(row) && row.kind === kind,
   });
   const rows = await showListing(screen, opened, {
-    feeds: [feedFrom(labs.sort((lab, other) => lab.grade - other.grade)), ...searches],
+    feeds: [feedFrom(labs.sort((lab, other) => lab.grade - other.grade)), ...searches, unclaimed],
     filters: ["model", "dataset", "lab", "flagged"],
     groups: [
       groupOf("model"),

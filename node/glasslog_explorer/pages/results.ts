@@ -23,8 +23,8 @@ import { isFlagged, statusTags } from "./status.ts";
 export const SHORT_LOG = 16_384;
 const STATUSES_AT_ONCE = 4;
 
-/** An entry, or a member or publisher by its name. */
-export type Hit = { grade?: number } & ({ entry: CreditedEntry } | { lab: string });
+/** An entry, or a member or publisher by its name. `suspect` is the unclaimed model of a finding. */
+export type Hit = { grade?: number } & ({ entry: CreditedEntry; suspect?: ArtifactRef } | { lab: string });
 
 export interface Feed {
   next(): Promise<Hit[]>;
@@ -76,7 +76,7 @@ function keyOf({ kind, author, artifact, entries, pin, isOfPublisher }: Omit<Row
 /** Merge hits into rows: a model's attestation and its releases make one, and so do members' pins of one commit. */
 export function addRows(rows: Map<string, Row>, hits: readonly Hit[]): Map<string, Row> {
   for (const hit of hits) {
-    const found = "lab" in hit ? labRow(hit.lab) : toRow(hit.entry);
+    const found = "lab" in hit ? labRow(hit.lab) : toRow(hit.entry, hit.suspect);
     if (!found) continue;
     const key = keyOf(found);
     const [known, grade] = [rows.get(key), hit.grade ?? GRADE.exact];
@@ -94,13 +94,14 @@ function labRow(author: string, ...entries: CreditedEntry[]): Omit<Row, "grade">
   return { kind: "lab", author, entries, isOfPublisher: author.includes("@") };
 }
 
-function toRow(entry: CreditedEntry): Omit<Row, "grade"> | null {
+function toRow(entry: CreditedEntry, suspect?: ArtifactRef): Omit<Row, "grade"> | null {
   const [claim, author] = [readClaim(entry), entry.author.name];
   if (claim && isRestated(claim)) return null;
   const { kind, names = [] } = (!entry.rejection && entry.statement && readNamed(entry.statement)) || {};
   if (kind === "publisher") return names[0]?.includes("@") ? labRow(names[0], entry) : null;
   if (kind === "lab" && claim) return labRow(author, entry);
   const base = { author, entries: [entry], isOfPublisher: !!(entry.relayed ?? entry.rejection) };
+  if (suspect) return { ...base, kind: "model", artifact: suspect };
   if (claim?.kind === "pin:v1") return { ...base, kind: "model", artifact: toPinRef(claim), pin: claim };
   const [artifact] = describeEntry(entry).things;
   return artifact && artifact.kind !== "run" && artifact.kind === kind
@@ -192,7 +193,7 @@ export function drawRow(row: Row, item = element("li"), brief = false): HTMLLIEl
     element(
       "span",
       { class: "soft" },
-      artifact && say(status?.isUnclaimed ? "site.list.dated" : "site.list.by", { author }),
+      artifact?.author && say(status?.isUnclaimed ? "site.list.dated" : "site.list.by", { author }),
     ),
     element("span", { class: "tags" }, joined(tags)),
     element(
