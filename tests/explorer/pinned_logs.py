@@ -164,7 +164,7 @@ class GeneratedLog:
 
     def _find(self, *_):
         finding, *subjects = evidence(self._choose_name(), self._choose_name())(Story())
-        self._add(OTHER_LAB, finding.statement(*subjects))
+        self._add(GERMANY, finding.statement(*subjects))
 
 
 @dataclass

@@ -114,7 +114,8 @@ def test_a_lead_is_said_without_statistics_and_leads_to_the_other_model(reader: 
     reader.open(models.address, place_of("finding"))
     finding = reader.page.locator(".notice.plain .finding").inner_text()  # a lead is only a note
     assert finding.startswith(
-        f"A lead, says {EXAMINER}: the weights of “Borealis” by {OTHER_LAB} resemble those of “Atlas-1B” by {LAB}."
+        f"A lead, says {EXAMINER}: the weights of “Borealis” by {OTHER_LAB} resemble those of “Atlas-1B”"
+        f" (version 1.0) by {LAB}."
     )
     assert "“Atlas-1B” was logged earlier." in finding
     assert ("a reason to investigate, not proof" in finding, "score" in finding) == (True, False)

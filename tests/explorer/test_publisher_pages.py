@@ -21,7 +21,7 @@ from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from support.audit_ledger import LAB, OTHER_LAB, make_statement
 from support.claims_ledger import Story, evaluation, evidence, model, names, replay, root, run, segment
-from support.graded_findings import GRADED
+from support.graded_findings import EXAMINER, GRADED
 from support.publisher_log import PublisherLog
 
 pytestmark = pytest.mark.xdist_group("browser")
@@ -147,26 +147,28 @@ def test_a_reference_resolves_to_a_publisher_only_by_its_envelope(tmp_path):
 @pytest.mark.parametrize("is_also_a_members", [False, True])
 def test_a_finding_about_a_publishers_declared_fine_tune_is_shown_on_that_fine_tune(tmp_path, is_also_a_members):
     log = PublisherLog()
-    log.add(LAB, attest(model("base")), *[attest(model("tuned"))] * is_also_a_members)
+    log.add(LAB, attest(model("base")))
+    log.add(OTHER_LAB, *[attest(model("tuned"))] * is_also_a_members)
     log.relay(log.admit("acme", OTHER_LAB), attest(model("tuned"), base_model=(names(TENSORS, "base"),)))
-    log.add(LAB, attest(evidence("tuned", "base")))
+    log.add(EXAMINER, attest(evidence("tuned", "base")))
     (down,) = describe(log, tmp_path, ("descendants", root("base")))
     boxes = [(box["thing"]["author"], [link["relation"] for link in box["links"]]) for box in down["branches"]]
-    separate = [(LAB, ["resembles"]), (ACME, ["base"])]
+    separate = [(OTHER_LAB, ["resembles"]), (ACME, ["base"])]
     assert boxes == (separate if is_also_a_members else [(ACME, ["base", "resembles"])])
 
 
 @pytest.mark.parametrize("is_also_anothers", [False, True])
 def test_a_fine_tune_that_only_its_run_declares_is_not_shown_again_as_a_lead(tmp_path, is_also_anothers):
     log = PublisherLog()
-    log.add(LAB, attest(model("base")), *[attest(model("tuned"))] * is_also_anothers)
+    log.add(LAB, attest(model("base")))
+    log.add(OTHER_LAB, *[attest(model("tuned"))] * is_also_anothers)
     training = run("tune", "base", parent=names(TENSORS, "base"))
     last = segment("tune-0", "tune", 0, (1, 9), "tune", "tuned", closed="finished")
     log.relay(log.admit("acme", OTHER_LAB), attest(training), attest(last), attest(model("tuned")))
-    log.add(LAB, attest(evidence("tuned", "base")))
+    log.add(EXAMINER, attest(evidence("tuned", "base")))
     (down,) = describe(log, tmp_path, ("descendants", root("base")))
     boxes = [(box["thing"]["author"], box["thing"]["kind"]) for box in down["branches"]]
-    assert boxes == [(LAB, "model")] * is_also_anothers + [(ACME, "run")]
+    assert boxes == [(OTHER_LAB, "model")] * is_also_anothers + [(ACME, "run")]
 
 
 def test_attack_a_thiefs_withdrawal_stops_counting_once_disowned(tmp_path):
