@@ -18,8 +18,7 @@ from explorer.page_content import Question, tell
 from glasslog.claims import Judgement
 from glasslog.claims.assessment.model_cards import list_notices
 from glasslog.claims.assessment.model_summary import answer_about
-from glasslog.claims.disputes.headline import find_model
-from glasslog.claims.disputes.result_weighing import weigh_for_headline
+from glasslog.claims.disputes.result_weighing import find_model, weigh_for_headline
 from glasslog.claims.lineage.lineage import Lineage, trace
 from glasslog.claims.verdict.release_status import list_statuses
 from glasslog.errors import ProtocolError

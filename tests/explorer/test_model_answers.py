@@ -120,8 +120,9 @@ def make_mixed() -> Story:
 def make_doubted() -> Story:
     """A watermark finding that claims evidence although a check failed, and a match with a declared base."""
     story = make_story().add("doubted", Step(EXAMINER, graded(rules=(rule("COINS-03", "broken"),))))
-    declared = {**OF_WEIGHTS, "suspect": names(TENSORS, "tuned"), "reference": names(TENSORS, "base")}
-    story.add("declared", Step(EXAMINER, graded(subject(TENSORS, "tuned"), **declared)))
+    story.add("cast", Step(OTHER_LAB, model("cast", base_model=(names(TENSORS, "base"),))))
+    declared = {**OF_WEIGHTS, "suspect": names(TENSORS, "cast"), "reference": names(TENSORS, "base")}
+    story.add("declared", Step(EXAMINER, graded(subject(TENSORS, "cast"), **declared)))
     negative = graded(subject(TENSORS, "base"), suspect=names(TENSORS, "base"), **NEGATIVE)
     return story.add("negative", Step(EXAMINER, negative)).change("corpus", license=None)
 
@@ -304,7 +305,7 @@ def test_a_finding_is_one_sentence_and_one_number_under_its_recomputed_grade(tol
     (doubted,) = told["doubted"].pages["student"]["warnings"]
     assert (doubted["kind"], doubted["link"]["headline"][:7]) == ("lead", "A lead,")
     assert doubted["link"]["figure"].endswith("if every check had passed")
-    declared = told["doubted"].pages["tuned"]
+    declared = told["doubted"].pages["cast"]
     assert (declared["headline"]["kind"], "lead" in [each["kind"] for each in declared["warnings"]]) == (
         "declared",
         False,
