@@ -290,7 +290,7 @@ DISHONEST: tuple[History, ...] = (
     History("a model is attested without a licence", "licence-unknown", lambda s: s.change("tuned", license=None),
             "tuned", is_gap=True),
     History("two labs attest identical weights", "same-tensors-elsewhere",
-              lambda s: s.copy("taken", "tuned").by("taken", OTHER_LAB), "tuned taken", is_gap=True),
+              lambda s: s.drop("finding").copy("taken", "tuned").by("taken", OTHER_LAB), "tuned taken", is_gap=True),
     History("an attestation does not match the schema of its type", "unreadable-statement",
               lambda s: s.add("odd", Step(LAB, lambda _: odd_statement())), "odd"),
     History("a member relays for a publisher that it never admitted", "relay-rejected",
