@@ -44,6 +44,7 @@ _FAMILY = "DejaVu"
 _PIXEL = 25.4 / 96
 _LEADING = 0.47  # a line's height for each point of its font
 _ROOM = 24  # needed for a heading and its first lines or table row
+_CAPTION = 8  # needed in addition before a table
 _PADDING, _GAP = 2.4, 2.4  # inside and between panels
 _TAG = 1.2  # on either side of a tag's text
 _ENTRY = 5.2  # the height of an entry of the contents
@@ -102,6 +103,7 @@ class _ReportPdf(Typesetter):
             first = section.blocks[0]
             room = self._scale(first.layout) * first.layout.height if isinstance(first, Drawing) else 0
             room = max(room, self._height(first, self.epw) if isinstance(first, Panel) else 0)
+            room += _CAPTION if isinstance(first, Table) else 0
             link = self._begin(section.title, self.eph if section.begins_page else min(self.eph, _ROOM + 14 + room))
             starts.append((section.title, self.page, link))
             self._write_all(section.blocks)
@@ -192,7 +194,7 @@ class _ReportPdf(Typesetter):
 
     def _write_table(self, table: Table) -> None:
         """Write a table whose header row repeats on every page."""
-        self._need(_ROOM + 8)
+        self._need(_ROOM + _CAPTION)
         self._write_text(Text(table.caption, "subheading"))
         self._ink(_Look(7.5))
         self.set_fill_color(PAPER)

@@ -127,6 +127,7 @@ def test_a_lineage_gives_the_reason_for_a_link_that_does_not_count(tmp_path: Pat
     assert "tested link" not in run_cli(*command, "--format", "svg").stdout
 
 
+@pytest.mark.extended
 def test_a_family_marks_the_later_work_if_the_earlier_one_was_tested() -> None:
     weights = {**OF_WEIGHTS, "suspect": names(TENSORS, "tuned"), "reference": names(TENSORS, "student")}
     data = {**OF_DATA, "suspect": names(RECORDS, "corpus"), "reference": names(RECORDS, "harvest")}
@@ -144,6 +145,7 @@ def test_a_dataset_watermark_is_not_called_a_text_watermark() -> None:
     assert ("Dataset watermark: " in text, "text watermark" in text.lower()) == (True, False)
 
 
+@pytest.mark.extended
 def test_accusations_do_not_push_an_examiners_result_down_the_first_page() -> None:
     story = begin_story()
     for rival in RIVALS:

@@ -239,8 +239,9 @@ def _is_claim(result: WeighedFinding | WeighedReplay) -> bool:
     """An author's result about its own later work counts against that work. For the earlier one it is only a claim."""
     if result.weight in QUOTED:
         return True
-    is_of_other = isinstance(result, WeighedFinding) and result.later is not result.work
-    return is_of_other and result.claim.author == result.later.author
+    if isinstance(result, WeighedReplay):
+        return False
+    return result.later is not result.work and result.claim.author == result.later.author
 
 
 def _rank(finding: WeighedFinding) -> tuple[bool, bool, bool, bool, bool]:
