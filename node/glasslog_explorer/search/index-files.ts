@@ -160,7 +160,7 @@ export class IndexFolder {
     const rows = await this.#source.stream?.(path, async (parts) => {
       const hash = startSha256().update(Uint8Array.of(0)); // the leaf hash of RFC 9162
       const kept: Uint8Array[] = [];
-      let [proof, rest] = [join([]), join([])];
+      let [proof, rest]: [Uint8Array, Uint8Array] = [join([]), join([])];
       for await (const part of parts) {
         const missing = countProofBytes(range) - proof.length;
         proof = join([proof, part.subarray(0, missing)]);
