@@ -145,7 +145,7 @@ def test_a_manifest_does_not_hide_withdrawn_files(log):
 def test_a_copied_digest_borrows_no_confirmation(log, honest):
     pin(log, LAB, "one", honest)
     pin(log, OTHER_LAB, "other", "copied sha256")
-    verdict = verify(log, "other", pinned_by=[OTHER_LAB])
+    verdict = verify(log, "other", pinned_by=[OTHER_LAB], trust=[LAB])
     assert (codes(verdict), list(verdict["pin"]["confirmed_by"])) == (["pins-disagree"], [])
 
 

@@ -135,7 +135,7 @@ def test_another_members_withdrawal_is_a_warning_only_for_those_who_accept_that_
     assert codes(verify(log, "model", LAB, OTHER_LAB, strict=True)) == ["other-publisher-withdrew"]
 
 
-def test_pins_that_disagree_warn_unless_an_unnamed_publisher_made_the_other(log):
+def test_pins_that_disagree_warn_only_if_the_reader_relies_on_the_other_pinner(log):
     log.pin(LAB, "model")
     outsider = log.admit("outsider")
     log.pin(outsider, "served", "org/model")
@@ -144,9 +144,11 @@ def test_pins_that_disagree_warn_unless_an_unnamed_publisher_made_the_other(log)
     assert verify(log, "served", outsider.name)["pin"]["pinner_id"] == outsider.id.hex()
 
     other = log.pin(OTHER_LAB, "served", "org/model")
-    assert [each["code"] for each in verify(log, "model")["warnings"]] == ["pins-disagree"]
+    verdict = verify(log, "model", strict=True)
+    assert (verdict["status"], [each["code"] for each in verdict["objections"]]) == (0, ["pins-disagree"])
+    assert codes(verify(log, "model", strict=True, trust=[OTHER_LAB])) == ["pins-disagree"]
     log.add(OTHER_LAB, withdraw(other, "error"))
-    assert verify(log, "model", strict=True)["status"] == 0
+    assert verify(log, "model", strict=True, trust=[OTHER_LAB])["status"] == 0
 
 
 def test_a_moved_branch_is_refused_with_the_address_that_still_verifies(log, hub):

@@ -207,8 +207,10 @@ def test_publishers_neither_displace_nor_contest_a_members_release(scene):
         assert {claim.author for claim in scene.verify(online=online).claims} == {ACME, LAB}, "a member's claim shows"
 
 
-def make_replay(segment, outcome="exact"):
-    head, sampled = segment["predicate"]["run"]["digest"], segment["predicate"]["head"]["digest"]
+def make_replay(run, outcome="exact"):
+    """Return a replay of the only segment of the run that `train("trained")` has recorded."""
+    (segment,) = (each for each in plan("trained", run=None) if "training-segment" in each["predicateType"])
+    head, sampled = run["subject"][0]["digest"], segment["predicate"]["head"]["digest"]
     return Replay(
         run=Commitment(digest=head), beacon=Resource(digest={"sha256": bytes(32)}), segments=1, outcome=outcome,
         sampled=(ReplayedSegment(segment=Commitment(digest=sampled), outcome=outcome),), detection_probability="1",
@@ -220,15 +222,13 @@ def make_replay(segment, outcome="exact"):
 def test_a_required_replay_is_by_a_member_that_is_no_sponsor(scene, online):
     scene.model = train("trained")
     scene.statements = plan(scene.model, run=None)
-    (segment,) = (statement for statement in scene.statements if "training-segment" in statement["predicateType"])
+    (run,) = (statement for statement in scene.statements if "training-run" in statement["predicateType"])
     log, friend = scene.log, FakePublisher(f"friend@{OTHER_LAB}", scene.log.genesis_hash)
     indices = [*scene.proved, *scene.release(), *log.add(OTHER_LAB, friend.key_set(), friend.admission())]
-    indices += log.add(LAB, make_replay(segment)) + log.relay(
-        friend, make_replay(segment), make_replay(segment, "diverged")
-    )
+    indices += log.add(LAB, make_replay(run)) + log.relay(friend, make_replay(run), make_replay(run, "diverged"))
     scene.write(indices)
     assert scene.refusal(online=online, require="replay") == ["no-replay"]
-    indices += log.add(OTHER_LAB, make_replay(segment))
+    indices += log.add(OTHER_LAB, make_replay(run))
     scene.write(indices)
     assert scene.verify(online=online, require="replay").release.runs
     indices += log.add(LAB, scene.acme.key_set(names=[ACME, f"acme@{OTHER_LAB}"]))

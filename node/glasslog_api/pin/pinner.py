@@ -467,7 +467,8 @@ class Pinner:
         own = self._session.own
         claims = search_pin_status(require_lookup(own), [entry], own.key).claims
         claim = next(each for each in claims.by(own.author).logged.every(Pin) if each.index == entry.index)
-        objections = [each for each in release_status(claims, claim).objections if each.level is not Level.NOTE]
+        found = release_status(claims, claim).objections
+        objections = [each for each in found if each.level is not Level.NOTE or each.is_claim]
         pin, root = claim.predicate, digest_of(claim.predicate.content_root, TENSORS)
         self._review(claims, LoggedPin(claim), is_new=outcome == "pinned")
         step = "users who verify the model with this pin are told the same"

@@ -89,6 +89,9 @@ export async function toNotes(claims: Claims, objection: Objection): Promise<Rem
   if (cause?.kind === "withdrawal:v1") {
     return [{ sentence: joinSentences(describeUncited(about, cause), say("site.objection.uncited")), indices }];
   }
+  if (code === "pins-disagree" && about.kind === "pin:v1" && cause?.kind === "pin:v1") {
+    return [{ sentence: describeDisagreement(about, cause).sentence, indices }];
+  }
   if (code === "other-license") {
     const values = {
       author: about.author,

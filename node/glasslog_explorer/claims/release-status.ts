@@ -37,6 +37,7 @@ import {
 import type { Claims } from "./claim-lookup.ts";
 import { listCompromises } from "./compromised-keys.ts";
 import { nameEntry, toWork } from "./declared-bases.ts";
+import { isExaminer } from "./examiner-checks.ts";
 import { isAdverse } from "./finding-weighing.ts";
 import { type BaseLink, type CitedSource, followReferences, listCitedSources, type Part } from "./lineage-parts.ts";
 import { comparePins, type LoggedPin, listObservations, rootOf } from "./logged-pins.ts";
@@ -47,7 +48,7 @@ import {
   listEarlierOfVersion,
   pairRelease,
 } from "./logged-releases.ts";
-import { isRefusal, LEVELS, type Objection, objection } from "./objections.ts";
+import { isRefusal, LEVELS, type Level, type Objection, objection } from "./objections.ts";
 import { listDeclaredBases, listPinnedSources, listReleasedModels, type PinnedSource } from "./pinned-sources.ts";
 import { flags, type WeighedResults, weighResults } from "./result-weighing.ts";
 import { listLastingUnreadable, listOwnUnreadable } from "./unreadable-withdrawals.ts";
@@ -398,7 +399,8 @@ async function checkPin(claims: Claims, log: Log, pin: LoggedPin): Promise<Objec
     flatMapAsync(observations, async (other) => {
       const disagrees = !!comparePins(pin.predicate, other.predicate)?.length;
       const isStanding = disagrees && !(await listRefusals(claims, log, other)).length;
-      return isStanding ? [objection("pins-disagree", pin, [other])] : [];
+      const level: Level = other.author === pin.author || isExaminer(other) ? "warning" : "note";
+      return isStanding ? [{ ...objection("pins-disagree", pin, [other]), level }] : [];
     }),
     checkPinnedBases(claims, bases, pin),
     checkReleasedSources(claims, log, pin),

@@ -117,6 +117,7 @@ class Objection:
         indices: The log indices of the entries that cause it, such as a withdrawal.
         prevents_verdict: Whether ``verify`` gives no verdict because of it, whichever warnings the user accepts.
         flags: Whether it is a result that counts against the model. A lead is only a note even then.
+        is_claim: Whether it rests on an author whom the reader does not rely on, which makes it a note.
     """
 
     code: Code
@@ -126,11 +127,12 @@ class Objection:
     indices: tuple[int, ...] = ()
     prevents_verdict: bool = False
     flags: bool = False
+    is_claim: bool = False
 
     @property
     def level(self) -> Level:
         """Whether this refuses the model, warns of it, or is only a note."""
-        return LEVELS[self.code]
+        return Level.NOTE if self.is_claim else LEVELS[self.code]
 
     @property
     def sentence(self) -> str:
@@ -403,7 +405,7 @@ def source_compromised(claims: Claims, source: Claim[Predicate], cause: Objectio
 # --- other members' pins and claims ---
 
 
-def pins_disagree(pin: Claim[Pin], other: Claim[Pin], files: Sequence[str]) -> Objection:
+def pins_disagree(pin: Claim[Pin], other: Claim[Pin], files: Sequence[str], *, counts: bool) -> Objection:
     """Two pins of one commit have different files. The log does not show which pinner received the true ones."""
     names = ", ".join(map(quote_name, files[:_FILES_NAMED]))
     more = f" and {len(files) - _FILES_NAMED:,} more" if len(files) > _FILES_NAMED else ""
@@ -412,7 +414,7 @@ def pins_disagree(pin: Claim[Pin], other: Claim[Pin], files: Sequence[str]) -> O
         f"{name_pin(pin.predicate)}, in {names}{more}"
     )
     step = "ask both where they downloaded it: they were served different files, or one of the pins is false"
-    return Objection(Code.PINS_DISAGREE, fact, step, pin, (other.index,))
+    return Objection(Code.PINS_DISAGREE, fact, step if counts else "", pin, (other.index,), is_claim=not counts)
 
 
 def competing_claim(claims: Claims, first: Claim[Predicate]) -> Objection:

@@ -458,7 +458,8 @@ def _check_pin(claims: Claims, pin: Claim[Pin], accepted: Collection[str], local
     observations = list_observations(logged, pin)
     for other in observations:
         if (files := compare_pins(pin.predicate, other.predicate, local)) and is_standing(claims, other):
-            yield objections.pins_disagree(pin, other, files)
+            counts = other.author in (pin.author, *accepted) or claims.is_examiner(other)
+            yield objections.pins_disagree(pin, other, files, counts=counts)
 
     relied_on = {pin.author, *accepted}
     bases = list_pinned_sources(claims, (), list_card_bases(claims, pin), relied_on)
