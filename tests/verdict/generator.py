@@ -183,20 +183,38 @@ class _Choices:
 
 
 class _Intruder:
-    """A publisher who knows the whole log in advance, so it can also copy a statement before its author logs it."""
+    """A publisher who knows the whole log in advance, so it can also copy a statement before its author logs it.
+
+    It is never the first to log a root that a finding compares. That would prove the work to be older (DS1).
+    """
 
     def __init__(self, writer, foreseen, intrusions):
         self._writer, self._foreseen = writer, foreseen
         self._intrusions = [(position % len(foreseen), seed) for position, seed in intrusions]
         self._publisher = None
 
+    def _list_known(self, position):
+        findings = [entry.body for entry in self._foreseen if isinstance(entry.body, Finding)]
+        hidden = {side.digest for finding in findings for side in (finding.suspect, finding.reference)}
+        hidden -= {_find_root(entry) for entry in self._foreseen[: position + 1]}
+        return [entry for entry in self._foreseen if _find_root(entry) not in hidden]
+
     def act(self, position):
-        for seed in [seed for at, seed in self._intrusions if at == position]:
-            choices = _Choices(random.Random(seed), self._foreseen)
+        known = self._list_known(position)
+        if not any(isinstance(entry.body, Model) for entry in known):
+            return  # the intrusions wait for a model to attack
+        due = [seed for at, seed in self._intrusions if at <= position]
+        self._intrusions = [(at, seed) for at, seed in self._intrusions if at > position]
+        for seed in due:
+            choices = _Choices(random.Random(seed), known)
             if self._publisher is None:
                 self._publisher = self._writer.create_publisher(f"intruder@{choices.numbers.choice(LABS)}")
                 _admit(self._writer.attest, self._publisher)
             choices.attack(self._writer.attest, self._publisher.id)
+
+
+def _find_root(entry):
+    return identify(entry.body)[1] if isinstance(entry.body, _WORKS) else None
 
 
 def _admit(attest, publisher):

@@ -13,10 +13,11 @@ from pypdfium2 import PdfDocument
 from tar_archives import extract_archive
 
 from glasslog.encoding.statement import from_json
-from glasslog.predicates.base import Subject
+from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.examiner_results import GradedFinding
-from glasslog.predicates.field_types import TENSORS, Resource
+from glasslog.predicates.field_types import SEALED, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.fingerprint import WeightFingerprint
+from glasslog.predicates.weight_watermark import WeightWatermarkCommitment, WeightWatermarkPlan
 from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
 from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
 from glasslog_lab._weights.attestation import make_model, make_model_attestation
@@ -124,8 +125,21 @@ class Scene:
             finding.reference.name: finding.outcome for finding in findings if finding.outcome != "unable"
         }, outcome.stderr
 
-    def attest_finding(self, finding):
+    def commit_key(self):
+        """Log the plan and the key of a watermark in "alpha", and return the key's id."""
+        master = Resource(name="alpha", digest={TENSORS: self.root_of("alpha")})
+        plan = WeightWatermarkPlan(master=master, method="rows-v1", strength="0.01")
+        planned = plan.statement(Subject("alpha", master.digest))
+        secret, cited = Commitment(digest={SEALED: digest("key")}), Resource(digest={STATEMENT: statement_id(planned)})
+        key = WeightWatermarkCommitment(secret=secret, plan=cited, use="weights", number=1)
+        committed = key.statement(Subject("secret", secret.digest))
+        self.log.log.add(ACCUSER, planned, committed)
+        return statement_id(committed)
+
+    def attest_finding(self, finding, key=None):
         suspect, reference = (Resource(digest={TENSORS: self.root_of(each)}) for each in (self.suspect, "alpha"))
+        if key is not None:
+            reference = Resource(digest=reference.digest | {STATEMENT: key})
         finding = replace(finding, suspect=suspect, reference=reference)
         self.log.log.add(self.examiner, finding.statement(Subject("suspect", suspect.digest)))
 
@@ -138,13 +152,13 @@ def honest_sibling(scene):
     scene.match(by=ACCUSER)
     scene.match(public="base")
     scene.log.attest(scene.examiner, replay)
-    return "accounted", [f"The log speaks for {BETA}", "replayed 2 of 2 segments"]
+    return "common-base", ["would explain a resemblance", f"reproduced 2 of 2 training segments of {BETA}"]
 
 
 def swapped(scene):
     scene.begin("near", alpha_base=scene.base, base=scene.base, run={"gap": SWAPPED})
     scene.match(public="base")
-    return "gap", ["changed outside training before step 2", "changed: 4; the model has 4", "no replay accounts"]
+    return "gap", ["changed outside training before step 2", "changed: 4; the model has 4", "no replay covers that gap"]
 
 
 def swapped_and_silent(scene):
@@ -156,7 +170,7 @@ def swapped_and_silent(scene):
 def same_data_and_seed(scene):
     scene.begin("near", alpha_base=scene.base, base=scene.base, run={})
     scene.match()
-    return "common-base", [f"the common base “acme/base” would explain a resemblance with {ALPHA}"]
+    return "common-base", [f"compared {BETA} with {ALPHA}. Their common base “acme/base” would explain a resemblance"]
 
 
 def accused_by_rival(scene):
@@ -168,7 +182,7 @@ def accused_by_rival(scene):
 def disguised(scene, base=None):
     scene.begin("disguised", base=base)
     scene.match()
-    return "lead", [f"The log points at {BETA}: {scene.examiner} reports a lead"]
+    return "lead", [f"{scene.examiner} reports a lead that links {BETA} with {ALPHA}"]
 
 
 def disguised_with_unrelated_base(scene):
@@ -184,34 +198,35 @@ def disguised_and_replayed(scene):
     replay = scene.begin("disguised", base=cite_on_hub("upload", digest("upload")), run={})
     scene.match()
     scene.log.attest(scene.examiner, replay)
-    return "lead", ["reports a lead", "replayed 2 of 2 segments", "does not account for the weights"]
+    return "lead", ["reports a lead", "replayed 2 of 2 segments", "says nothing about the origin of the start"]
 
 
 def watermarked(scene):
+    key = scene.commit_key()
     scene.begin("near", alpha_base=scene.base, base=scene.base)
-    scene.attest_finding(LEAK)
-    scene.attest_finding(replace(LEAK, **UNABLE))
+    scene.attest_finding(LEAK, key)
+    scene.attest_finding(replace(LEAK, **UNABLE), key)
     return "evidence", [f"{scene.examiner} reports evidence", "could not run"]
 
 
 def declares_the_accusers_model(scene):
     scene.begin("near", base=Reference(MODEL, scene.root_of("alpha")))
     scene.match()
-    return "declared", ["The log has no dispute"]
+    return "declared", ["that relation is declared. That says nothing about permission"]
 
 
 def replayed_from_its_own_upload(scene):
     replay = scene.begin("near", alpha_base=scene.base, base=cite_on_hub("upload", digest("upload")), run={})
     scene.match(public="base")
     scene.log.attest(scene.examiner, replay)
-    return "open", ["nothing independent accounts for that start"]
+    return "open", ["does not show where the base or the data came from", "Ask the Hub for the date"]
 
 
 def cites_the_accusers_model_under_another_name(scene):
     replay = scene.begin("near", base=cite_on_hub("base", scene.root_of("alpha")), run={})
     scene.match()
     scene.log.attest(scene.examiner, replay)
-    return "accounted", [f"starting from {ALPHA}"]
+    return "accounted", [f"from the base {ALPHA}"]
 
 
 def declares_its_source_after_the_evidence(scene):

@@ -120,6 +120,15 @@ def test_an_accepted_publishers_tests_and_claims_do_not_count(scene):
     assert scene.list_codes(scene.release(OTHER_LAB, TUNED), [scene.publisher]) == set()
 
 
+def test_a_validators_evidence_reaches_the_later_of_two_pins(scene):
+    scene.pin(OTHER_LAB, OLDER)
+    pin = scene.pin(LAB, TUNED)
+    scene.poll()
+    linked = Reference(MODEL, OLDER.root), Reference(MODEL, TUNED.root)
+    scene.attest("institute-0.example", Finding(*linked, "linked", "evidence", "evidence"))
+    assert scene.list_codes(pin) == {"evidence"}
+
+
 def test_pins_that_only_share_a_configuration_are_not_of_the_same_weights(scene):
     def pin(author, contents):
         include = tuple(name for name, _ in contents.files)

@@ -3,7 +3,7 @@
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from hypothesis import assume, given, settings
+from hypothesis import Phase, assume, given, settings
 from hypothesis import strategies as st
 
 from verdict import readers
@@ -43,7 +43,8 @@ def read_verdicts(generated, folder, choice):
     return objections, verdicts
 
 
-@settings(max_examples=max(settings().max_examples // 12, 1), derandomize=True)
+# Seeds do not shrink to simpler logs, and trying that takes many minutes.
+@settings(max_examples=max(settings().max_examples // 12, 1), derandomize=True, phases=[Phase.generate])
 @given(seed=SEEDS, intrusions=INTRUSIONS, choice=st.integers(0, 20))
 def test_an_uninvolved_publisher_changes_no_verdict_and_adds_no_warning(seed, intrusions, choice):
     clean, attacked = make_log(seed, indexed=False), make_log(seed, indexed=False, intrusions=intrusions)
