@@ -14,7 +14,7 @@ from verdict.oracle_pins import PIN_CODES, PinOracle
 from verdict.pin_generator import make_pinned_log
 from verdict.record import MODEL, Admission, Finding, KeySet, Model, Pin, Reference, Release, Withdrawal
 
-SEEDS = (*range(6), 19)  # the last log has a search index
+SEEDS = (*range(6), 7, 19)  # 7 has evidence against a pin, and the last log has a search index
 
 
 @pytest.mark.parametrize("seed", SEEDS)
