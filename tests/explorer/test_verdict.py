@@ -22,7 +22,8 @@ FIRST = int(os.environ.get("GLASSLOG_VERDICT_FIRST", "0"))
 SEEDS = range(FIRST, FIRST + int(os.environ.get("GLASSLOG_VERDICT_LOGS", "30")))
 # The unit tests include the sample. Each group must reach every objection, so other seeds are not divided.
 IS_DEFAULT = not {"GLASSLOG_VERDICT_FIRST", "GLASSLOG_VERDICT_LOGS"} & os.environ.keys()
-GROUPS = {"sample": SEEDS[:8], "rest": SEEDS[8:]} if IS_DEFAULT else {"sample": SEEDS}
+# Seed 9 is the first with evidence that counts.
+GROUPS = {"sample": [*SEEDS[:8], 9], "rest": SEEDS[8:]} if IS_DEFAULT else {"sample": SEEDS}
 LEVELS = {**dict.fromkeys(REFUSALS, "refusal"), **dict.fromkeys(WARNINGS, "warning"), **dict.fromkeys(NOTES, "note")}
 NOT_FROM_OBJECTIONS = ("contested", "contaminated")
 LOGS_PER_PROCESS = 10

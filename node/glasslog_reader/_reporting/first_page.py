@@ -175,8 +175,10 @@ def _describe_status(document: ReportDocument) -> tuple[str, str]:
     flags += [wording.title_verdict(signer).lower()] if signer.word not in _SOUND else []
     flags += [wording.title_verdict(claims).lower()] if is_contradictory and flags else []
     if flags:
-        key = "page.conclusion.flagged" if part.author else "page.conclusion.flagged.unclaimed"
-        sentence = say(key, flags="; ".join(dict.fromkeys(flags)), **names)
+        listed = "; ".join(dict.fromkeys(flags))
+        sentence = say(
+            "page.conclusion.flagged" if part.author else "page.conclusion.flagged.unclaimed", flags=listed, **names
+        )
         return sentence, "failed" if is_contradictory else "flagged"
     if is_contradictory:
         return say("page.conclusion.contradictory", **names), "failed"
