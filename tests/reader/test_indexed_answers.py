@@ -26,6 +26,7 @@ from support.fingerprint_models import make_model, save
 from support.publisher_log import PublisherLog
 from support.varied_logs import GENERATORS, REST, SAMPLE
 from verdict.readers import audit_world
+from verdict.rivals.moves import FRIEND
 
 FILLER = make_statement(0)
 ONLY_AUDITED = ("indexed", "ledger", "statements", "sealed_entries", "completeness")
@@ -35,7 +36,8 @@ UNSEARCHABLE = {"author-fork", "author-unadmitted", "reservation-ignored", "beac
 def write_indexed(world, folder):
     """Write a mirror whose attestations are all in a range of the index that the validators have attested."""
     if len(world.leaves) < SMALL:
-        grow(world, SMALL + 3, OTHER_LAB, lambda number: number_entry(OTHER_LAB, number, FILLER))
+        lab = OTHER_LAB if world.membership.author_key(OTHER_LAB) else FRIEND
+        grow(world, SMALL + 3, lab, lambda number: number_entry(lab, number, FILLER))
         (folder / "site").mkdir()
         indexed = update_index(folder / "site", len(world.leaves), bundles_of(world.leaves))
         vouch(world, indexed, *(member.name for member in world.membership.validators))

@@ -217,7 +217,7 @@ export class PointList {
 }
 
 /** An author's result about its own later work counts against that work. For the earlier one it is only a claim. */
-function isClaim(result: WeighedResult): boolean {
+export function isClaim(result: WeighedResult): boolean {
   if (isQuoted(result)) return true;
   return "later" in result && result.later !== result.work && result.claim.author === result.later.author;
 }

@@ -9,7 +9,7 @@ import { isQuoted } from "./examiners.ts";
 import { nameSide } from "./finding-text.ts";
 import { isAdverse, isLink, type WeighedFinding } from "./finding-weighing.ts";
 import { joinSentences, truncate } from "./formatting.ts";
-import { isExplained, PointList, type ReplayedRun } from "./headline-points.ts";
+import { isClaim, isExplained, PointList, type ReplayedRun } from "./headline-points.ts";
 import { findShortfall, findUnlinked, listGaps, listRecordedRuns, type RecordedRun } from "./replay-coverage.ts";
 import { listHeads, matches } from "./replay-weighing.ts";
 import { explainWeight, joinNames, markFormer, namePair, nameRun, nameWorks } from "./result-sentences.ts";
@@ -202,7 +202,7 @@ function stateDisagreement(about: "replay" | "link", opposed: readonly Claim[]):
 }
 
 function isExaminersLink(finding: WeighedFinding): boolean {
-  return isLink(finding) && ["counts", "unordered", "uncited"].includes(finding.weight);
+  return isLink(finding) && ["counts", "unordered", "uncited"].includes(finding.weight) && !isClaim(finding);
 }
 
 /** Put what an examiner measured before what anybody says. */

@@ -86,7 +86,8 @@ export async function followReferences(
   const own = claims.weighing(work.author, Infinity);
   const start: Visit = { kind, digest, isCited: true, first: work, before, claims: own };
   const [parts, links, followed] = [[] as ReferredPart[], [] as BaseLink[], new Set<string>()];
-  const isOther = (part: Part) => !equal(part.digest, digest) || part.attestations[0]?.author !== work.author;
+  const isOther = (part: Part) =>
+    part.kind !== kind || !equal(part.digest, digest) || part.attestations[0]?.author !== work.author;
   const followAndRecord = async (visit: Visit, reference: Reference) => {
     const found = await follow(start, visit, reference);
     const others = found.map(({ part }) => part).filter(isOther);

@@ -69,13 +69,14 @@ async function describeUnclaimed(claims: Claims, digest: Uint8Array): Promise<St
   return { competing: NO_CLAIMS, ...selectShown(flags, []), isUnclaimed: true, isCut: claims.isCut };
 }
 
-/** Return the first finding about a model that nobody claims. Pinned weights have the page of their pin instead. */
+/** Return the first finding about a model that nobody claims. A pin's page replaces it unless an examiner has a result. */
 export async function findUnclaimed(claims: Claims, root: Artifact): Promise<AnyFinding | undefined> {
   if (authorOf(asShown(root)) !== null) return undefined;
   const namesDataset = ({ subjects, predicate }: AnyFinding) =>
     [...subjects, predicate.reference].some((what) => hasDigest(what, RECORDS, root.digest));
-  const first = (await listFindings(claims, root.digest)).find((finding) => !namesDataset(finding));
-  return first && !(await listPinsOfWeights(claims, root.digest, { also: null })).length ? first : undefined;
+  const findings = (await listFindings(claims, root.digest)).filter((finding) => !namesDataset(finding));
+  if (!findings.length || findings.some(isExaminer)) return findings[0];
+  return (await listPinsOfWeights(claims, root.digest, { also: null })).length ? undefined : findings[0];
 }
 
 /** Search examiners' findings for models that nobody claims. No attestation of such a model need have its name. */

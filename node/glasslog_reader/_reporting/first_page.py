@@ -22,10 +22,10 @@ _FINDINGS_MAX = 3  # on the first page; their section has all
 _CAUTIONS_MAX = 8  # on the first page; the sentence on what the log proves has all
 _GRADES = ("evidence", "lead")
 _LINK_TONES = {
-    "site.status.evidence": "flagged",
-    "site.status.lead": "flagged",
-    "page.linked-others": "plain",
-    "page.uncounted": "plain",
+    say("site.status.evidence"): "flagged",
+    say("site.status.lead"): "flagged",
+    say("page.linked-others"): "plain",
+    say("page.uncounted"): "plain",
 }
 _ALWAYS_ANSWERED = ("against", "for")  # in a dispute, a reader must see that these sections are empty
 _OPEN_SECTIONS = ("order", "parties")  # any member can add points to these
@@ -287,7 +287,7 @@ def _lay_out_findings(document: ReportDocument) -> Iterator[Panel]:
     shown = sorted(linking, key=lambda pair: list(_LINK_TONES).index(pair[0]))[:_FINDINGS_MAX]
     for title, found in groupby(shown, lambda pair: pair[0]):
         tone = _LINK_TONES[title]
-        blocks = [Text(say(title), "strong", tone)]
+        blocks = [Text(title, "strong", tone)]
         blocks += [text for _, test in found for text in _describe_finding(test)]
         if title == shown[-1][0] and len(linking) > len(shown):
             kinds = {test.test for _, test in linking} - {test.test for _, test in shown}
@@ -299,11 +299,11 @@ def _lay_out_findings(document: ReportDocument) -> Iterator[Panel]:
 
 
 def _title_link(document: ReportDocument, test: ShownTest) -> str:
-    """Return the key of the title above a link."""
+    """Return the title above a link."""
     if test.flagged is None:
-        return "page.uncounted"
+        return say("page.uncounted")
     is_own = document.lineage is None or any(part.digest == test.flagged for part in document.lineage.parts)
-    return f"site.status.{test.grade}" if is_own else "page.linked-others"
+    return say(f"site.status.{test.grade}") if is_own else say("page.linked-others")
 
 
 def _describe_finding(test: ShownTest) -> Iterator[Text]:

@@ -11,7 +11,7 @@ from typing import Literal, TypeAlias
 
 from glasslog.claims.disputes.examiners import QUOTED, Weight
 from glasslog.claims.disputes.finding_weighing import WeighedFinding
-from glasslog.claims.disputes.headline_points import Point, PointList, ReplayedRun, is_explained
+from glasslog.claims.disputes.headline_points import Point, PointList, ReplayedRun, is_claim, is_explained
 from glasslog.claims.disputes.replay_coverage import RecordedRun, find_shortfall, list_recorded_runs
 from glasslog.claims.disputes.result_sentences import (
     explain_weight,
@@ -242,7 +242,8 @@ class _Writer:
 
 
 def _is_examiners_link(finding: WeighedFinding) -> bool:
-    return finding.is_link and finding.weight in (Weight.COUNTS, Weight.UNORDERED, Weight.UNCITED)
+    is_sound = finding.weight in (Weight.COUNTS, Weight.UNORDERED, Weight.UNCITED)
+    return finding.is_link and is_sound and not is_claim(finding)
 
 
 def _rank_dispute(finding: WeighedFinding) -> tuple[bool, bool, bool, bool]:

@@ -235,7 +235,7 @@ class PointList:
         return [say("headline.excluded", names=join_names(names))] if names else []
 
 
-def _is_claim(result: WeighedFinding | WeighedReplay) -> bool:
+def is_claim(result: WeighedFinding | WeighedReplay) -> bool:
     """An author's result about its own later work counts against that work. For the earlier one it is only a claim."""
     if result.weight in QUOTED:
         return True
@@ -247,7 +247,7 @@ def _is_claim(result: WeighedFinding | WeighedReplay) -> bool:
 def _rank(finding: WeighedFinding) -> tuple[bool, bool, bool, bool, bool]:
     is_expected = finding.weight is Weight.DECLARED or finding.outcome == "not-linked"
     return (
-        _is_claim(finding),
+        is_claim(finding),
         not finding.flags,
         is_expected,
         finding.test is not None,
@@ -256,7 +256,7 @@ def _rank(finding: WeighedFinding) -> tuple[bool, bool, bool, bool, bool]:
 
 
 def _choose_section(result: WeighedFinding | WeighedReplay) -> Section:
-    if _is_claim(result):
+    if is_claim(result):
         return "parties"
     if result.flags:
         return "against"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from glasslog.claims.index.attestation_index import Claims, cached
-from glasslog.claims.index.typed_attestation import Claim
+from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examiner_results import GradedFinding
@@ -30,7 +30,10 @@ def _group_commitments(logged: Claims, digest: bytes) -> Mapping[str, Sequence[C
     found: list[Claim[Predicate]] = [*logged.of(Dataset, RECORDS, digest)]
     for kind in (Model, Release, WeightFingerprint, Pin, TrainingSegment):
         found += logged.of(kind, TENSORS, digest)
-    found += logged.mentioning(TrainingSegment, TENSORS, digest)
+    for segment in logged.mentioning(TrainingSegment, TENSORS, digest):
+        states = (segment.predicate.params_root, segment.predicate.checkpoint)
+        if any(digest_of(state, TENSORS) == digest for state in states):
+            found.append(segment)
     by_author: dict[str, list[Claim[Predicate]]] = {}
     for _, entry in sorted({entry.index: entry for entry in found}.items()):
         by_author.setdefault(entry.author, []).append(entry)

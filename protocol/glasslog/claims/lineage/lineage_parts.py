@@ -105,7 +105,7 @@ def list_links(
         for link, source_view in _list_inputs(target, view, is_start=target is start):
             source = link.source
             author = source.attestations[0].author if source.attestations else None
-            if (source.digest, author) != (digest, own.author):
+            if (source.kind, source.digest, author) != (kind, digest, own.author):
                 links.append(link)
             if source_view is not None and follows(source):
                 # A citation fixes what counts of another author. The author's own attestations count whenever logged.
