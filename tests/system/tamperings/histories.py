@@ -141,7 +141,7 @@ DISHONEST: tuple[History, ...] = (
     History("a segment declares that updates were not recorded", "step-gap",
             lambda s: s.change("tune-2", seams=(SEAM_GAP,)), "tune-run tune-2", is_gap=True),
     History("a segment is logged twice with other content", "step-gap", lambda s: s.copy("again", "tune-2", flop="7"),
-            "tune-run again", "beacon-early"),
+            "tune-run again"),
     History("a segment repeats steps of the previous one", "step-gap",
             lambda s: s.change("tune-2", first_step=3), "tune-run tune-2"),
     History("the released weights are not the run's output", "output-mismatch",

@@ -178,7 +178,8 @@ def _list_selections(whole: Claims, events: Sequence[tuple[int, Claim[Predicate]
         remaining = iter(groups.values())
         leaders = everything.leaders.union(*(group.leaders for group in islice(remaining, ALLOWANCE)))
         omitted = next(remaining, None)
-        yield _Selection(at, tuple(leaders), omitted and Overflow(next(iter(omitted.members)), claim.author))
+        overflow = None if omitted is None else Overflow(next(iter(omitted.members)), claim.author)
+        yield _Selection(at, tuple(leaders), overflow)
 
 
 def _describe(whole: Claims, claim: Claim[Predicate]) -> str:

@@ -25,10 +25,11 @@ def list_replays(claims: Claims, head: bytes | None) -> list[Claim[Replay]]:
 def list_findings(claims: Claims, digest: bytes) -> list[AnyFinding]:
     """Return the findings that have a work as their suspect or reference and are not withdrawn, in log order."""
     found = list[AnyFinding]()
-    for kind in (GradedFinding, Finding):
+    kinds: list[type[GradedFinding | Finding]] = [GradedFinding, Finding]
+    for kind in kinds:
         for algorithm in WORK_DIGESTS:
             found += claims.of(kind, algorithm, digest)
-            mentioning: list[AnyFinding] = [*claims.mentioning(kind, algorithm, digest)]
+            mentioning = claims.mentioning(kind, algorithm, digest)
             found += [each for each in mentioning if digest_of(each.predicate.reference, algorithm) == digest]
     by_index = {finding.index: finding for finding in found if stands(claims, finding)}
     return [by_index[index] for index in sorted(by_index)]
