@@ -141,9 +141,10 @@ class Inspection:
     def _track_results(self, author: str) -> None:
         """Watch what can change a result's weight: other results, and the earlier work of a link with its bases."""
         results = weigh_results(self._claims, find_work(self._claims, self._watched.root, author))
-        for result in (*results.replays, *results.findings):
-            self._track(result.claim)
+        for replay in results.replays:
+            self._track(replay.claim)
         for link in results.findings:
+            self._track(link.claim)
             if not link.is_adverse or link.author_weight is not Weight.COUNTS:
                 continue
             self.keys.add(link.earlier.digest)

@@ -198,8 +198,8 @@ class _SharedSources:
         with self._lock:
             if reading not in self._opened:
                 stack = ExitStack()
-                source = stack.enter_context(open_source(reading.copy.location, is_proven=True, readers=workers))
-                self._opened[reading] = source, stack
+                opened = stack.enter_context(open_source(reading.copy.location, is_proven=True, readers=workers))
+                self._opened[reading] = opened, stack
             self._users[reading] += 1
             source, stack = self._opened[reading]
         try:

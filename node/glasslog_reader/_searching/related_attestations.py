@@ -305,10 +305,10 @@ class _Walk:
                 self._omit(author)
                 return None
             self._segment_bundles = bundles
+        found: list[Entry] | None = None
         with self._omitting_long_histories(author):
             found = self._log.search(query)
-            return None if self._log.is_exhausted(author, Purpose.of(query)) else found
-        return None
+        return None if self._log.is_exhausted(author, Purpose.of(query)) else found
 
     def _omit(self, author: str, *, is_decisive: bool = False) -> None:
         self._has_all_cited &= not is_decisive

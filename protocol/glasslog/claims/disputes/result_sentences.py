@@ -80,6 +80,5 @@ def explain_weight(result: WeighedFinding | WeighedReplay) -> list[str]:
         return []
     reason: str = result.weight.value
     if result.weight is Weight.FAULTY:
-        is_replay = isinstance(result, WeighedReplay)
-        reason += f".{result.fault or 'segment'}" if is_replay else ".key"
+        reason += f".{result.fault or 'segment'}" if isinstance(result, WeighedReplay) else ".key"
     return [say(f"headline.discounted.{reason}", author=result.claim.author)]

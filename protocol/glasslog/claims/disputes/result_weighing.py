@@ -117,7 +117,7 @@ class _Weighing:
         self._claims = claims.effective().everyone.trusting([self._author])
         self._own = self._claims.by(work.author or "")
         self._work, self._card_bases = work, card_bases
-        self._results, self._seen = WeighedResults(), set[tuple[type, bytes]]()
+        self._results, self._seen = WeighedResults(), set[tuple[type, bytes, str]]()
         self._add_lineage(work, is_cited=True)
         for model in list_replaced(claims, work.author or "", work.digest):
             self._add_lineage(name_entry(claims, model.weights or b"", model), is_cited=True)
@@ -150,9 +150,11 @@ class _Weighing:
         # An author cannot escape a result by withdrawing the tested run or model as an error (Q14).
         parts += list_parts(own.logged, kind, start.digest) if own.has_errors else []
         for part in sorted(parts, key=lambda part: not part.is_cited):
-            if (part.kind, part.digest) in self._seen or not (part.attestations or part is parts[0]):
+            # Anybody can attest a run again without its segments, so each author's run is weighed.
+            author = part.attestations[0].author if part.kind is TrainingRun and part.attestations else ""
+            if (part.kind, part.digest, author) in self._seen or not (part.attestations or part is parts[0]):
                 continue
-            self._seen.add((part.kind, part.digest))
+            self._seen.add((part.kind, part.digest, author))
             for result in self._weigh_part(part, start):
                 if start is not self._work:
                     if result.outcome in ("exact", "within-tolerance", "not-linked"):
