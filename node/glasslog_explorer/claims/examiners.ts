@@ -32,11 +32,10 @@ export function isOnSideOf({ author, entry }: Claim, work: Claim | undefined): b
   return !!work && ([author, sponsor].includes(work.author) || listSponsors(work).includes(author));
 }
 
-/** Return whether an examiner has attested a model or dataset as its own, after a log index. */
+/** Return whether an examiner has attested a model or dataset as its own, and had not logged it by `since`. */
 export async function claimsWork(claims: Claims, examiner: string, digest: Uint8Array, since = -1): Promise<boolean> {
-  return (await listCommitments(claims, digest, examiner)).some(
-    (entry) => entry.index > since && assertsAuthorship(entry),
-  );
+  const entries = await listCommitments(claims, digest, examiner);
+  return entries.some(assertsAuthorship) && entries.every(({ index }) => index > since);
 }
 
 /** Return whether an examiner has, after a log index, claimed a work or accused it of deriving from its own. */

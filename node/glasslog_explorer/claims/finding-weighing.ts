@@ -89,7 +89,8 @@ export async function weighFinding(claims: Claims, claim: AnyFinding, work: Logg
   const pair = { ...undated, deadline: await findDeadline(claims, undated) };
   const { earlier, later, key } = pair;
   const declaresEarlier = await isSourceOf(claims, pair, later);
-  const declaresLater = !marksRecords(key) && includesWork(await listSources(claims, pair, earlier), later);
+  const declaresLater =
+    !!pair.owner && !marksRecords(key) && includesWork(await listSources(claims, pair, earlier), later);
   const finding = {
     ...pair,
     ...(await findExplanations(claims, pair)),

@@ -186,7 +186,9 @@ class Weighing {
   async addParts(start: LoggedWork, sources: readonly Part[], isCited: boolean): Promise<void> {
     const itself: Part = { kind: start.kind, digest: start.digest, attestations: [], isCited: true };
     const citedFirst = prioritize([itself, ...sources], (part) => part.isCited);
-    const keyOf = (part: Part) => `${part.kind} ${artifactKey(part)}`;
+    // Anybody can attest a run again without its segments, so each author's run is weighed.
+    const keyOf = (part: Part) =>
+      `${part.kind} ${artifactKey(part)} ${part.kind === "run" ? part.attestations[0]?.author : ""}`;
     const parts = distinct(citedFirst, keyOf).filter((part) => !this.#seen.has(keyOf(part)));
     for (const part of parts) this.#seen.add(keyOf(part));
     const results = await flatMapAsync(parts, async (part) =>

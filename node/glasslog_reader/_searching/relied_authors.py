@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from glasslog.claims.index.typed_attestation import Mention, list_mentions
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import STATEMENT
+from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
@@ -59,14 +60,14 @@ def rely_on_lineage(lookup: Lookup, works: Sequence[Entry], digests: Iterable[by
             results += lookup.select_settled(lookup.search(query))
 
     counted = [result for result in results if result.predicate is not None and lookup.is_unlimited(result)]
-    linked: list[Entry] = []
+    linked, dated = list[Entry](), set[bytes]()
     for result in counted:
         for mention in list_mentions(result.predicate):
             if mention.algorithm == STATEMENT:
                 linked += _resolve(lookup, result, mention)
-            elif mention.member in ("suspect", "reference") and mention.digest not in tested:
-                tested.add(mention.digest)
-                linked += _find_first(lookup, frozenset([mention.digest]), _WORKS)
+            elif mention.member in ("suspect", "reference") and mention.digest not in dated:
+                dated.add(mention.digest)
+                linked += _find_first_commitments(lookup, mention.digest)
     _follow_references(lookup, linked)
 
 
@@ -125,6 +126,17 @@ def _resolve(lookup: Lookup, citing: Entry, mention: Mention) -> list[Entry]:
         for publisher in filter(is_publisher, lookup.relied_on):
             found += lookup.search(Query(digests, _ID, author=publisher))
     return [entry for entry in found if entry.index < citing.index and entry.rejection is None]
+
+
+def _find_first_commitments(lookup: Lookup, root: bytes) -> list[Entry]:
+    """Return the entries that decide a linked work's age and author (disputes.md, DS1)."""
+    query = Query(frozenset([root]), _SUBJECT, types=_WORKS | _PINS | {WeightFingerprint.type_uri()})
+    searches = (query, Query(query.digests, types=frozenset([TrainingSegment.type_uri()])))
+    found = [entry for each in searches for entry in islice(lookup.read_earliest(each, lookup.size), 1)]
+    # A sponsor's publishers share an allowance, which one of them may have spent already.
+    found += lookup.limit_to((), []).sample_publishers(query)[0][:1]
+    first = sorted(found, key=lambda entry: entry.index)[:1]
+    return first if not first or first[0].type in _WORKS else first + _find_first(lookup, query.digests, _WORKS)
 
 
 def _find_first(lookup: Lookup, digests: frozenset[bytes], types: frozenset[str]) -> list[Entry]:

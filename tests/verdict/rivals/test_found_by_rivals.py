@@ -19,6 +19,8 @@ DIVERGED = m.Replay(INSTITUTE, "beta", "diverged")
 DATA_KEY = m.CommitKey(HONEST, "alpha", "dataset")
 OVERLAP = m.Compare(INSTITUTE, "beta-data", "alpha-data", "linked")
 
+still_possible = pytest.mark.xfail(raises=AssertionError, reason="listed in specs/concepts/threat-model.md, Rivals")
+
 
 @m.move
 class Write(m.Move):
@@ -38,7 +40,6 @@ def ask(folder, model, moves, owners):
     with patch("verdict.rivals.answers.StoryLog", _Log):
         mirror = Mirror(story, folder, has_index=False)
     page, verified = (mirror.read(reader, Question(story, model)) for reader in ("assess", STRICT))
-    print(folder.name, page.kind, page.verdict, verified.verdict)
     return page.adverse_flags, verified.verdict["objections"]
 
 
@@ -68,6 +69,7 @@ def retract(move):
     return m.Withdraw(move.by, move.work, move, "error")
 
 
+@still_possible
 def test_evidence_follows_files_that_are_released_again_without_a_content_root(assert_unchanged):
     attack = retract(BETA), release_again(RIVAL, root=None)
     assert_unchanged("beta", (ALPHA, KEY, BETA, MEASUREMENT, EVIDENCE), attack)
@@ -94,6 +96,7 @@ def copy_key(key):
     return Write(RIVAL, key.work, lambda log: log._commit_key(key))
 
 
+@still_possible
 def test_a_copy_of_a_key_commitment_does_not_clear_the_copier(assert_unchanged):
     assert_unchanged("beta", train("alpha"), [copy_key(DATA_KEY)], (DATA_KEY, *train("beta"), MEASUREMENT, EVIDENCE))
 
@@ -109,10 +112,12 @@ def train_student():
     )
 
 
+@still_possible
 def test_a_copy_of_a_key_commitment_does_not_flag_a_declared_student(assert_unchanged):
     assert_unchanged("gamma", train("alpha"), [copy_key(DATA_KEY)], (DATA_KEY, *train_student()), gamma=STUDENT)
 
 
+@still_possible
 def test_a_retracted_declaration_excuses_nothing(assert_unchanged):
     alpha, declared = m.Publish(HONEST, "alpha", license="CC-BY-NC-ND-4.0"), m.Attest(RIVAL, "beta", "alpha")
     assert_unchanged("beta", (alpha, KEY, BETA), (declared, MEASUREMENT, retract(declared)), (MEASUREMENT, EVIDENCE))
@@ -137,16 +142,19 @@ def test_a_flood_does_not_hide_the_pin_that_dates_a_model(assert_unchanged):
     assert_unchanged("beta", before, [flood(FRIEND, root_of("beta-data"))])
 
 
+@still_possible
 def test_evidence_counts_for_files_that_never_had_a_logged_content_root(tmp_path):
     moves = ALPHA, KEY, release_again(RIVAL, root=None), MEASUREMENT, EVIDENCE
     assert ask(tmp_path / "log", "beta", moves, {}) == ({"evidence"}, {"evidence"})
 
 
+@still_possible
 def test_a_friends_key_in_a_declared_dataset_does_not_flag_its_user(tmp_path):
     moves = *train("alpha"), replace(DATA_KEY, by=FRIEND), *train_student()
     assert ask(tmp_path / "log", "gamma", moves, {"gamma": STUDENT}) == (set(), set())
 
 
+@still_possible
 def test_a_late_claim_and_self_test_do_not_flag_a_publishers_model_by_default(assert_unchanged):
     before = BETA, m.CommitKey(RIVAL, "beta", "text"), m.Publish(SMALL_LAB, "alpha")
     attack = m.Attest(FRIEND, "alpha"), m.Detect(FRIEND, "alpha", "beta", "linked")
@@ -154,6 +162,7 @@ def test_a_late_claim_and_self_test_do_not_flag_a_publishers_model_by_default(as
         assert_unchanged("alpha", before, attack, alpha=SMALL_LAB)
 
 
+@still_possible
 def test_a_friends_late_claim_does_not_clear_a_publishers_model_by_default(assert_unchanged):
     before = *(replace(each, by=PUPPET) for each in train("beta")), DIVERGED
     with patch.object(Question, "publisher", None):

@@ -44,9 +44,9 @@ def is_on_side_of(claims: Claims, result: Claim[Predicate], author: str | None) 
 
 
 def claims_work(claims: Claims, examiner: str, digest: bytes, since: int = -1) -> bool:
-    """Return whether an examiner has attested a model or dataset as its own, after a log index."""
+    """Return whether an examiner has attested a model or dataset as its own, and had not logged it by ``since``."""
     entries = group_commitments(claims, digest).get(examiner, ())
-    return any(entry.index > since and asserts_authorship(claims, entry) for entry in entries)
+    return any(asserts_authorship(claims, entry) for entry in entries) and entries[0].index > since
 
 
 @cached

@@ -168,7 +168,8 @@ class WeighedFinding:
             return False
         if self.is_source_of(self.later):
             return True
-        return not marks_records(self.key) and self.later.digest in self._list_sources(self.earlier)
+        may_declare = self.owner is not None and not marks_records(self.key)
+        return may_declare and self.later.digest in self._list_sources(self.earlier)
 
     def is_source_of(self, work: LoggedWork) -> bool:
         """Return whether a work declared the earlier one in time. The log does not say which dataset a key marked."""
