@@ -129,7 +129,7 @@ def test_the_advice_to_trust_an_examiner_works_as_typed(read, kind, code):
     mirror = read("beta", *list_adverse(kind, EXAMINER)).mirror
     noted = mirror.run_verify("beta", RIVAL, "--strict")
     assert noted.returncode == 0, noted
-    (advice,) = re.findall(r"add\s+(--trust\s+\S+),", noted.stdout + noted.stderr)
+    (advice,) = re.findall(r"add\s+(--trust\s+\S+)\s", noted.stdout + noted.stderr)
     refused = mirror.run_verify("beta", RIVAL, "--strict", "--json", *advice.split())
     assert (refused.returncode, [reason["code"] for reason in refused.json["reasons"]]) == (1, [code])
 
