@@ -293,12 +293,6 @@ def _find_priority(claimant: Claimant, commitments: Sequence[Claim[Predicate]]) 
     return min(claimant.first.index, next(segments, claimant.first).index)
 
 
-def list_contesting(claims: Claims, claimants: Sequence[Claimant], author: str | None) -> list[Claimant]:
-    """Return an author's claim and those that can contest it. A later one can only if the reader trusts its author."""
-    place = next((place for place, each in enumerate(claimants) if each.author == author), len(claimants))
-    return [each for other, each in enumerate(claimants) if other <= place or each.author in claims.examiners]
-
-
 def find_first_entries(claims: Claims, root: bytes) -> dict[str, Claim[Model] | Claim[Release]]:
     """Return each author's first model or release attestation of a content root in log order, withdrawn or not."""
     logged = claims.everyone.logged

@@ -35,6 +35,12 @@ def _find_contesting(claims: Claims, root: bytes) -> int | None:
     return second.index if second is not None and list_conflicts(group_claims(claims.everyone, root)) else None
 
 
+def list_contesting(claims: Claims, claimants: Sequence[Claimant], author: str | None) -> list[Claimant]:
+    """Return an author's claim and those that can contest it. A later one can only if the reader trusts its author."""
+    place = next((place for place, each in enumerate(claimants) if each.author == author), len(claimants))
+    return [each for other, each in enumerate(claimants) if other <= place or each.author in claims.examiners]
+
+
 def choose_publisher(claims: Claims, root: bytes, claimants: Sequence[Claimant], publisher: str | None) -> str | None:
     """Return the author whose claim to trace: ``publisher``, else the earliest; None if the weights are unattested.
 

@@ -20,12 +20,11 @@ from glasslog.claims.index.weights_attribution import (
     Resolution,
     list_claimants,
     list_conflicts,
-    list_contesting,
     list_producing_runs,
     resolve,
 )
 from glasslog.claims.index.withdrawals import is_for_cause, list_source_withdrawals, list_withdrawals
-from glasslog.claims.lineage.contested_weights import choose_publisher
+from glasslog.claims.lineage.contested_weights import choose_publisher, list_contesting
 from glasslog.claims.lineage.lineage_parts import PartKind, group_cited, list_parts
 from glasslog.claims.lineage.lineage_values import (
     describe_claimant,
