@@ -90,7 +90,7 @@ def test_each_command_that_the_demo_suggests_works_as_typed(played: tuple[Path, 
     for command in commands:
         glasslog(command, folder, status=3 if "model assess" in command else 0)  # the copy's lineage has gaps
     with urlopen(re.search(r"file://\S+", printed)[0]) as report:
-        assert "The log points at “basalt-one”" in report.read().decode()
+        assert "reports a lead that links “basalt-one”" in report.read().decode()
     assert len(printed.splitlines()) <= 60, "the story is short enough to read"
 
 
