@@ -89,7 +89,9 @@ def swap_sides(story):
             yield Case("3 swapped sides change nothing", questions, _compare_pages, readers)
         if not m.is_dataset(link.work) and all(_has_room(story, link, model) for model in models):
             questions = tuple(Question(story, model) for model in models)
-            yield Case("3 both pages state a link", questions, partial(_expect_same_sentence, link))
+            # A page names its own claim, and the first claim to the other work. With two claims, those can differ.
+            has_one_name = all(story.is_owner_first(each) or not story.list_commitments(each) for each in models)
+            yield Case("3 both pages state a link", questions, partial(_expect_same_sentence, link, has_one_name))
 
 
 def _compare_pages(before, after):
@@ -98,10 +100,12 @@ def _compare_pages(before, after):
         yield "the headline or its points change"
 
 
-def _expect_same_sentence(link, *answers):
+def _expect_same_sentence(link, has_one_name, *answers):
     first, second = (answer.list_sentences(link) for answer in answers)
-    if not first & second:
-        yield "the sentences differ" if first and second else "a page omits the link"
+    if not (first and second):
+        yield "a page omits the link"
+    elif has_one_name and not first & second:
+        yield "the sentences differ"
 
 
 def delete_suspect(story):
