@@ -25,9 +25,11 @@ from glasslog_reader._searching.log_entry import Entry
 
 
 def find_weighing_inputs(
-    lookup: Lookup, works: Sequence[Entry], runs: Sequence[Entry], trust: Collection[str]
+    lookup: Lookup, works: Sequence[Entry], runs: Sequence[Entry], trust: Collection[str], roots: Sequence[bytes]
 ) -> tuple[list[Entry], list[Height]]:
     """Return the entries and beacons that weigh the adverse results about some works, and all replays of some runs.
+
+    ``roots`` are the measured content roots of a download of these works.
 
     Raises:
         OperatingError: as ``Lookup.find``.
@@ -37,8 +39,7 @@ def find_weighing_inputs(
     store.load([*works, *runs])
     claims = claims.with_examiners([find_author(claims, each) for each in trust]).effective()
     for work in (claims.read(entry.index) for entry in works if isinstance(entry.predicate, Model | Dataset | Pin)):
-        if (digest := work.weights or work.digest(RECORDS)) is not None:
-            list(check_tests(claims, work, digest))
+        list(check_tests(claims, work, [work.weights or work.digest(RECORDS), *roots]))
     for run in (cast("Claim[TrainingRun]", claims.read(entry.index)) for entry in runs):
         for replay in list_replays(claims, run.digest(HEAD)):
             weighed = WeighedReplay(claims, replay, run)

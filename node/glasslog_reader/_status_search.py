@@ -90,7 +90,7 @@ def search_status(
     if replaced := _select_replaced(works, versions):  # their results follow the name (DS2)
         found += find_origins(lookup, replaced, author, segments=False).entries
     runs = [entry for entry, _ in select(origins, TrainingRun)] if segments else []
-    claims = _conclude(lookup, found, works, author, trust, runs)
+    claims = _conclude(lookup, found, works, author, trust, local, runs)
     return StatusEvidence(claims, origins, is_complete)
 
 
@@ -159,7 +159,7 @@ def search_pin_status(
             found += sources
             has_all_bases &= is_complete
     found += _find_unreadable(lookup, found, [Weights.of_download(local)], authors)
-    return StatusEvidence(_conclude(lookup, found, pins, author, trust), pins, has_all_bases)
+    return StatusEvidence(_conclude(lookup, found, pins, author, trust, local), pins, has_all_bases)
 
 
 def _select_released(entries: Iterable[Entry], author_key: str, weights: Sequence[Weights]) -> list[Entry]:
@@ -213,13 +213,14 @@ def _conclude(
     works: Sequence[Entry],
     author: str,
     trust: Collection[str],
+    local: LocalFiles,
     runs: Sequence[Entry] = (),
 ) -> Claims:
     """Add what others say about the attestations that were found, and about their signers.
 
     ``runs`` are those whose matching replays the caller weighs too.
     """
-    tests, beacons = _find_tests(lookup, found, [author, *trust]), list[Height]()
+    tests, beacons = _find_tests(lookup, found, local.roots, [author, *trust]), list[Height]()
     found += tests
     has_link = any(finding.outcome == "linked" for _, finding in select(tests, GradedFinding))
     replays = list(select(tests, Replay))
@@ -227,7 +228,7 @@ def _conclude(
     if has_link or has_diverged or (runs and replays):
         from glasslog_reader._result_search import find_weighing_inputs  # most verdicts rest on no result
 
-        inputs, beacons = find_weighing_inputs(lookup, works, runs, trust)
+        inputs, beacons = find_weighing_inputs(lookup, works, runs, trust, local.roots)
         found += inputs
     found = lookup.select_settled([*found, *_find_successors(lookup, found)])
 
@@ -256,10 +257,12 @@ def find_versions(lookup: Lookup, names: Iterable[str], author: str) -> list[Ent
     return complete_weights(lookup, models)
 
 
-def _find_tests(lookup: Lookup, entries: Sequence[Entry], examiners: Collection[str]) -> list[Entry]:
-    """Return members' and these examiners' tests of these works, with their withdrawals."""
+def _find_tests(
+    lookup: Lookup, entries: Sequence[Entry], roots: Sequence[bytes], examiners: Collection[str]
+) -> list[Entry]:
+    """Return members' and these examiners' tests of these works and roots, with their withdrawals."""
     works = [entry for entry in entries if isinstance(entry.predicate, _WORKS)]
-    digests = frozenset(digest for work in works for digest in work.content_digests)
+    digests = frozenset(digest for work in works for digest in work.content_digests).union(roots)
     if not digests:
         return []
     tests = lookup.search(Query(digests, types=RESULT_TYPES, members_only=True))

@@ -90,8 +90,15 @@ export function isKeyed(finding: AnyFinding): boolean {
 
 /** Return the attestation that a reference in `by` cites, if it was logged before a finding. */
 export async function findCited(claims: Claims, finding: AnyFinding, what: Resource, by: Claim = finding) {
-  const cited = await claims.byId(digestOf(what, STATEMENT), by.author);
-  return cited && cited.index < finding.index ? cited : undefined;
+  const id = digestOf(what, STATEMENT);
+  const first = await claims.byId(id, by.author);
+  if (!first || first.index >= finding.index) return undefined;
+  // Anybody can log a copy of a key commitment, so the examiner names the author who revealed the secret (B18).
+  const marked = finding.kind === "weight-watermark-finding:v1" ? finding.predicate.copy : undefined;
+  const owner = marked?.owner ?? finding.predicate.reference.annotations?.owner;
+  if (!id || typeof owner !== "string" || owner === first.author) return first;
+  const copies = await claims.apart().byAuthor(first.kind, owner, id, ["id"]);
+  return copies.find(({ index }) => index < finding.index) ?? first;
 }
 
 /** Return the key that a watermark test cites. A measurement may cite the key's plan instead. */

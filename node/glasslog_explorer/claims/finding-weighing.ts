@@ -219,7 +219,7 @@ async function findDeadline(claims: Claims, { claim, earlier, later }: Pair): Pr
 
 /** Return whether a work declared the earlier one in time. The log does not say which dataset a key marked. */
 export async function isSourceOf(claims: Claims, pair: DatedPair, work: LoggedWork): Promise<boolean> {
-  const sources = await listSources(claims, pair, work);
+  const sources = await listMaintained(claims, pair, work);
   if (!marksRecords(pair.key)) return includesWork(sources, pair.earlier);
   const firsts = await Promise.all(sources.map((source) => findFirst(claims, pair, source)));
   return firsts.some((first) => first?.kind === "dataset:v1" && first.author === pair.owner?.author);
@@ -231,6 +231,17 @@ async function listSources(claims: Claims, { test, deadline }: DatedPair, work: 
   const parts = await listDeclared(claims, work, { before: deadline, stopAt, onlyWeights });
   const sources = parts.filter(({ kind }) => (onlyWeights ? kind === "model" : kind !== "run"));
   return distinct(sources, artifactKey).map(toBase);
+}
+
+/** Return the sources that a work declared in time, without those that it has since retracted. */
+async function listMaintained(claims: Claims, pair: DatedPair, work: LoggedWork) {
+  const sources = await listSources(claims, pair, work);
+  if (!sources.length) return sources;
+  const own = await listCommitments(claims, work.digest, work.author);
+  const attested = await claims.effective(own.filter(({ kind }) => kind === `${work.kind}:v1`));
+  if (!attested.length) return sources; // an author who retracts the whole work hides nothing
+  const current = await listSources(claims, { ...pair, deadline: Infinity }, work);
+  return sources.filter((source) => includesWork(current, source));
 }
 
 async function findExplanations(claims: Claims, pair: DatedPair) {

@@ -8,7 +8,7 @@ import pytest
 
 from verdict import record
 from verdict.rivals import moves as m
-from verdict.rivals.answers import STRICT, Mirror, Question
+from verdict.rivals.answers import STRICT, Mirror, Question, ask_explorer
 from verdict.rivals.moves import FRIEND, HONEST, PUPPET, RIVAL, STUDENT
 from verdict.rivals.story import Story, Work
 from verdict.rivals.test_named_stories import ALPHA, BETA, EVIDENCE, INSTITUTE, KEY, LEAD, MEASUREMENT, OWNERS, train
@@ -40,6 +40,8 @@ def ask(folder, model, moves, owners):
     with patch("verdict.rivals.answers.StoryLog", _Log):
         mirror = Mirror(story, folder, has_index=False)
     page, verified = (mirror.read(reader, Question(story, model)) for reader in ("assess", STRICT))
+    if (question := Question(story, model)).publisher:
+        assert ask_explorer([(mirror, question)])[0].adverse_flags == page.adverse_flags
     return page.adverse_flags, verified.verdict["objections"]
 
 
@@ -53,11 +55,12 @@ def _compare(folder, model, before, attack, after=(), **owners):
     assert ask(folder / "attack", model, [*before, *attack, *after], owners) == expected
 
 
-def release_again(by, *, run=None, **changes):
+def release_again(by, *, run=None, base=None, **changes):
     """Release the files of "beta" as version 2. It cites the entry of the move `run`, and has changed contents."""
 
     def make(log):
-        model = record.Model("beta", replace(download_of("beta").listed, **changes))
+        bases = (log._cite(base),) if base else ()
+        model = record.Model("beta", replace(download_of("beta").listed, **changes), bases)
         yield model
         runs = (record.Reference(record.RUN, _run_of("beta"), log._logged[run][0].id),) if run else ()
         yield record.Release(log.entries[-1].id, "2", model.contents, runs)
@@ -69,7 +72,6 @@ def retract(move):
     return m.Withdraw(move.by, move.work, move, "error")
 
 
-@still_possible
 def test_evidence_follows_files_that_are_released_again_without_a_content_root(assert_unchanged):
     attack = retract(BETA), release_again(RIVAL, root=None)
     assert_unchanged("beta", (ALPHA, KEY, BETA, MEASUREMENT, EVIDENCE), attack)
@@ -96,7 +98,6 @@ def copy_key(key):
     return Write(RIVAL, key.work, lambda log: log._commit_key(key))
 
 
-@still_possible
 def test_a_copy_of_a_key_commitment_does_not_clear_the_copier(assert_unchanged):
     assert_unchanged("beta", train("alpha"), [copy_key(DATA_KEY)], (DATA_KEY, *train("beta"), MEASUREMENT, EVIDENCE))
 
@@ -112,12 +113,10 @@ def train_student():
     )
 
 
-@still_possible
 def test_a_copy_of_a_key_commitment_does_not_flag_a_declared_student(assert_unchanged):
     assert_unchanged("gamma", train("alpha"), [copy_key(DATA_KEY)], (DATA_KEY, *train_student()), gamma=STUDENT)
 
 
-@still_possible
 def test_a_retracted_declaration_excuses_nothing(assert_unchanged):
     alpha, declared = m.Publish(HONEST, "alpha", license="CC-BY-NC-ND-4.0"), m.Attest(RIVAL, "beta", "alpha")
     assert_unchanged("beta", (alpha, KEY, BETA), (declared, MEASUREMENT, retract(declared)), (MEASUREMENT, EVIDENCE))
@@ -142,10 +141,21 @@ def test_a_flood_does_not_hide_the_pin_that_dates_a_model(assert_unchanged):
     assert_unchanged("beta", before, [flood(FRIEND, root_of("beta-data"))])
 
 
-@still_possible
 def test_evidence_counts_for_files_that_never_had_a_logged_content_root(tmp_path):
     moves = ALPHA, KEY, release_again(RIVAL, root=None), MEASUREMENT, EVIDENCE
     assert ask(tmp_path / "log", "beta", moves, {}) == ({"evidence"}, {"evidence"})
+
+
+def test_a_declared_student_without_a_content_root_is_accepted(tmp_path):
+    moves = ALPHA, KEY, release_again(RIVAL, base="alpha", root=None), MEASUREMENT, EVIDENCE
+    _, objections = ask(tmp_path / "log", "beta", moves, {})
+    assert objections == set()
+
+
+def test_a_declared_student_that_retracts_its_whole_model_is_not_flagged(tmp_path):
+    student = m.Publish(RIVAL, "beta", "alpha")
+    flags, _ = ask(tmp_path / "log", "beta", (ALPHA, KEY, student, MEASUREMENT, EVIDENCE, retract(student)), {})
+    assert flags == set()
 
 
 @still_possible

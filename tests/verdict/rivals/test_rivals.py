@@ -57,8 +57,7 @@ def test_every_reader_accepts_an_unopposed_model(author, tmp_path):
     mirror = Mirror(story, tmp_path / "log", has_index=False)
     for reader in (*ASSESS, *VERIFY):
         verdict = mirror.read(reader, Question(story, "alpha")).verdict
-        statuses = (0, 3) if reader == "assess --indexed" else (0,)  # it may leave a replay's beacon unchecked
-        assert (verdict["status"] in statuses, verdict["objections"]) == (True, set()), reader
+        assert (verdict["status"], verdict["objections"]) == (0, set()), reader
 
 
 @pytest.mark.extended

@@ -280,6 +280,7 @@ class StoryLog(DisputeLog):
     @_play.register
     def _detect(self, move: m.Detect):
         key = m.select(self._logged, m.CommitKey, work=move.reference)[0]
+        annotations = None if key.use == "weights" or move.outcome == "pending" else {"owner": key.by}
         plan, announced = self._logged[key]
         cited = {STATEMENT: digest("no such key")} if move.defect else _cite_entry(announced)
         finding = replace(graded.GRADED, access="text" if move.work == m.API else "weights")
@@ -293,7 +294,7 @@ class StoryLog(DisputeLog):
             measurement=Commitment(digest={"sha256": digest("table", move.by, move.work)}),
             plan=None if move.defect or move.outcome == "pending" else Resource(digest=_cite_entry(plan)),
         )
-        yield _state_finding(move, finding, Resource(digest=cited))
+        yield _state_finding(move, finding, Resource(digest=cited, annotations=annotations))
 
     @_play.register
     def _withdraw(self, move: m.Withdraw):

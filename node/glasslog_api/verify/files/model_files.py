@@ -128,7 +128,8 @@ class ModelFiles:
                 known[file.name] = File(name=file.name, bytes=file.size, digest={**earlier, **file.digest})
         files = list(known.values())
         has_both = bool(files) and all(len(file.digest) == len(ALGORITHMS) for file in files)
-        return LocalFiles(absent, files, _digest_listed(files) if has_both else None)
+        roots = {each.measured.content_root for key, each in self._readings.items() if key[0] <= self.entries.keys()}
+        return LocalFiles(absent, files, _digest_listed(files) if has_both else None, sorted(filter(None, roots)))
 
     def _read_fetched(self, version: ReadingVersion, digests: Collection[Digest]) -> ModelMeasurement:
         """Hash all files, except links that are not followed and pointers to files that were never fetched."""

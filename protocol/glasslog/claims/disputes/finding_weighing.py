@@ -26,6 +26,7 @@ from glasslog.predicates.examiner_results import (
 )
 from glasslog.predicates.field_types import RECORDS, STATEMENT, TENSORS
 from glasslog.predicates.fingerprint import WeightFingerprint
+from glasslog.predicates.model import Model
 from glasslog.predicates.watermark import WatermarkCommitment, WatermarkPlan
 from glasslog.predicates.weight_watermark import WeightWatermarkPlan
 
@@ -81,8 +82,7 @@ class WeighedFinding:
 
     def age(self, work: LoggedWork) -> int:
         """Return the log index by which a work existed. The finding itself shows that, so no later entry changes it."""
-        first = self.find_first(work)
-        return self.claim.index if first is None else min(first.index, self.claim.index)
+        return min(each.index for each in (self.find_first(work), work.entry, self.claim) if each is not None)
 
     @property
     def is_link(self) -> bool:
@@ -173,7 +173,7 @@ class WeighedFinding:
 
     def is_source_of(self, work: LoggedWork) -> bool:
         """Return whether a work declared the earlier one in time. The log does not say which dataset a key marked."""
-        sources = self._list_sources(work)
+        sources = self._list_maintained(work)
         if not marks_records(self.key):
             return self.earlier.digest in sources
         firsts = filter(None, map(self.find_first, sources.values()))
@@ -182,6 +182,15 @@ class WeighedFinding:
     def _list_sources(self, work: LoggedWork, stop_at: Collection[bytes] = ()) -> dict[bytes, LoggedWork]:
         """Only a declared base explains similar weights. Any declared source explains a link through data."""
         return list_sources(self._claims, work, self.deadline, stop_at, only_bases=self.test in _TESTS_OF_WEIGHTS)
+
+    def _list_maintained(self, work: LoggedWork) -> dict[bytes, LoggedWork]:
+        """Return the sources that a work declared in time, without those that it has since retracted."""
+        sources, own = self._list_sources(work), self._claims.by(work.author or "")
+        attested = own.of(Dataset, RECORDS, work.digest) if work.is_dataset else own.of(Model, TENSORS, work.digest)
+        if not sources or not attested:  # an author who retracts the whole work hides nothing
+            return sources
+        current = list_sources(self._claims, work, None, (), only_bases=self.test in _TESTS_OF_WEIGHTS)
+        return {root: source for root, source in sources.items() if root in current}
 
     @cached_property
     def common_bases(self) -> list[LoggedWork]:
@@ -306,7 +315,12 @@ def _is_keyed(claim: AnyFinding) -> bool:
 
 
 def _find_cited(claims: Claims, claim: AnyFinding, reference: object) -> Claim[Predicate] | None:
-    return claims.everyone.citing(claim).by(None, claim.index).logged.by_id(digest_of(reference, STATEMENT))
+    """Anybody can log a copy of a key commitment, so the examiner names the author who revealed the secret (B18)."""
+    finding, earlier = claim.predicate, claims.everyone.citing(claim).by(None, claim.index).logged
+    marked = finding.copy if isinstance(finding, WeightWatermarkFinding) else None
+    owner = (finding.reference.annotations or {}).get("owner") if marked is None else marked.owner
+    copies = earlier.entries_of(digest_of(reference, STATEMENT))
+    return min(copies, key=lambda copy: copy.author != owner, default=None)
 
 
 def find_key(claims: Claims, claim: AnyFinding) -> Claim[Predicate] | None:

@@ -40,11 +40,13 @@ class LocalFiles:
         absent: The listed files that it lacks.
         measured: Its files, with the digests that the reader computed from their bytes.
         manifest: The digest of the manifest that would list them, if the reader computed both digests.
+        roots: The content roots that the reader computed. The attestation may omit them.
     """
 
     absent: Collection[str] = ()
     measured: Sequence[File] = ()
     manifest: bytes | None = None
+    roots: Sequence[bytes] = ()
 
     def correct(self, listed: File) -> File:
         """Return a listed file, with its measured digests beside or instead of those that nobody checked."""

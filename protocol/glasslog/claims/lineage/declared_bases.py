@@ -35,6 +35,14 @@ class LoggedWork:
     version: str | None = None
     is_dataset: bool = False
 
+    @property
+    def attested_digest(self) -> bytes:
+        """The digest under which its author declares sources. A model's attestation may omit its content root."""
+        entry = self.entry
+        if entry is None or not isinstance(entry.predicate, Model) or self.digest in entry.identities(TENSORS):
+            return self.digest
+        return entry.weights or self.digest
+
     @classmethod
     def of(cls, digest: bytes, entry: Claim[Predicate] | None, called: str | None = None) -> LoggedWork:
         """Return a work under its logged name. ``called`` is somebody else's name, for a work that is not logged."""
@@ -119,13 +127,11 @@ def list_sources(
     """Return the models and datasets that a work's author had declared before a log index, nearest first, by root."""
     if work.author is None:
         return {}
-    own = claims.effective().everyone.by(work.author, before)
+    own, digest = claims.effective().everyone.by(work.author, before), work.attested_digest
     if only_bases:
-        links = [link for link in list_weight_links(own, work.digest, stop_at) if link.source.kind is Model]
+        links = [link for link in list_weight_links(own, digest, stop_at) if link.source.kind is Model]
     else:
-        links = list_links(
-            own, Dataset if work.is_dataset else Model, work.digest, lambda part: part.digest not in stop_at
-        )
+        links = list_links(own, Dataset if work.is_dataset else Model, digest, lambda part: part.digest not in stop_at)
     sources = dict[bytes, LoggedWork]()
     for link in links:
         if link.source.kind is not TrainingRun and link.source.digest not in (b"", work.digest):

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from glasslog.claims.disputes.examiners import Weight
 from glasslog.claims.disputes.replay_weighing import WeighedReplay
-from glasslog.claims.disputes.result_weighing import weigh_results
+from glasslog.claims.disputes.result_weighing import WeighedResults, weigh_results
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.logged_pins import LoggedPin
 from glasslog.claims.index.typed_attestation import Claim
@@ -37,11 +37,21 @@ _UNCOUNTED = {
 
 
 def check_tests(
-    claims: Claims, work: Claim[Predicate], digest: bytes, card_bases: Sequence[PinnedSource] = ()
+    claims: Claims, work: Claim[Predicate], digests: Iterable[bytes | None], card_bases: Sequence[PinnedSource] = ()
 ) -> Iterator[Objection]:
-    """Report the diverged replays, and the links that point at the work or a source. Only those that count can warn."""
-    roots = frozenset(LoggedPin(pin).root for source in card_bases for pin in source.pins)
-    results = weigh_results(claims, name_entry(claims, digest, work), roots)
+    """Report the diverged replays, and the links that point at the work or a source. Only those that count can warn.
+
+    ``digests`` include the roots that the reader measured, because a copier can release its files without their root.
+    """
+    bases = frozenset(LoggedPin(pin).root for source in card_bases for pin in source.pins)
+    for digest in dict.fromkeys(filter(None, digests)):
+        results = weigh_results(claims, name_entry(claims, digest, work), bases)
+        yield from _list_objections(claims, work, digest, results)
+
+
+def _list_objections(
+    claims: Claims, work: Claim[Predicate], digest: bytes, results: WeighedResults
+) -> Iterator[Objection]:
     for replay in results.replays:
         if replay.outcome == "diverged":
             yield _describe_replay(claims, replay, is_former=replay.claim.index in results.former)

@@ -129,7 +129,7 @@ def release_status(
         found += _check_pin(claims, cast("Claim[Pin]", work), others, local)
         found += _check_released_sources(everyone, cast("Claim[Pin]", work), {work.author, *others}, releasers)
     else:
-        found += _check_lineage(claims, contents, tuple(found), others)
+        found += _check_lineage(claims, contents, tuple(found), others, local)
     found += _check_other_authors(claims, work, weights, others)
     if isinstance(work.predicate, Pin | Release):
         found += _list_other_licences(claims.trusting(others), weights, _find_licence(work), others | {work.author})
@@ -315,7 +315,7 @@ def _check_version(claims: Claims, released: LoggedRelease, local: LocalFiles) -
 
 
 def _check_lineage(
-    claims: Claims, work: Claim[Predicate], earlier: Sequence[Objection], accepted: Collection[str]
+    claims: Claims, work: Claim[Predicate], earlier: Sequence[Objection], accepted: Collection[str], local: LocalFiles
 ) -> Iterator[Objection]:
     kind = Dataset if isinstance(work.predicate, Dataset) else Model
     digest = work.digest(RECORDS) if kind is Dataset else work.weights
@@ -330,7 +330,7 @@ def _check_lineage(
     yield from of_sources
     yield from _check_unreadable_sources(claims, work, parts, relied_on)
 
-    yield from _check_tests(claims, work, digest)
+    yield from _check_tests(claims, work, [digest, *local.roots])
 
     reported = {index for objection in (*earlier, *of_sources) for index in objection.indices}
     sources = [part for part in parts if part.digest != digest]
@@ -407,13 +407,13 @@ def _find_refusal(found: Iterable[Objection]) -> Objection | None:
 
 
 def _check_tests(
-    claims: Claims, work: Claim[Predicate], digest: bytes, card_bases: Sequence[PinnedSource] = ()
+    claims: Claims, work: Claim[Predicate], digests: Iterable[bytes | None], card_bases: Sequence[PinnedSource] = ()
 ) -> Iterator[Objection]:
     store, types = claims.store, (*Replay.type_uris(), *GradedFinding.type_uris())
     if store.searches_index or any(next(store.every(each), None) is not None for each in types):
         from glasslog.claims.verdict.adverse_results import check_tests  # only a verdict with a result rests on it
 
-        yield from check_tests(claims, work, digest, card_bases)
+        yield from check_tests(claims, work, digests, card_bases)
 
 
 def _list_uncited_withdrawals(
@@ -464,10 +464,7 @@ def _check_pin(claims: Claims, pin: Claim[Pin], accepted: Collection[str], local
     relied_on = {pin.author, *accepted}
     bases = list_pinned_sources(claims, (), list_card_bases(claims, pin), relied_on)
     yield from _check_bases(claims, pin, bases, relied_on)
-
-    root = LoggedPin(pin).root
-    if root is not None:
-        yield from _check_tests(claims, pin, root, bases)
+    yield from _check_tests(claims, pin, [LoggedPin(pin).root, *local.roots], bases)
 
 
 def _check_released_sources(
@@ -475,7 +472,7 @@ def _check_released_sources(
 ) -> Iterator[Objection]:
     """Report the withdrawn sources of these authors' releases of a pin's weights (PN5)."""
     for model in list_released_models(everyone, pin, relied_on.union(releasers)):
-        found = _check_lineage(everyone.trusting([model.author]), model, (), relied_on - {model.author})
+        found = _check_lineage(everyone.trusting([model.author]), model, (), relied_on - {model.author}, NO_DOWNLOAD)
         yield from (each for each in found if each.code in (Code.SOURCE_WITHDRAWN, Code.UNREADABLE_WITHDRAWAL))
 
 

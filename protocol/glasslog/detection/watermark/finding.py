@@ -37,7 +37,7 @@ def make_finding(
     finding = GradedFinding(
         test=WATERMARK_TEST,
         suspect=Resource(digest=digests),
-        reference=Resource(digest={STATEMENT: case.announced.cited}),
+        reference=Resource(digest={STATEMENT: case.announced.cited}, annotations={"owner": case.owner}),
         access=access,
         method=Method(name=_METHOD, parameters=parameters),
         examiner=examiner,
