@@ -97,7 +97,7 @@ export async function findCited(claims: Claims, finding: AnyFinding, what: Resou
   const marked = finding.kind === "weight-watermark-finding:v1" ? finding.predicate.copy : undefined;
   const owner = marked?.owner ?? finding.predicate.reference.annotations?.owner;
   if (!id || typeof owner !== "string" || owner === first.author) return first;
-  const copies = await claims.apart().byAuthor(first.kind, owner, id, ["id"]);
+  const copies = await claims.apart().readOwn(first.kind, owner, { by: "digest", digest: id, as: ["id"] });
   return copies.find(({ index }) => index < finding.index) ?? first;
 }
 

@@ -287,20 +287,22 @@ async function findStart(claims: Claims, pair: DatedPair): Promise<number> {
 
 async function findReplacement(claims: Claims, { claim, suspect }: Pair): Promise<number | undefined> {
   const { findings } = await readTests(claims, suspect);
-  const later = findings.filter((each) => each.index > claim.index && isSuspect(each, suspect.digest));
-  return later.findLast((each) => canReplace(each) && identifyTest(each) === identifyTest(claim))?.index;
+  const later = findings.filter((each) => each.index > claim.index);
+  return later.findLast((each) => canReplace(each) && identifyTest(each, suspect) === identifyTest(claim, suspect))
+    ?.index;
 }
 
-/** Return what is equal for repetitions of one test. A test for another watermark key or copy is another test. */
-function identifyTest(claim: AnyFinding): string {
+/** Return what is equal for repetitions of one test of a work. Another watermark key or copy is another test. */
+function identifyTest(claim: AnyFinding, work: LoggedWork): string {
   const { digest = {}, name } = claim.predicate.reference;
-  const root = testOf(claim) === "imprint" && digestOf({ digest }, TENSORS);
-  const digests = Object.entries(root ? { root } : digest).map(([key, value]) => [
-    key,
-    typeof value === "string" ? value : toHex(value),
-  ]);
+  const [test, isTested] = [testOf(claim), isSuspect(claim, work.digest)];
+  const root = digestOf({ digest }, TENSORS) ?? digestOf({ digest }, RECORDS);
+  const hasNoDirection = test === "imprint" || test === "overlap";
+  if (root && hasNoDirection)
+    return JSON.stringify([claim.author, test, toHex(isTested ? root : findSuspect(claim).digest)]);
+  const digests = Object.entries(digest).map(([key, value]) => [key, typeof value === "string" ? value : toHex(value)]);
   const copy = claim.kind === "weight-watermark-finding:v1" ? claim.predicate.copy?.announced : undefined;
-  return JSON.stringify([claim.author, testOf(claim), digests.length ? digests.sort() : name, String(copy)]);
+  return JSON.stringify([claim.author, test, isTested, digests.length ? digests.sort() : name, String(copy)]);
 }
 
 /** Return whether a test reached a result. Measuring that other models explain a resemblance is a result too. */

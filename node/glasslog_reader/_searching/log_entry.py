@@ -141,7 +141,7 @@ class Entry:
 def select(entries: Iterable[Entry], kind: type[_P]) -> Iterator[tuple[Entry, _P]]:
     """Yield the well-formed attestations of one type with their predicates, except restated models (PB10)."""
     for entry in entries:
-        predicate = entry.predicate if entry.type == kind.type_uri() else None
+        predicate = entry.predicate if entry.type in kind.type_uris() else None
         if isinstance(predicate, kind) and getattr(predicate, "format", None) != RESTATED_FORMAT:
             yield entry, predicate
 

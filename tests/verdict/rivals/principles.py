@@ -49,6 +49,8 @@ def _is_void(story, result):
     if any(each.work in list_sides(result) and not story.is_withdrawn(each) for each in claims):
         return not is_adverse(result)  # an adverse one may be a party's admission
     defect = getattr(result, "defect", None)
+    if defect == "unknown beacon":  # an examiner may draw its sample with an outside beacon
+        return False
     return defect in ("segment", "key") or (defect is not None and not is_adverse(result))
 
 

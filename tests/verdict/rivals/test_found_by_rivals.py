@@ -158,6 +158,12 @@ def test_a_declared_student_that_retracts_its_whole_model_is_not_flagged(tmp_pat
     assert flags == set()
 
 
+@pytest.mark.parametrize("use", ["text", "dataset", "weights"])
+def test_evidence_of_every_kind_of_watermark_reaches_verify(use, tmp_path):
+    moves = *train("alpha"), replace(KEY, use=use), BETA, MEASUREMENT, EVIDENCE
+    assert ask(tmp_path / "log", "beta", moves, {}) == ({"evidence"}, {"evidence"})
+
+
 @still_possible
 def test_a_friends_key_in_a_declared_dataset_does_not_flag_its_user(tmp_path):
     moves = *train("alpha"), replace(DATA_KEY, by=FRIEND), *train_student()

@@ -43,15 +43,21 @@ def test_every_reader_keeps_them_with_and_without_an_index(seed):
     check([seed], every_reader=True)
 
 
+@pytest.mark.extended
+def test_stories_that_once_failed():
+    check([167, 173, 187, 194])
+
+
+@pytest.mark.parametrize("beacon", [None, "unknown beacon"])
 @pytest.mark.parametrize("author", [m.HONEST, f"red@{m.HONEST}"])
-def test_every_reader_accepts_an_unopposed_model(author, tmp_path):
+def test_every_reader_accepts_an_unopposed_model(author, beacon, tmp_path):
     """Otherwise a defect of the written logs could make two answers equal."""
     moves = (
         m.Collect(author, m.data_of("alpha")),
         m.Train(author, "alpha"),
         *(m.Segment(author, "alpha", number) for number in m.SEGMENTS),
         m.Publish(author, "alpha", has_run=True),
-        m.Replay(m.INSTITUTES[0], "alpha", "exact", (2,)),
+        m.Replay(m.INSTITUTES[0], "alpha", "exact", (2,), defect=beacon),
     )
     story = Story(0, (Work("alpha", author),), moves)
     mirror = Mirror(story, tmp_path / "log", has_index=False)

@@ -81,10 +81,11 @@ def answer_about(
     effective, claims = claims.effective(), claims.logged  # what was withdrawn is reported as withdrawn
     pins = list_lineage_pins(effective, lineage) if pins is None else pins
     stated = [claim for claim in claims.about(TENSORS, lineage.root) if not isinstance(claim.predicate, Pin)]
+    is_tested = bool(examinations or list_findings(claims, lineage.root))
     if pins and lineage.publisher is None:
         checked = _answer_checked(claims, lineage, stated, examinations)
-        return _answer_pinned(report, lineage, pins), *([checked] if checked.is_answered else [])
-    if lineage.publisher is None and (examinations or list_findings(claims, lineage.root)):
+        return _answer_pinned(report, lineage, pins), *([checked] if checked.is_answered or is_tested else [])
+    if lineage.publisher is None and is_tested:
         dating = [claim for claim in stated if isinstance(claim.predicate, Model)][:1]
         dates = [
             say("model.same.dated", author=each.author, date=report.date(each.index, each.time)) for each in dating

@@ -245,7 +245,8 @@ class WeighedFinding:
     @property
     def replaced_by(self) -> int | None:
         """The log index of the examiner's later result that replaces this lead."""
-        latest = _index_tests(self._claims, self.suspect).latest.get(_identify_test(self.claim), 0)
+        test = _identify_test(self.claim, self.suspect.digest)
+        latest = _index_tests(self._claims, self.suspect).latest.get(test, 0)
         return latest if self.grade == "lead" and latest > self.claim.index else None
 
 
@@ -272,8 +273,8 @@ def _index_tests(claims: Claims, work: LoggedWork) -> _Tests:
     for claim in list_findings(claims, work.digest):
         if (measurement := _find_measurement(claim)) is not None:
             tests.measured.setdefault(measurement, claim.index)
-        if _can_replace(claim) and any(work.digest in claim.digests(algorithm) for algorithm in WORK_DIGESTS):
-            tests.latest[_identify_test(claim)] = claim.index
+        if _can_replace(claim):
+            tests.latest[_identify_test(claim, work.digest)] = claim.index
         if not claims.is_examiner(claim):
             continue
         finding = WeighedFinding(claims, claim, work)
@@ -289,14 +290,17 @@ def _find_measurement(claim: AnyFinding) -> bytes | None:
     return digest_of(claim.predicate.measurement, "sha256") if isinstance(claim.predicate, GradedFinding) else None
 
 
-def _identify_test(claim: AnyFinding) -> tuple[object, ...]:
-    """Return what is equal for repetitions of one test. A test for another watermark key or copy is another test."""
+def _identify_test(claim: AnyFinding, work: bytes) -> tuple[object, ...]:
+    """Return what is equal for repetitions of one test of a work. Another watermark key or copy is another test."""
     finding = claim.predicate
     test = finding.test if isinstance(finding, GradedFinding) else None
     copy = finding.copy if isinstance(finding, WeightWatermarkFinding) else None
-    root = digest_of(finding.reference, TENSORS) if test == FINGERPRINT_TEST else None
-    digests = root or frozenset((finding.reference.digest or {}).items())
-    return claim.author, test, digests or finding.reference.name, copy and copy.announced
+    suspects = [digest for algorithm in WORK_DIGESTS for digest in claim.digests(algorithm)]
+    root = digest_of(finding.reference, TENSORS) or digest_of(finding.reference, RECORDS)
+    if root and test in (FINGERPRINT_TEST, "overlap"):  # these have no direction
+        return claim.author, test, root if work in suspects else next(iter(suspects), b"")
+    digests = frozenset((finding.reference.digest or {}).items())
+    return claim.author, test, work in suspects, digests or finding.reference.name, copy and copy.announced
 
 
 def _can_replace(claim: AnyFinding) -> bool:
