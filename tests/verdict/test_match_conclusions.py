@@ -19,6 +19,7 @@ from support.monitored_log import NEVER_STALE, MonitoredLog, model, withdraw
 from support.web_server import Reply
 from verdict import test_disputes
 from verdict.disputes import cite_on_hub
+from verdict.record import MODEL, Reference
 from verdict.test_disputes import ACCUSED, ACCUSER, BYSTANDER, Scene
 
 pytestmark = pytest.mark.extended
@@ -106,6 +107,23 @@ def test_a_rivals_sign_bits_under_an_old_root_give_no_lead(scene, models):
     findings, printed = scene.match()
     assert (findings, "get the weights of “forged”" in printed) == ({"forged": "inconclusive"}, True)
     assert "FLAGGED" not in scene.assess().stdout
+
+
+def test_a_rivals_sign_bits_of_a_base_give_no_lead_against_its_later_fine_tune(scene, models):
+    scene.log.log.add(ACCUSER, model("old"))
+    scene.log.log_run(ACCUSED, "base", scene.root_of("alpha"), None)
+    forge(scene, models, ACCUSER, "alpha", root("old"))
+    scene.publish(ACCUSED, "near", "beta", Reference(MODEL, scene.root_of("alpha")))
+    scene.suspect = "near"
+    assert scene.match()[0] == {"forged": "inconclusive"}
+
+
+def test_a_third_partys_sign_bits_under_an_earlier_root_give_no_lead(scene, models):
+    scene.publish(ACCUSER, "unrelated", "earlier")
+    forge(scene, models, BYSTANDER, "alpha", scene.root_of("unrelated"))
+    scene.publish(ACCUSED, "near", "beta")
+    scene.suspect = "near"
+    assert "linked" not in scene.match()[0].values()
 
 
 def test_an_owners_sign_bits_under_a_later_rivals_root_give_no_lead(scene, models):

@@ -11,7 +11,7 @@ from glasslog.claims.disputes.finding_weighing import WeighedFinding
 from glasslog.claims.index.examiner_checks import AnyFinding
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.withdrawals import stands
-from glasslog.claims.lineage.declared_bases import LoggedWork, are_related, find_work, list_attesting
+from glasslog.claims.lineage.declared_bases import LoggedWork, are_related, find_work, list_attesting, list_sources
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import FINGERPRINT_TEST, Finding, GradedFinding, Method
 from glasslog.predicates.field_types import TENSORS, Organisation, Resource
@@ -60,9 +60,17 @@ class DeclaredLineage:
         if fingerprint.root == self._suspect.digest or (first := link.find_first(link.reference)) is None:
             return None
         if link.earlier is link.reference:
-            return "late" if fingerprint.index > link.age(link.suspect) else None
+            if any(link.age(link.reference) <= age < fingerprint.index for age in self._list_ages(link)):
+                return "late"
+            if link.reference.author is None or fingerprint.is_pinned:  # anybody can measure a public model
+                return None
         is_own = fingerprint.author == (link.reference.author or first.author)
         return None if is_own or self._is_by_examiner(fingerprint, link) else "third-party"
+
+    def _list_ages(self, link: WeighedFinding) -> list[int]:
+        """Return when the suspect and its declared bases were logged. A base has almost the same sign bits."""
+        bases = {} if link.is_declared else list_sources(self._claims, link.suspect, link.deadline, (), only_bases=True)
+        return [link.age(work) for work in (link.suspect, *bases.values())]
 
     def may_dismiss(self, fingerprint: LoggedFingerprint, base: LoggedWork, link: WeighedFinding) -> bool:
         """Return whether a base's fingerprint may show that it is unrelated. A rival could log random bits for that."""

@@ -26,7 +26,7 @@ _NAMED_MAX = 10
 _NAME_MAX = 255  # characters of a resource's name; a pin's source can be longer
 _UNRELIABLE = {
     None: "",
-    "late": "the fingerprint is self-reported and was logged after the suspect, so it could be made from the suspect",
+    "late": "the fingerprint is self-reported and was logged after the suspect or its base, so it could be of those",
     "third-party": "the fingerprint is by neither that model's author nor an examiner, so it could be of other weights",
 }
 
