@@ -69,6 +69,8 @@ export interface WeighedFinding extends DatedPair {
   commonBases: LoggedWork[];
   /** The later work's nearest sources that may be older than the earlier work, and so may explain a link. */
   explaining: LoggedWork[];
+  /** An older work by the later work's author, from which the earlier work may itself come. */
+  original: LoggedWork | undefined;
   /** The log index of the examiner's later result that replaces this lead. */
   replacedBy: number | undefined;
   weight: Weight;
@@ -94,6 +96,7 @@ export async function weighFinding(claims: Claims, claim: AnyFinding, work: Logg
   const finding = {
     ...pair,
     ...(await findExplanations(claims, pair)),
+    original: !key && pair.outcome === "linked" ? await findOriginal(claims, pair) : undefined,
     declaresEarlier,
     isDeclared: !isSameRoot(earlier, later) && (declaresEarlier || declaresLater),
     replacedBy: pair.grade === "lead" ? await findReplacement(claims, pair) : undefined,
@@ -112,6 +115,7 @@ async function weigh(claims: Claims, finding: Omit<WeighedFinding, "weight">): P
   );
   if (unexamined.length)
     return unexamined.some((base) => includesWork(finding.commonBases, base)) ? "common-base" : "unordered";
+  if (finding.original) return "unordered";
   return (await findStart(claims, finding)) > (await ageOf(claims, finding, finding.earlier)) ? "counts" : "unordered";
 }
 
@@ -271,6 +275,15 @@ async function explainsNothing(claims: Claims, pair: Pair, base: LoggedWork): Pr
   return (await listCommitments(claims, base.digest))
     .filter(({ author, entry }) => author !== earlier.author && author !== later.author && !entry.relayed)
     .some(({ kind, predicate, index }) => kind === "imprint:v1" && predicate.of === "trained" && index < age);
+}
+
+async function findOriginal(claims: Claims, { test, earlier, later }: Pair): Promise<LoggedWork | undefined> {
+  if (!later.author) return undefined;
+  for (const pair of (await readTests(claims, earlier)).pairs.filter(isAdverse)) {
+    const isSameAuthor = pair.owner?.author === later.author;
+    if (isSameAuthor && pair.test === test && (await weighAuthor(claims, pair)) === "counts") return pair.earlier;
+  }
+  return undefined;
 }
 
 /** Return when the later work's training began in the log. Its weights may have been taken from then on. */

@@ -186,6 +186,7 @@ export class PointList {
     const onHub = bases.filter(({ isOnHub }) => isOnHub);
     if (onHub.length) add(say("headline.ask.hub", { first, second, date, base: nameWorks(onHub) }));
     else if (finding.weight !== "unordered") return;
+    else if (finding.original) add(say("headline.original", { first, second, base: nameWorks([finding.original]) }));
     else if (bases.length) add(say("headline.ask.source", { first, second, base: nameWorks(bases) }));
     else add(say("headline.ask.run", { second, date }));
   }

@@ -146,7 +146,7 @@ class Weighing {
     const standing = await listStanding(claims, await claims.ofPublishers("finding:v1", TENSORS, work.digest));
     const first = standing.filter(({ author }) => author !== work.author).slice(0, PUBLISHERS_ACCUSATIONS_MAX);
     const weighed = await Promise.all(first.map((claim) => weighFinding(claims, claim, work)));
-    this.#results.findings.push(...weighed.filter(({ claim, owner }) => claim.author === owner?.author));
+    this.#results.findings.push(...weighed.filter(({ claim, reference }) => claim.author === reference.author));
   }
 
   async addEarlierVersions(): Promise<void> {

@@ -164,6 +164,15 @@ def test_evidence_of_every_kind_of_watermark_reaches_verify(use, tmp_path):
     assert ask(tmp_path / "log", "beta", moves, {}) == ({"evidence"}, {"evidence"})
 
 
+def test_a_proven_copy_does_not_flag_its_victims_next_model(tmp_path):
+    """The victim trains on the same text again, which gets another root because records are blinded."""
+    again = [replace(each, by=HONEST, work=each.work.replace("beta", "next")) for each in train("beta")]
+    moves = *train("alpha"), *train("beta"), *again, m.Compare(INSTITUTE, "next-data", "beta-data", "linked")
+    assert ask(tmp_path / "unproven", "next", moves, {"next": HONEST}) == ({"evidence"}, {"evidence"})
+    assert ask(tmp_path / "victim", "next", (*moves, OVERLAP), {"next": HONEST}) == (set(), set())
+    assert ask(tmp_path / "copy", "beta", (*moves, OVERLAP), {"next": HONEST}) == ({"evidence"}, {"evidence"})
+
+
 @still_possible
 def test_a_friends_key_in_a_declared_dataset_does_not_flag_its_user(tmp_path):
     moves = *train("alpha"), replace(DATA_KEY, by=FRIEND), *train_student()

@@ -45,7 +45,7 @@ def test_every_reader_keeps_them_with_and_without_an_index(seed):
 
 @pytest.mark.extended
 def test_stories_that_once_failed():
-    check([167, 173, 187, 194])
+    check([167, 173, 187, 194, 223])
 
 
 @pytest.mark.parametrize("beacon", [None, "unknown beacon"])

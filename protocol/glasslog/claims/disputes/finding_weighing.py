@@ -113,7 +113,8 @@ class WeighedFinding:
         if unexamined := {base.digest for base in self.unexamined}:
             is_common = any(base.digest in unexamined for base in self.common_bases)
             return Weight.COMMON_BASE if is_common else Weight.UNORDERED
-        return Weight.COUNTS if self._find_start() > self.age(self.earlier) else Weight.UNORDERED
+        is_ordered = self._find_start() > self.age(self.earlier) and self.original is None
+        return Weight.COUNTS if is_ordered else Weight.UNORDERED
 
     # --- its author (DS4) ---
 
@@ -234,6 +235,11 @@ class WeighedFinding:
             and entry.index < self.age(self.earlier)
         )
 
+    @property
+    def original(self) -> LoggedWork | None:
+        """An older work by the later work's author, from which the earlier work may itself come."""
+        return _index_tests(self._claims, self.earlier).originals.get((self.test, self.later.author))
+
     def _find_start(self) -> int:
         """Return when the later work's training began in the log. Its weights may have been taken from then on."""
         own = self._claims.by(self.later.author or "", self.deadline)
@@ -259,12 +265,14 @@ class _Tests:
         measured: The log index at which anybody first committed to a measurement, by its digest.
         latest: The log index of each test's latest result.
         dismissed: Each examiner and other work for which a test found no link or could not run.
+        originals: The first older work with which an examiner has linked it, by the test and that work's author.
     """
 
     first: dict[bytes, int] = field(default_factory=dict[bytes, int])
     measured: dict[bytes | None, int] = field(default_factory=dict[bytes | None, int])
     latest: dict[object, int] = field(default_factory=dict[object, int])
     dismissed: set[tuple[str, bytes]] = field(default_factory=set[tuple[str, bytes]])
+    originals: dict[object, LoggedWork] = field(default_factory=dict[object, LoggedWork])
 
 
 @cached
@@ -281,6 +289,8 @@ def _index_tests(claims: Claims, work: LoggedWork) -> _Tests:
         other = (finding.reference if finding.suspect is work else finding.suspect).digest
         if finding.test is not None and finding.outcome != "unable" and finding.author_weight is Weight.COUNTS:
             tests.first.setdefault(other, claim.index)
+            if finding.is_adverse and finding.owner is not None:
+                tests.originals.setdefault((finding.test, finding.owner), finding.earlier)
         if finding.outcome in ("not-linked", "unable") or (finding.test, finding.outcome) == (None, "inconclusive"):
             tests.dismissed.add((claim.author, other))
     return tests

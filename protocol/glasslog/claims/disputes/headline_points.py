@@ -206,6 +206,8 @@ class PointList:
         bases = [base for base in finding.explaining if base.digest not in common]
         if on_hub := [base for base in bases if base.hub is not None]:
             self._add("order", [say("headline.ask.hub", base=name_works(on_hub), **values)], author=author)
+        elif finding.weight is Weight.UNORDERED and finding.original is not None:
+            self._add("order", [say("headline.original", base=name_work(finding.original), **values)], author=author)
         elif finding.weight is Weight.UNORDERED:
             sentence = say("headline.ask.source" if bases else "headline.ask.run", base=name_works(bases), **values)
             self._add("order", [sentence], author=author)

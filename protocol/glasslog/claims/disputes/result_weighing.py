@@ -127,12 +127,12 @@ class _Weighing:
         tests = list_watermark_tests(claims, work.digest, work.author or "")
         of_others = [each for each in tests if stands(claims, each) and work.digest not in each.digests(TENSORS)]
         self._results.findings.extend(self._weigh_findings(of_others, work, work))
-        # Anybody can become a publisher (PB11), so one is quoted only if it accuses on behalf of its own earlier work.
+        # Anybody can become a publisher (PB11), so one is quoted only if it accuses on behalf of its own work.
         accusations = claims.with_publishers.of(Finding, TENSORS, work.digest)
         by_publishers = [each for each in accusations if not claims.includes(each.author) and stands(claims, each)]
         for claim in by_publishers[:PUBLISHERS_ACCUSATIONS_MAX]:
             weighed = self._weigh_findings([claim], work, work)
-            self._results.findings.extend(each for each in weighed if each.owner == claim.author)
+            self._results.findings.extend(each for each in weighed if each.reference.author == claim.author)
         if work.entry is not None and isinstance(work.entry.predicate, Model):
             named = self._own.by(work.author or "", work.entry.index).logged
             versions = {each.weights: each for each in named.of(Model, *key_title(work.entry.predicate.name))}
