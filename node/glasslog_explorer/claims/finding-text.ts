@@ -97,10 +97,12 @@ export function summarizeLink(
   const claim = say(`finding.claim.${test}`, { suspect: nameSide(suspect), what });
   const limit = test === "coins" || test === "draws" ? "outputs" : test;
   const caveat = say(predicate.test === "weight-watermark" ? "finding.weights.caveats" : `finding.limit.${limit}`);
+  const isOfApi = limit === "outputs" && predicate.access !== "weights";
+  const origin = isOfApi ? [say("finding.watermark.does-not-show.answers")] : [];
   return {
     headline: say(`finding.headline.${supported.grade}`, { author, claim }),
     figure: describeFigure(predicate, supported),
-    caveats: [caveat, ...supported.faults],
+    caveats: [caveat, ...origin, ...supported.faults],
   };
 }
 

@@ -145,7 +145,13 @@ async function findOther(claims: Claims, claim: AnyFinding, work: LoggedWork, ke
   }
   const digest = (await findReference(claims, claim)) ?? new Uint8Array();
   const called = resourceName(claim.predicate.reference);
-  if (key || !isSameRoot({ digest }, work) || !work.author) return findWork(claims, digest, called, key?.author);
+  if (key) {
+    // A lab may serve a model that only its test plan names.
+    const citesPlan = key.kind === "coins:v1" || key.kind === "weight-watermark:v1";
+    const plan = (citesPlan && (await findCited(claims, claim, key.predicate.plan, key))) || key;
+    return findWork(claims, digest, plan.subjects[0]?.name || called, key.author);
+  }
+  if (!isSameRoot({ digest }, work) || !work.author) return findWork(claims, digest, called);
   const rival = (await listCommitments(claims, digest)).find(({ author }) => author !== work.author);
   return findWork(claims, digest, called, (rival ?? work).author);
 }

@@ -32,7 +32,8 @@ export function nameRun(run: Claim): Sentence {
 
 /** Return the placeholders of a sentence about a finding. They do not depend on which work the examiner tested. */
 export function namePair({ claim, test, key, earlier, later }: WeighedFinding) {
-  const reference = key && marksRecords(key) ? say("finding.records", { owner: key.author }) : nameSide(earlier);
+  const work = { ...earlier, author: earlier.author ?? key?.author };
+  const reference = key && marksRecords(key) ? say("finding.records", { owner: key.author }) : nameSide(work);
   return {
     author: claim.author,
     suspect: nameSide(later),

@@ -63,8 +63,8 @@ export function facts(
 }
 
 /** Quote an author's description under a label, so that it cannot pass for the page's own words. */
-export function description(author: string | null, text: string | undefined): HTMLElement {
-  if (!text) return element("p", { class: "soft small" }, say("site.description.none"));
+export function description(author: string | null, text: string | undefined): HTMLElement | null {
+  if (!text) return author ? element("p", { class: "soft small" }, say("site.description.none")) : null;
   const label = element("p", { class: "soft small" }, say("site.description.by", { author: author ?? "" }));
   return element(
     "blockquote",

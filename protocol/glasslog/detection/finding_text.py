@@ -129,6 +129,8 @@ def summarize_link(
     claim = say(f"finding.claim.{test}", suspect=name_side(suspect), what=sought)
     limit = "outputs" if test in (WATERMARK_TEST, KEYLESS_TEST) else test
     caveats = list_caveats(finding.test) or [say(f"finding.limit.{limit}")]
+    if limit == "outputs" and finding.access != "weights":
+        caveats.append(say("finding.watermark.does-not-show.answers"))
     headline = say(f"finding.headline.{supported.grade}", author=author, claim=claim)
     return LinkSummary(headline, _describe_figure(finding, supported), (*caveats, *supported.faults))
 

@@ -173,6 +173,15 @@ def test_a_proven_copy_does_not_flag_its_victims_next_model(tmp_path):
     assert ask(tmp_path / "copy", "beta", (*moves, OVERLAP), {"next": HONEST}) == ({"evidence"}, {"evidence"})
 
 
+def test_an_outsiders_page_names_a_watermarked_model_that_was_never_logged(tmp_path):
+    moves = KEY, replace(MEASUREMENT, work=m.API), replace(EVIDENCE, work=m.API)
+    story = Story(0, (Work("alpha", HONEST), Work(m.API, None)), moves)
+    mirror, question = Mirror(story, tmp_path / "log", has_index=False), Question(story, m.API)
+    for page in (mirror.read("assess", question), *ask_explorer([(mirror, question)])):
+        assert f"with “alpha” by {HONEST}" in page.headline["sentence"]
+        assert "self-reported by the examiner" in "".join(page.list_sentences(moves[-1]))
+
+
 @still_possible
 def test_a_friends_key_in_a_declared_dataset_does_not_flag_its_user(tmp_path):
     moves = *train("alpha"), replace(DATA_KEY, by=FRIEND), *train_student()

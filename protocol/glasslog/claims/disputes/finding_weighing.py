@@ -67,8 +67,9 @@ class WeighedFinding:
             called = claim.predicate.suspect.name or claim.subjects[0].name
             return find_work(claims, next(iter(suspects), b""), called=called), work
         digest, called = find_reference(claims, claim), name_resource(claim.predicate.reference)
-        if self.key is not None:
-            return work, find_work(claims, digest, self.key.author, called)
+        if self.key is not None:  # a lab may serve a model that only its test plan names
+            plan = _find_cited(claims, claim, getattr(self.key.predicate, "plan", None)) or self.key
+            return work, find_work(claims, digest, self.key.author, plan.subjects[0].name or called)
         if digest != work.digest or work.author is None:
             return work, find_work(claims, digest, called=called)
         other = next((author for author in group_commitments(claims, digest) if author != work.author), work.author)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import cast
 
 from glasslog.claims.disputes.examiners import QUOTED, Weight
@@ -38,7 +39,8 @@ def name_works(works: Sequence[LoggedWork]) -> str:
 def name_pair(finding: WeighedFinding) -> dict[str, str]:
     """Return the placeholders of a sentence about a finding. They do not depend on which work the examiner tested."""
     is_of_records = marks_records(finding.key)
-    earlier = say("finding.records", owner=finding.owner) if is_of_records else name_work(finding.earlier)
+    work = replace(finding.earlier, author=finding.earlier.author or finding.owner)
+    earlier = say("finding.records", owner=finding.owner) if is_of_records else name_work(work)
     test = "" if finding.test is None else name_test(finding.test, marks_records=is_of_records)
     return {"author": finding.claim.author, "suspect": name_work(finding.later), "reference": earlier, "test": test}
 
