@@ -11,7 +11,11 @@ import pytest
 
 import glasslog
 from glasslog.predicates.field_types import STATEMENT
+from glasslog.predicates.model import Model
+from glasslog_api.attest.attestation_lookup import LookupSources, find_statements
+from glasslog_api.attest.references import References
 from glasslog_api.publish.submission import LogSession
+from glasslog_lab.client import Client
 from support.published_models import LAB, OTHER, count_entries, node_of, save_model
 from support.running_publishers import Machine
 from support.running_testnet import wait_until_idle
@@ -149,6 +153,35 @@ def test_a_base_is_cited_with_a_warning_if_its_licence_forbids_the_use(labs, lic
     assert {warning.code for warning in published.warnings} == {"base-license-conflict"}
     (model,) = (each.statement["predicate"] for each in published.attestations if each.kind == "model")
     assert STATEMENT in model["baseModel"][0]["digest"]
+
+
+def test_the_author_of_a_base_is_named_once_its_attestation_is_copied(labs, tmp_path):
+    def model_of(published):
+        return next(each for each in published.attestations if each.kind == "model")
+
+    def annotations_of(name, **options):
+        return model_of(labs.publish(name, **options)).statement["predicate"]["baseModel"][0].get("annotations")
+
+    base = model_of(labs.publish(labs.save("base")))
+    assert annotations_of(labs.save("early"), base="base") is None
+    places = LookupSources(node=str(node_of(labs.network)))
+    with Client(node_of(labs.network, 1)) as rival:
+        rival.submit(find_statements(str(base.log_index), places), wait=True, as_is=True)
+    wait_until_idle(labs.network)
+    assert annotations_of("early", base="base") is None  # a repeated publication keeps its bytes
+
+    labs.save("tuned")
+    for choice in ({"base": "base"}, {"base": "base", "base_publisher": LAB}, {"base": str(base.log_index)}):
+        assert annotations_of("tuned", dry_run=True, **choice) == {"author": LAB}
+    assert annotations_of("tuned", dry_run=True, base=base.id) is None
+    facts = References(places).complete(Model, {"baseModel": [str(base.log_index)]})
+    assert facts["baseModel"][0]["annotations"] == {"author": LAB}
+
+    acme = Machine.admitted(tmp_path / "acme", labs.network, labs.label)
+    acme.run("publish", "tuned", "--name", labs.title("tuned"), "--license", "MIT", "--base", "base")
+    labs.withdraw("base")
+    sponsor = next(iter(labs.network.relays.values()))
+    assert labs.objections("tuned", f"{labs.label}@{sponsor.name}") == ["source-withdrawn"]
 
 
 def test_a_proof_file_of_other_weights_is_not_cited(labs):

@@ -147,13 +147,14 @@ class Lineage:
         return attestation.is_by_member or is_weighed
 
     def _find_id(self, reference, citing, part):
-        """Return the entries with the reference's id: the citing author's own, or else earlier ones."""
+        """Return the entries with the reference's id: the citing author's own, unless only others' are earlier."""
         with_id = [each for each in self._log.attestations if reference.id in each.ids]
-        if own := [each for each in with_id if each.author == citing.author and each.index < part.before]:
+        own = [each for each in with_id if each.author == citing.author and each.index < part.before]
+        if any(each.index < citing.index for each in own):
             return own
         # PB10: for another author, a publisher's attestation has only its envelope's id.
         citable = [each for each in with_id if self._is_like_member(each, part) or reference.id == each.envelope.id]
-        return [each for each in citable if each.index < citing.index]
+        return [each for each in citable if each.index < citing.index] or own
 
 
 def _has_hub_reference(body, about):

@@ -24,6 +24,7 @@ from glasslog.predicates.withdrawal import Withdrawal, list_targets
 from glasslog.publishers.statements import RESTATED_FORMAT, sponsor_of
 from glasslog.search_index.search_keys import Role
 from glasslog_api.arguments import OnNote
+from glasslog_api.attest.attestation_lookup import LookupSources
 from glasslog_host.contexts import ADDRESS_PREFIXES, URL_PREFIXES, resolve_log, resolve_node, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.node_address import read_config
@@ -269,3 +270,28 @@ def _cite(edge: Derivation) -> Resource:
 def add_id(reference: Resource, identifier: bytes) -> Resource:
     """Return a reference by content digest with the ID that selects the author (Q6)."""
     return replace(reference, digest={**(reference.digest or {}), STATEMENT: identifier})
+
+
+def add_author(reference: Resource, author: str, lookup: Lookup) -> Resource:
+    """Return a reference that names whose entry it means, if several members have logged its ID (Q6)."""
+    identifier = digest_of(reference, STATEMENT)
+    if identifier is None or sponsor_of(author) is not None:  # an envelope's ID already selects its publisher
+        return reference
+    entries = lookup.read_earliest(Query(frozenset([identifier]), frozenset([Role.ID])), lookup.size)
+    if all(entry.author == author for entry in entries):
+        return reference
+    return replace(reference, annotations={**(reference.annotations or {}), "author": author})
+
+
+def add_author_at(reference: Resource, index: int, places: LookupSources) -> Resource:
+    """Apply ``add_author`` to a reference that the user gave as a log index. An unreadable log gives a warning."""
+    log, policy = resolve_log(places.log or places.node), resolve_policy(places.policy)
+    if log is None:
+        return reference
+    try:
+        with open_lookup(log.value, None if policy is None else policy.path) as lookup:
+            entry = lookup.entry(index) if index < lookup.size else None
+            return reference if entry is None else add_author(reference, entry.author, lookup)
+    except OperatingError as error:
+        places.on_note(f"Warning: the log was not searched for copies of entry {index}: {error.fact}.")
+        return reference

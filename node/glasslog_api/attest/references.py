@@ -128,7 +128,7 @@ class References:
         if found is not None:
             picked = _pick(word, self._open(word, found, record), accepted, field, many=many)
             self.resolved.extend((word, field, cited.statement) for cited in picked)
-            return [_refer_to(cited, accepted) for cited in picked]
+            return [self._cite(word, cited, accepted) for cited in picked]
         return [_resolve_resource(word, accepted, field, self.places)]
 
     def read_about(self, predicate: PredicateType, words: Sequence[str]) -> tuple[list[Subject], Facts]:
@@ -171,6 +171,16 @@ class References:
             if predicate is Release and member in _FIELDS_ABOUT_RELEASE
             if not about & {pair for subject in list_subjects(statement) for pair in subject.digest.items()}
         ]
+
+    def _cite(self, word: str, cited: _Cited, accepted: ReferenceTarget) -> Resource:
+        """Refer to an attestation. A log index also tells whose entry of a model, dataset or run is meant (Q6)."""
+        reference, is_index = _refer_to(cited, accepted), word.isdecimal() and not (is_id(word) or Path(word).exists())
+        is_work = _name_kind(cited.statement) in ("model", "dataset", "training-run")
+        if not (is_index and is_work and STATEMENT in (reference.digest or {})):
+            return reference
+        from glasslog_api.attest.publisher_references import add_author_at
+
+        return add_author_at(reference, int(word), self.places)
 
     def _open(self, word: str, found: Sequence[Statement], record: type[object]) -> Sequence[_Cited]:
         """Take publishers' attestations out of their envelopes. Only another author's is cited by the envelope."""
@@ -354,7 +364,8 @@ def _as_json(resource: Resource, member: RecordMember, *, is_fixed: bool = False
             word = resource.name or resource.uri or ""
             raise OperatingError("ATTEST-02", f"{member.name} is not a digest: {word[:60]!r}", "give ALGORITHM:HEX")
         return {"digest": digests}
-    members = {"name": resource.name, "uri": resource.uri, "digest": digests}
+    annotations = {name: value for name, value in (resource.annotations or {}).items() if name == "author"}
+    members = {"name": resource.name, "uri": resource.uri, "digest": digests, "annotations": annotations}
     return {name: value for name, value in members.items() if value}
 
 

@@ -20,7 +20,8 @@ from glasslog_api.arguments import (
     NoteCollector,
     OnProgress,
 )
-from glasslog_api.attest.publisher_references import restate_bases
+from glasslog_api.attest.attestation_lookup import is_id
+from glasslog_api.attest.publisher_references import add_author, restate_bases
 from glasslog_api.parts import runs
 from glasslog_api.parts.model_cards import cite_hub_base
 from glasslog_api.publish.base_citation import (
@@ -138,6 +139,8 @@ def assemble(empty: ReleasePlan, request: PublishRequest, datasets: ReleaseDatas
         if provenance.run is not None and empty.measured.format in EXPORT_FORMATS and not is_parent:
             provenance = provenance.with_output_as_base(None, None)  # the model that was exported
         provenance, note = cite_base(provenance, base, root, own.author), describe_citation(provenance, base)
+        if not is_id(request.base or ""):  # an id does not say whose entry the user means
+            provenance = _name_base_author(empty, provenance, base)
         request.on_note(note)
     inputs = _read_inputs(empty, request, provenance, datasets)
 
@@ -150,6 +153,15 @@ def assemble(empty: ReleasePlan, request: PublishRequest, datasets: ReleaseDatas
     return _assemble_with_proved_base(empty, request, provenance, inputs, proved)
 
 
+def _name_base_author(empty: ReleasePlan, provenance: Provenance, base: Claim[Model]) -> Provenance:
+    """Name the cited base's author if its attestation was copied, unless this repeats a release that named none."""
+    reference, lookup = provenance.base_reference, empty.own.lookup
+    released = () if empty.earlier is None else empty.earlier.released.model.predicate.base_model
+    if reference is None or lookup is None or any("author" not in (each.annotations or {}) for each in released):
+        return provenance
+    return replace(provenance, base_reference=add_author(reference, base.author, lookup))
+
+
 def _assemble_with_proved_base(
     empty: ReleasePlan, request: PublishRequest, provenance: Provenance, inputs: _Inputs, proved: Claim[Model]
 ) -> Assembled:
@@ -160,6 +172,7 @@ def _assemble_with_proved_base(
     held: list[str] = []  # the notes, until it is clear that this attempt is the one that is sent
     try:
         cited = cite_base(provenance, proved, empty.measured.content_root, empty.own.author)
+        cited = _name_base_author(empty, cited, proved)
         assembled = _assemble(replace(empty, on_note=held.append), request, cited, inputs, _LICENCE_RULES)
     except OperatingError as error:
         assembled = _assemble(empty, request, provenance, inputs)

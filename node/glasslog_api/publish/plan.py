@@ -194,7 +194,10 @@ class ReleasePlan:
         """
         base, fields = provenance.base_reference, {**provenance.fields, **facts}
         named = [key for key in (TENSORS, STATEMENT) if digest_of(base, key) is not None]
-        if any(digest_of(parent, key) != digest_of(base, key) for key in named):
+        # A run that is already logged may not name the base's author. A repeated release stays as it was.
+        may_add_base = self.earlier is None or bool(self.earlier.released.model.predicate.base_model)
+        adds_author = may_add_base and _read_author(base) not in (None, _read_author(parent))
+        if adds_author or any(digest_of(parent, key) != digest_of(base, key) for key in named):
             fields["base_model"] = (base,)
         model = make_model(self.measured, name=self.name, version=self.version, license=self.license, **fields)
         statement, manifest = make_model_attestation(model, manifest=True, version_2_root=self.measured.version_2_root)
@@ -290,6 +293,10 @@ class ReleasePlan:
         fact = f"{released.title} is already released with {what} (log index {released.release.index})"
         withdraw = format_command("withdraw", f"{self.name}@{self.version}", reason="error", **self.node_options)
         refuse("PUBLISH-05", fact, f"{_NEW_VERSION}, or first run `{withdraw}`")
+
+
+def _read_author(reference: Resource | None) -> object:
+    return None if reference is None else (reference.annotations or {}).get("author")
 
 
 def _drop_derived(model: Model) -> Model:

@@ -28,6 +28,7 @@ import {
   isDisowned,
   readHubReference,
   STATEMENT,
+  selectCited,
   TENSORS,
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
@@ -208,8 +209,8 @@ export async function resolve(
 
 /** Return the attestations whose id a reference carries, or their corrections if they were withdrawn as errors. */
 async function findCited(claims: Claims, by: Claim, kind: ArtifactKind, what: Resource, horizon: number) {
-  const named = filterKinds(await claims.entriesOf(digestOf(what, STATEMENT), by.author), `${kind}:v1`);
-  const entries = named.filter(({ author, index }) => index < (author === by.author ? horizon : by.index));
+  const withId = filterKinds(await claims.entriesOf(digestOf(what, STATEMENT), by.author), `${kind}:v1`);
+  const entries = selectCited(withId, by, what, horizon);
   const digest = digestOf(what, ALGORITHMS[kind]) ?? (entries[0] && identitiesOf(entries[0], ALGORITHMS[kind])[0]);
   if (!digest || !entries[0] || !isAbout(entries[0], ALGORITHMS[kind], digest)) return null;
   const logged = inLogOrder([
@@ -219,17 +220,12 @@ async function findCited(claims: Claims, by: Claim, kind: ArtifactKind, what: Re
       ({ author }) => claims.of(`${kind}:v1`, ALGORITHMS[kind], digest, author),
     )),
   ]);
-  for (const isOwn of [true, false]) {
-    const seen = entries.filter(({ author }) => (author === by.author) === isOwn);
-    if (!seen.length) continue;
-    const theirs = logged.filter((work) => seen.some(({ author }) => author === work.author));
-    const counted = await claims.effective(theirs, isOwn ? horizon : by.index);
-    const named = counted.filter((work) => seen.includes(work));
-    const works = counted.filter((work) => named.includes(work) || !named.some(({ author }) => author === work.author));
-    // If the citing author retracted its own entry, another author's copy does not take its place.
-    return { digest, entries, works, counted };
-  }
-  return { digest, entries, works: [], counted: [] };
+  const theirs = logged.filter((work) => entries.some(({ author }) => author === work.author));
+  const counted = await claims.effective(theirs, entries[0].author === by.author ? horizon : by.index);
+  const named = counted.filter((work) => entries.includes(work));
+  const works = counted.filter((work) => named.includes(work) || !named.some(({ author }) => author === work.author));
+  // If the citing author retracted its own entry, another author's copy does not take its place.
+  return { digest, entries, works, counted };
 }
 
 /** Return the first Hub reference to a content root in any model or run of an author (Q13). */

@@ -202,3 +202,13 @@ export function prioritize<T>(items: readonly T[], ...tests: ((item: T) => boole
 export async function flatMapAsync<T, R>(items: readonly T[], ask: (item: T) => Promise<readonly R[]>): Promise<R[]> {
   return (await Promise.all(items.map(ask))).flat();
 }
+
+/** Select the entries of an ID that a reference can mean (Q6). A later copy never displaces an earlier entry. */
+export function selectCited<T extends Claim>(entries: readonly T[], by: Claim, what: Resource, horizon: number): T[] {
+  const own = entries.filter(({ author, index }) => author === by.author && index < horizon);
+  const earlier = entries.filter(({ author, index }) => author !== by.author && index < by.index);
+  if (!earlier.length || own.some(({ index }) => index < by.index)) return own;
+  const { author: meant } = what.annotations ?? {};
+  const named = earlier.filter(({ author }) => author === meant);
+  return named.length ? named : earlier;
+}

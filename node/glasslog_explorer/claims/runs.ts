@@ -21,6 +21,7 @@ import {
   isAbout,
   onlyPublisher,
   STATEMENT,
+  selectCited,
   subjectOf,
   TENSORS,
 } from "./claim.ts";
@@ -121,7 +122,7 @@ async function listCandidates(claims: Claims, by: Claim, what: Resource, horizon
   const preferOwn = (runs: readonly Run[]) => (runs.some(isOwn) ? runs.filter(isOwn) : runs);
 
   const withId = filterKinds(await claims.entriesOf(digestOf(what, STATEMENT), by.author), "training-run:v1");
-  const entries = preferOwn(withId.filter((run) => run.index < limitOf(run)));
+  const entries = selectCited(withId, by, what, horizon);
   const head = digestOf(what, HEAD) ?? (entries[0] ? subjectOf(entries[0], HEAD) : null);
   const cited = entries.filter((run) => head && isAbout(run, HEAD, head));
   const byId = await flatMapAsync([...new Set(cited.map(({ author }) => author))], async (author) => {

@@ -145,7 +145,9 @@ class _Walk:
         self._entries: dict[int, Entry] = {}
         self._waiting: dict[str, _Frontier] = defaultdict(_Frontier)
         self._known: set[tuple[str, bytes]] = set()  # the ids and heads of the entries so far
-        self._own: set[tuple[str, bytes]] = set()  # their authors and ids
+        self._own: dict[tuple[str, bytes], int] = {}  # their first log index, by author and id
+        self._first_cited: dict[tuple[str, bytes], int] = {}  # the log index of each author's first citation of an id
+        self._pending: set[bytes] = set()  # the ids of the entries that the traversal was given
         self._shared: set[bytes] = set()  # of these, others' model and dataset attestations are the earliest only
         self._cited_ids: set[bytes] = set()  # what the author cites by id, and what those whom it cites do
         self._cited_at: dict[bytes, int] = defaultdict(int)  # the log index of each id's latest citation
@@ -178,7 +180,10 @@ class _Walk:
         self._known.add((STATEMENT, entry.envelope or entry.id))
         if entry.credit is None or author == self._author:  # another publisher's copy never stands for a member's
             self._known |= {(STATEMENT, entry.id), *((HEAD, head) for head in entry.digests(HEAD))}
-        self._own |= set() if is_pending else {(author, each) for each in entry.ids}
+        if is_pending:
+            self._pending.add(entry.id)
+        for key in () if is_pending else product([author], entry.ids):
+            self._own[key] = min(entry.index, self._own.get(key, entry.index))
         if predicate is None or not (is_pending or entry.type in _FOLLOWED):
             return
         if isinstance(predicate, TrainingRun):
@@ -190,6 +195,8 @@ class _Walk:
         for mention in list_mentions(predicate):
             if mention.algorithm == STATEMENT:
                 self._cited_at[mention.digest] = max(self._cited_at[mention.digest], entry.index)
+                key = author, mention.digest
+                self._first_cited[key] = min(entry.index, self._first_cited.get(key, entry.index))
             is_inside_run = isinstance(predicate, TrainingSegment) and mention.member != "run"
             if mention.algorithm == HEAD and (is_pending or not is_inside_run):
                 frontier.heads.add(mention.digest)
@@ -248,11 +255,12 @@ class _Walk:
         self.add([entry for entry in self._entries.values() if (entry.envelope or entry.id) in frontier.ids])
         ids = [digest for digest in frontier.ids if (author, digest) not in self._own]  # another's copy is not enough
         self.add(self._by_author(author, ids, _ID, _ORIGINS | _RESULTS | _RIGHTS))
+        foreign = {digest for digest in frontier.ids if not self._cites_own(author, digest)}
         searches = (
             (frontier.shared, _SUBJECT, _WORKS | _RELEASE if self._wants_releases else _WORKS),
             (frontier.shared, DIGEST_ROLES, _RIGHTS),
             ({digest for digest in frontier.heads if (HEAD, digest) not in self._known}, _SUBJECT, _ANY),
-            ({digest for digest in frontier.ids if (STATEMENT, digest) not in self._known}, _ID, _ANY),
+            (foreign, _ID, _ANY),
             (runs, DIGEST_ROLES, _REPLAY),
         )
         for digests, roles, types in searches:
@@ -260,12 +268,17 @@ class _Walk:
                 if query := self._new_query([digest], roles, types, None):
                     self.add(self._search_others(query))
         self._add_publishers_works(frontier.shared, _SUBJECT, _WORKS, author)
-        unknown_ids = {digest for digest in ids if (STATEMENT, digest) not in self._known}
-        self._add_publishers_works(unknown_ids, _ID, _ORIGINS, author)
+        self._add_publishers_works(foreign, _ID, _ORIGINS, author)
         unknown = (digest for digest in ids if (STATEMENT, digest) not in self._known)
         if query := self._new_query(unknown, _ID, _ENVELOPE, None):
             with self._omitting_long_histories(author):
                 self.add(self._log.find_envelopes(query.digests))
+
+    def _cites_own(self, author: str, identifier: bytes) -> bool:
+        """Return whether an author attested an id before citing it, so that nobody else's entry can be meant (Q6)."""
+        if (key := (author, identifier)) in self._own:
+            return self._own[key] < self._first_cited[key]
+        return author == self._author and identifier in self._pending
 
     def _add_publishers_works(
         self, digests: set[bytes], roles: frozenset[Role], types: frozenset[str], referrer: str

@@ -74,7 +74,7 @@ def rely_on_lineage(lookup: Lookup, works: Sequence[Entry], digests: Iterable[by
 def _follow_references(lookup: Lookup, start: Sequence[Entry]) -> list[Entry]:
     """Rely on the authors of these entries and of all that they refer to, and return those entries."""
     found, waiting = dict[int, Entry](), list(start)
-    searched, own = set[tuple[str, bytes]](), set[tuple[str, bytes]]()
+    searched, own = set[tuple[str, bytes]](), dict[tuple[str, bytes], int]()
     while waiting:
         author = waiting[0].author_key
         batch = {entry.index: entry for entry in waiting if entry.author_key == author and entry.index not in found}
@@ -83,9 +83,9 @@ def _follow_references(lookup: Lookup, start: Sequence[Entry]) -> list[Entry]:
         beacons = (getattr(entry.predicate, "institute", None) for entry in batch.values())  # a key names its beacon
         lookup.rely_on([author, *(name for name in beacons if isinstance(name, str))])
 
-        references = {each: entry for _, entry in sorted(batch.items()) for each in _list_references(entry)}
+        references = [(each, entry) for _, entry in sorted(batch.items()) for each in _list_references(entry)]
         subjects = {digest for entry in batch.values() for digest in _list_digests(entry)}
-        ids = {each.digest for each in references if each.algorithm == STATEMENT}
+        ids = {each.digest for each, _ in references if each.algorithm == STATEMENT}
         attested = list(batch.values())
         for digests, roles, types in ((subjects, _SUBJECT, _WORKS), (ids, _ID, frozenset[str]())):
             if new := frozenset(digest for digest in digests if (author, digest) not in searched):
@@ -93,12 +93,21 @@ def _follow_references(lookup: Lookup, start: Sequence[Entry]) -> list[Entry]:
                 query = Query(new, roles, types=types, author=author, members_only=not is_publisher(author))
                 with _skipping_long_histories():
                     attested += lookup.search(query)
-        own.update((author, digest) for entry in attested for digest in (*entry.ids, *entry.content_digests))
+        for entry in attested:
+            for digest in (*entry.ids, *entry.content_digests):
+                own[author, digest] = min(entry.index, own.get((author, digest), entry.index))
         waiting += (entry for entry in attested if entry.index not in found)
-        for mention, entry in references.items():
-            if (author, mention.digest) not in own:
-                waiting += _resolve(lookup, entry, mention)
+        foreign = {
+            each: entry for each, entry in references if not _is_own(entry, each, own.get((author, each.digest)))
+        }
+        for mention, entry in foreign.items():
+            waiting += _resolve(lookup, entry, mention)
     return list(found.values())
+
+
+def _is_own(citing: Entry, mention: Mention, attested_at: int | None) -> bool:
+    """Return whether a reference can only mean what its own author logged at the index ``attested_at`` (Q6)."""
+    return attested_at is not None and (mention.algorithm != STATEMENT or attested_at < citing.index)
 
 
 def _list_references(entry: Entry) -> list[Mention]:

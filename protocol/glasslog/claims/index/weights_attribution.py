@@ -86,27 +86,19 @@ def resolve(claims: Claims, by: Claim[Predicate], kind: type[Work], reference: o
 
 def _resolve(claims: Claims, by: Claim[Predicate], kind: type[Work], reference: object) -> Resolution[Work]:
     algorithm, own, earlier = ALGORITHMS[kind], claims.by(by.author), claims.by(None, by.index)
-    digest, identifier = digest_of(reference, algorithm), digest_of(reference, STATEMENT)
+    digest = digest_of(reference, algorithm)
     pin = read_pin(reference) if kind is Model and isinstance(reference, Resource) else None
-    for view in (own, earlier) if identifier is not None else ():
-        entries = [entry for entry in view.logged.entries_of(identifier) if isinstance(entry.predicate, kind)]
-        roots = entries[0].identities(algorithm) if entries else []
-        if roots and digest in (None, *roots):
-            digest = digest or roots[0]
-            counted = {entry.index for entry in entries if view.counts(entry)}
-            authors = {entry.author for entry in entries} - {
-                entry.author for entry in entries if entry.index in counted
-            }
-            works = cast("list[Claim[Work]]", entries)
-            if authors:
-                works = view.trusting(entry.author for entry in entries).of(kind, algorithm, digest)
-            found = [  # the correction of an attestation that was withdrawn as an error takes its place
-                work for work in works if work.index in counted or work.author in authors
-            ]
-            candidates = _group(view, digest, found)
-            if candidates:
-                return Resolution(digest, Basis.ID, candidates, len(candidates) == 1, pin)
-            break
+    entries = _list_cited_entries(claims, by, kind, reference)
+    roots = entries[0].identities(algorithm) if entries else []
+    if roots and digest in (None, *roots):
+        view, digest = own if entries[0].author == by.author else earlier, digest or roots[0]
+        counted = {entry.index: entry.author for entry in entries if view.counts(entry)}
+        # The correction of an attestation that was withdrawn as an error takes its place.
+        if correcting := {entry.author for entry in entries}.difference(counted.values()):
+            entries = view.trusting(entry.author for entry in entries).of(kind, algorithm, digest)
+        found = (work for work in entries if work.index in counted or work.author in correcting)
+        if candidates := _group(view, digest, found):
+            return Resolution(digest, Basis.ID, candidates, len(candidates) == 1, pin)
     if digest is None:
         return Resolution(None, Basis.NONE)
     if candidates := _find_candidates(own, kind, digest, by):
@@ -116,6 +108,17 @@ def _resolve(claims: Claims, by: Claim[Predicate], kind: type[Work], reference: 
     candidates = tuple(each for each in _find_candidates(earlier, kind, digest, by) if each.author != by.author)
     basis = Basis.NONE if not candidates else Basis.DIGEST if len(candidates) == 1 else Basis.AMBIGUOUS
     return Resolution(digest, basis, candidates)
+
+
+def _list_cited_entries(claims: Claims, by: Claim[Predicate], kind: type[P], reference: object) -> list[Claim[P]]:
+    """Return the entries that a reference's id can mean. A later copy never displaces an earlier entry."""
+    identifier = digest_of(reference, STATEMENT)
+    entries = claims.by(by.author).logged.entries_of(identifier)
+    if not any(entry.index < by.index for entry in entries):
+        earlier = claims.by(None, by.index).logged.entries_of(identifier)
+        named = (reference.annotations or {}).get("author") if isinstance(reference, Resource) else None
+        entries = [entry for entry in earlier if entry.author == named] or earlier or entries
+    return [cast("Claim[P]", entry) for entry in entries if isinstance(entry.predicate, kind)]
 
 
 def _find_candidates(view: Claims, kind: type[Work], digest: bytes, by: Claim[Predicate]) -> tuple[Candidate[Any], ...]:
