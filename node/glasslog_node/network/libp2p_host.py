@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import errno
 import logging
-import os
 from collections import Counter, OrderedDict
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
@@ -26,6 +25,7 @@ from libp2p.protocol_muxer.multiselect_client import MultiselectClient
 from libp2p.protocol_muxer.multiselect_communicator import MultiselectCommunicator
 
 from glasslog_host.errors import OperatingError
+from glasslog_node.network.dialling import UnreachableError, connect_first, resolve_name
 from glasslog_node.network.link import LINK_PROTOCOLS
 from glasslog_node.network.listeners import BACKLOG, bind_tcp
 from glasslog_node.network.noise import Handshaker, NoiseWire, RefusedError, identity
@@ -258,19 +258,32 @@ class MemberHost:
         Raises:
             RefusedError: the peer is unreachable, too slow, or not the expected member.
         """
+        refusals = list[RefusedError]()
         try:
-            with trio.fail_after(self._waits.dial):
-                stream = await trio.open_tcp_stream(endpoint.host, endpoint.port)
-        except (OSError, UnicodeError, trio.TooSlowError) as error:  # UnicodeError: a name such as "a..b"
-            raise RefusedError(f"cannot reach {endpoint}: {_why_unreachable(error)}") from error
-        async with stream:
-            try:
-                self._prepare(stream)
-                with trio.fail_after(self._waits.handshake):
-                    peer_id, wire = await self._handshaker.run(stream, expected)
-            except (OSError, trio.TooSlowError, trio.BrokenResourceError) as error:
-                raise RefusedError(f"handshake with {endpoint} failed: {_text(error)}") from error
-            await MemberConnection(self, peer_id, wire, str(endpoint), dialled=True).run(serve)
+            addresses = await resolve_name(endpoint.host, self._waits.resolve)
+            while addresses:  # a stale address of the name may lead to another service
+                address, stream = await connect_first(addresses, endpoint.port, self._waits.dial)
+                addresses.remove(address)
+                async with stream:
+                    try:
+                        connection = await self._authenticate(stream, endpoint, expected)
+                    except RefusedError as error:
+                        refusals.append(error)
+                    else:
+                        await connection.run(serve)
+                        return
+        except UnreachableError as error:
+            refusals.append(RefusedError(f"cannot reach {endpoint}: {error}"))
+        raise refusals[0]
+
+    async def _authenticate(self, stream: trio.SocketStream, endpoint: Endpoint, expected: ID) -> MemberConnection:
+        try:
+            self._prepare(stream)
+            with trio.fail_after(self._waits.handshake):
+                peer_id, wire = await self._handshaker.run(stream, expected)
+        except (OSError, trio.TooSlowError, trio.BrokenResourceError) as error:
+            raise RefusedError(f"handshake with {endpoint} failed: {_text(error)}") from error
+        return MemberConnection(self, peer_id, wire, str(endpoint), dialled=True)
 
     def _prepare(self, stream: trio.SocketStream) -> None:
         stream.setsockopt(trio.socket.IPPROTO_TCP, trio.socket.TCP_NODELAY, 1)
@@ -378,15 +391,6 @@ class MemberHost:
 def _remote_address(stream: trio.SocketStream) -> str:
     name = stream.socket.getpeername()
     return f"{name[0]}:{name[1]}" if isinstance(name, tuple) else "unknown"
-
-
-def _why_unreachable(error: Exception) -> str:
-    """Return the operating system's reason for a failed connection; trio's message only repeats the address."""
-    cause: BaseException | None = error.__cause__
-    while isinstance(cause, BaseExceptionGroup):
-        cause = cast("BaseException", cause.exceptions[0])
-    number = cause.errno if isinstance(cause, OSError) else None
-    return _text(error) if number is None else os.strerror(number).lower()
 
 
 def _text(error: BaseException) -> str:

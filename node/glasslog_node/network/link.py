@@ -56,7 +56,8 @@ assert LINK_WINDOW <= 2 * MESSAGE_BYTES_MAX, "the receive window must not exceed
 class Timeouts:
     """Network timeouts in seconds. Only tests change them."""
 
-    dial: float = 5.0  # TCP connection
+    resolve: float = 30.0  # DNS; the resolver waits 5 s for each silent name server and search domain
+    dial: float = 5.0  # TCP connection to one address
     handshake: float = 10.0  # Noise, Yamux, and each stream's negotiation
     hello: float = 10.0  # for the hello and for the verdict; longer than ``twin``
     twin: float = 5.0  # an existing peer that answers a ping in this time is alive, so its duplicate is rejected

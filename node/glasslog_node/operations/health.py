@@ -22,6 +22,7 @@ from glasslog.ledger.entry import Member
 from glasslog.ledger.independence import name_jurisdiction
 from glasslog_host.install_command_hints import read_version
 from glasslog_host.shell_commands import format_command
+from glasslog_node.network.dialling import DNS_ADVICE, UNRESOLVED
 from glasslog_node.network.transport import UNKNOWN_KEY, PeerState
 from glasslog_node.operations.lone_validator import explain_state_loss
 from glasslog_node.operations.status import (
@@ -414,6 +415,8 @@ class HealthMonitor:
         errors = [error for member in missing if member.name in links and (error := links[member.name].last_error)]
         if any(error.startswith(UNKNOWN_KEY) for error in errors):
             return "check their addresses; if they rotated their keys, add the new ones to network.keys and restart"
+        if any(UNRESOLVED in error for error in errors):
+            return DNS_ADVICE
         if all(error.endswith("connection refused") for error in errors):
             return "start them"
         if any(link.connected for link in links.values()):

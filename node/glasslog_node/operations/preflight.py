@@ -29,6 +29,7 @@ from glasslog_node.api.app import open_listener
 from glasslog_node.api.token_store import load_tokens
 from glasslog_node.config import NodeConfig
 from glasslog_node.network import libp2p_imports
+from glasslog_node.network.dialling import DNS_ADVICE, UNRESOLVED, UnreachableError, connect_first, resolve_name
 from glasslog_node.network.link import DEFAULT_TIMEOUTS, Timeouts
 from glasslog_node.network.transport import Endpoint
 from glasslog_node.operations.explorer_site import count_copies
@@ -267,13 +268,25 @@ async def _probe(name: str, address: str, status: Mapping[str, Any]) -> CheckRes
     peers: dict[str, dict[str, Any]] = {peer["name"]: peer for peer in status["peers"]}
     peer = peers.get(name, {})
     if not peer.get("connected"):
-        return _as_finding(name, OperatingError("NET-05", peer.get("last_error") or f"not connected to {address} yet"))
+        return _report_unreachable(name, peer.get("last_error") or f"not connected to {address} yet")
     # There is no handshake, because the running node already uses this member's key.
-    with suppress(OSError), trio.move_on_after(_PROBE_SECONDS):
-        async with await trio.open_tcp_stream(*split_address(address)):
+    host, port = split_address(address)
+    try:
+        addresses = await resolve_name(host, DEFAULT_TIMEOUTS.resolve)
+    except UnreachableError as error:
+        return CheckResult(name, f"it is connected, but this node cannot dial {address}: {error}", "NET-05", DNS_ADVICE)
+    with suppress(UnreachableError):
+        _, stream = await connect_first(addresses, port, _PROBE_SECONDS)
+        async with stream:
             return CheckResult(name, f"connected, {address}")
     step = f"ask {name} for its current address, and correct network.peers; or ask it to admit this node's connections"
     return CheckResult(name, f"it is connected, but nothing answers at {address}", "NET-05", step)
+
+
+def _report_unreachable(name: str, fact: str) -> CheckResult:
+    return _as_finding(
+        name, OperatingError("NET-05", fact, DNS_ADVICE if UNRESOLVED in fact else find_next_step("NET-05"))
+    )
 
 
 async def _greet(
@@ -293,7 +306,7 @@ async def _greet(
         await MemberHost(seed, lambda _: True, waits).dial(endpoint, peer_id_of(key), leave)
     except RefusedError as error:
         if str(error).startswith("cannot reach"):
-            return _as_finding(name, OperatingError("NET-05", str(error)))
+            return _report_unreachable(name, str(error))
         fact = f"the server at {endpoint} is not {name}, or does not know this node"
         return _as_finding(name, OperatingError("NET-06", fact, f"{find_next_step('NET-06')}; {_RENEWED}"))
     return CheckResult(name, f"reachable at {endpoint}, and both keys are accepted")
