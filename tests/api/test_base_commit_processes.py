@@ -1,6 +1,7 @@
 """A lineage never names the commit of its base by guessing, so that a veto of the base reaches it (Q13)."""
 
 import json
+import re
 from datetime import UTC, datetime, timedelta
 from hashlib import shake_128
 from pathlib import Path
@@ -71,6 +72,18 @@ def test_a_moved_base_needs_its_commit_and_then_its_veto_reaches_the_fine_tune(p
     pins.withdraw()
     wait_until_idle(pins.network)
     verified = glasslog.verify("tuned", publisher=LAB, log=node, policy=pins.network.policy_path)
+    assert [each["code"] for each in verified.objections] == ["source-withdrawn"]
+
+
+def test_the_advice_to_veto_a_base_that_nobody_pinned_reaches_the_fine_tune(pins):
+    address = f"{pins.url()}@{pins.push()}"
+    publish(pins, base=address)
+    veto = "withdraw", address, "--reason", "safety", "--yes"
+    [advice] = re.findall(r"glasslog (pin \S+)", pins.run(*veto, status=2))
+    pins.run(*advice.split())
+    pins.run(*veto)
+    wait_until_idle(pins.network)
+    verified = glasslog.verify("tuned", publisher=LAB, log=node_of(pins.network), policy=pins.network.policy_path)
     assert [each["code"] for each in verified.objections] == ["source-withdrawn"]
 
 

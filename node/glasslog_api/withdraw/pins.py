@@ -24,6 +24,7 @@ from glasslog_api.publish.source_pins import SourcePins
 from glasslog_api.withdraw.stopped import Stopped, find_stopped
 from glasslog_api.withdraw.veto import PinCopy, is_by, list_foreign_pins, plan_copies, prefer_known
 from glasslog_host.errors import refuse
+from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab._hub_addresses import respell_revision
 from glasslog_lab._locations import mask_credentials
@@ -116,6 +117,8 @@ def find_pins(search: AuthorSearch, text: str, *, is_veto: bool = False, author:
         refuse("WITHDRAW-02", f"{own.author} has neither pinned nor released {shown}", step)
     if not pins and not vetoed:
         step = _advise_pins(own, source, [*history.pins, *(foreign if is_veto else ())])
+        if is_veto and is_on_hub(text):  # a veto names weights, which only a pin has measured
+            step += f"; to veto what nobody has pinned, pin it first: {format_command('pin', mask_credentials(text))}"
         refuse("WITHDRAW-02", f"{own.author} has neither pinned nor released {shown}", step)
     if commit and len({pin.predicate.commit for pin in (*pins, *vetoed)}) > 1:
         refuse("WITHDRAW-01", f"several pinned commits begin with {quote(commit)}", "give more of its digits")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -19,6 +20,7 @@ from glasslog_cli.output import print_error
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.files.genesis_file import NetworkGenesis, load_genesis
 from glasslog_host.files.last_checkpoint import find_signing_time
+from glasslog_host.files.node_owner import find_locked_out
 from glasslog_host.shell_commands import format_command
 from glasslog_host.unchecked_witnesses import skip_witnesses
 from glasslog_node.config import NodeConfig, list_tokens, load_config
@@ -110,6 +112,10 @@ class Restored:
                 f"warning: {config} is new, and has no named tokens or witnesses, so add any that you had. Point your "
                 f"proxy and clients to {http.public_bind} (public) and {http.bind} (private), or edit those addresses."
             )
+        keys, folder = self.target.settings.keys, self.target.settings.data.parent
+        if keys.parent == folder and (owner := find_locked_out(keys)):
+            chown = shlex.join(["chown", "-R", f"{owner.user}:{owner.group}", str(folder)])
+            print_error(f"warning: {folder} belongs to root. To let the owner of its keys run the node: {chown}")
         if self.tokens:
             revoke = format_command("node", "token", "revoke", "NAME", node=config)
             print_error(

@@ -77,6 +77,11 @@ def find_node_owner(path: Path) -> Owner | None:
     return None
 
 
+def find_locked_out(keys: Path) -> Owner | None:
+    """Return the owner of a node's keys if the folder around them is root's, as it is after root unpacks them."""
+    return _read_owner(keys) if _is_root() and _read_owner(keys.parent) is None else None
+
+
 def _locate(path: Path) -> Path:
     """Return where a name really is, so that a link inside a node's folder gives no claim to what it points to."""
     absolute = path.absolute()

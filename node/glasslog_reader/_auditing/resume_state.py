@@ -147,7 +147,7 @@ def open_database(path: Path | None) -> Generator[sqlite3.Connection]:
         database = sqlite3.connect("" if path is None else path, isolation_level=None, timeout=1)
         try:
             found = database.execute("PRAGMA application_id").fetchone()[0]
-            tables = database.execute("SELECT count(*) FROM sqlite_schema").fetchone()[0]
+            tables = database.execute("SELECT count(*) FROM sqlite_master").fetchone()[0]
             if found != _APPLICATION_ID and tables:
                 raise StoreError("STATE-02", f"{path} is not an audit state file")
             database.execute("PRAGMA locking_mode = EXCLUSIVE")
@@ -174,4 +174,6 @@ def _translate_errors(path: Path | None) -> Generator[None]:
         step = "check the permissions and the disk, then run the audit again to resume it"
         if e.sqlite_errorcode == sqlite3.SQLITE_CORRUPT and path is not None:
             step = "delete the file, and run the audit again from the start"
+        elif e.sqlite_errorcode == sqlite3.SQLITE_ERROR and sqlite3.sqlite_version_info < (3, 26):
+            step = f"use a Python with SQLite 3.26 or later; this one has {sqlite3.sqlite_version}"
         raise StoreError("STATE-01", f"{name}: {e}", step) from e

@@ -1,8 +1,11 @@
 """A single operator loses its disk: the log continues from a current copy, and from no other (storage.md, S17)."""
 
 import json
+import os
 import re
+import shlex
 import shutil
+import subprocess
 import time
 from contextlib import contextmanager
 from unittest.mock import patch
@@ -80,6 +83,14 @@ def test_a_current_mirror_continues_the_log_once_that_is_confirmed(log):
     publish(log, "second")
     log.run("verify", "first", "--publisher", OPERATOR)
     log.run("audit", "--against", "site", "--against", "image/data")
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
+def test_root_is_told_how_to_give_a_restored_log_to_the_owner_of_its_keys(log):
+    os.chown(log.folder / "keys", 10001, 10001)
+    [advice] = re.findall("chown .*", restore(log, "site", "--yes"))
+    subprocess.run(shlex.split(advice), check=True)
+    assert {path.lstat().st_uid for path in (log.folder, *log.folder.rglob("*"))} == {10001}
 
 
 def test_an_old_backup_is_refused_by_a_newer_proof(log):
