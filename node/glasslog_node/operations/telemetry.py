@@ -13,7 +13,7 @@ import os
 import re
 import sys
 import threading
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Literal, TextIO, cast
@@ -165,11 +165,17 @@ class Metrics:
         self.received_bytes = Gauge("glasslog_received_bytes", "Bytes received from peers", registry=registry)
         rss = Gauge("glasslog_rss_anonymous_bytes", "Anonymous resident memory of this process", registry=registry)
         rss.set_function(read_anonymous_rss)
+        self._exports = ExportGauge()
+        registry.register(self._exports)
         ProcessCollector(registry=registry)  # the standard process metrics: start time, CPU, open files
 
     def show(self, get_status: Callable[[], NodeStatus]) -> None:
         """Register gauges that read the node's status on each scrape."""
         self.registry.register(NodeGauges(get_status))
+
+    def show_exports(self, read_times: Callable[[], Mapping[str, float]]) -> None:
+        """Read the time of each mirror's last export on each scrape."""
+        self._exports.read_times = read_times
 
     def text(self) -> bytes:
         """Return all metrics in the Prometheus text format."""
@@ -305,6 +311,19 @@ class NodeGauges(Collector):
         proved = sorted({(accusation.accused, accusation.fault) for accusation in node.evidence})
         help_text = "1 for each proven misbehaviour of a member"
         yield _labelled("evidence", help_text, ["accused", "fault"], [(fault, 1) for fault in proved])
+
+
+class ExportGauge(Collector):
+    """The times of the last exports, which other processes record beside the store."""
+
+    def __init__(self) -> None:
+        self.read_times: Callable[[], Mapping[str, float]] = dict
+
+    def collect(self) -> Iterator[GaugeMetricFamily]:
+        """Yield the gauge, with one sample for each mirror."""
+        help_text = "Unix time of the last successful export of this node's store, for each mirror that is kept current"
+        samples = [((mirror,), seconds) for mirror, seconds in self.read_times().items()]
+        yield _labelled("export_timestamp_seconds", help_text, ["mirror"], samples)
 
 
 def _labelled(

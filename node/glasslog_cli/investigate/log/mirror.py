@@ -19,6 +19,7 @@ from glasslog_cli.verdicts import print_with_verdict
 from glasslog_cli.verify.audit import show_progress
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import ForkedError, refuse
+from glasslog_host.files.export_times import record_export
 from glasslog_host.files.output_files import find_private_key
 from glasslog_host.install_command_hints import read_version
 from glasslog_host.on_demand_node import find_on_demand_node, with_fresh_checkpoint
@@ -174,6 +175,7 @@ def _run(source: str, folder: Path, policy: Path | None, copies: Path | None, *,
     if "://" not in source and Path(source).resolve() == folder.resolve():
         refuse("MIRROR-08", f"{folder} would be a mirror of itself")
     with (
+        record_export(source, folder),
         with_fresh_checkpoint(source),
         show_progress("mirroring", "mirrored") as progress,
         open_source(source) as upstream,
