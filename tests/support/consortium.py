@@ -150,13 +150,13 @@ class Consortium:
             self.change(name, "apply", file, *approvals)
         self.change(first, "status", "--wait")
 
-    def prepare_newcomer(self, name, *options):
+    def prepare_newcomer(self, name, *options, source=None):
         """Create a newcomer's keys and node, and return its request. No member's configuration is changed."""
         listen, bind = (f"127.0.0.1:{port}" for port in find_free_ports(2))
         succeed("network", "member", "new", name, "--address", listen, *options)
         peers = [f"--peer={peer}={load_config(self.config(peer)).network.listen}" for peer in self.validators]
-        source = "--log", self.url(self.validators[0]), "--policy", "policy"
-        succeed("node", "init", name, f"{name}.card", *source, *peers, "--listen", listen, "--bind", bind)
+        log = "--log", self.url(source or self.validators[0]), "--policy", "policy"
+        succeed("node", "init", name, f"{name}.card", *log, *peers, "--listen", listen, "--bind", bind)
         self.change(name, "propose", "--self", f"{name}.card", "-o", f"{name}.request")
         return f"{name}.request"
 
