@@ -140,6 +140,17 @@ def test_members_change_under_load(network, kills):
     check_nothing_lost(network, load, new_load)
 
 
+def test_running_node_adds_a_peer_after_its_first_keys_were_destroyed(network):
+    first = network.validators[0]
+    network.change(first, "propose", "--self", "-o", "keys")
+    network.change(first, "apply", "keys", *network.approve("keys", network.validators))
+    network.change(first, "status", "--wait", "--destroy-old-keys")
+    request = network.prepare_newcomer(VALIDATOR, "--jurisdiction", "KE")
+    network.change(first, "propose", request, f"{VALIDATOR}.card")
+    network.start(VALIDATOR)
+    wait_until(lambda: network.status(VALIDATOR) and first in network.list_connected(VALIDATOR))
+
+
 def delete_finalize_certificates(data, heights):
     """Leave a store as if a later certificate had finalized all these heights at once."""
     with Store.open(data, readonly=True) as store:
