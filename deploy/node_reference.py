@@ -77,6 +77,7 @@ _STATUS = NodeStatus(
     ),
     evidence=(Accusation("", "", 1),), voting=True, final_time_ms=1, lag=0, store_bytes=1, disk_free_bytes=1,
     clock_ms=0, store_growth_bytes=1, disk_full_ms=1, validators_spare=1, catch_up=CatchUpStatus(1, 1, 1),
+    rejected_ms=1,
 )  # fmt: skip
 
 

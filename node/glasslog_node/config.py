@@ -196,6 +196,11 @@ class Http(Section):
     spool_entries_max: Annotated[int, Field(ge=1_000, le=100_000_000)] = Field(
         default=1_000_000, description="refuse a submission with 429 if more entries than this would be pending"
     )
+    bytes_per_day: Annotated[int, Field(ge=0, le=1 << 50)] | None = Field(
+        default=None,
+        description="refuse a submission with 429 if your clients' attestations would exceed this size in a day (UTC); "
+        "withdrawals and compromise notices still pass, and publishers have their own quotas",
+    )
 
 
 class Explorer(Section):

@@ -73,6 +73,7 @@ from glasslog_node.network.transport import (
 )
 from glasslog_node.operations.telemetry import Metrics, release_memory
 from glasslog_node.store_io import IndexPacer
+from glasslog_node.submission.queue_review import review_queue
 from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_node.submission.service import Author
 from glasslog_node.validation_pacing import ValidationPacer
@@ -147,9 +148,7 @@ class Runtime:
         self.metrics = metrics
         self.halt: Halt | None = None
         self.operator_requests: Sequence[OperatorRequest] = ()  # pending operator requests
-        self.last_line: CosignatureMade | None = (
-            None  # this validator's cosignature for the epoch transition (epochs.md, Y11)
-        )
+        self.last_line: CosignatureMade | None = None  # its own, for the epoch transition (epochs.md, Y11)
         self.save_cosignature: Callable[[CosignatureMade], None] = lambda _line: None  # stores it for the next epoch
         self.approved_changes: Sequence[ApprovedChange] = ()  # stored before this start (RC2)
         self.save_change: Callable[[ApprovedChange], None] = lambda _approved: None
@@ -194,13 +193,20 @@ class Runtime:
         self._sync_server = SyncServer(store, transport)
         self._rate_limiter = PeerRateLimiter()
         self._gossip_limiter = PeerRateLimiter()  # separate, because any member can replay another's gossip
-        metrics.sent_bytes.set_function(lambda: sum(peer.sent_bytes for peer in transport.peers().values()))
-        metrics.received_bytes.set_function(lambda: sum(peer.received_bytes for peer in transport.peers().values()))
         # The durable published size; the replica's own value may be ahead of the disk.
         self.published_size = 0 if durable.published is None else durable.published.size
+        self.finalized_at = float("-inf")  # the trio time of this runtime's latest height
+        self._counted_size = store.size
         self._alarm = trio.CancelScope()
         self._nursery: trio.Nursery | None = None
         self._log: structlog.typing.FilteringBoundLogger = structlog.get_logger("node")
+        self._attach_metrics()
+
+    def _attach_metrics(self) -> None:
+        metrics, transport = self.metrics, self.transport
+        metrics.sent_bytes.set_function(lambda: sum(peer.sent_bytes for peer in transport.peers().values()))
+        metrics.received_bytes.set_function(lambda: sum(peer.received_bytes for peer in transport.peers().values()))
+        metrics.add_authors(member.name for member in self.replica.membership.members if member.author_key is not None)
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Run until cancelled. The task counts as started once the transport listens.
@@ -209,6 +215,7 @@ class Runtime:
             StoreError: a write failed, so the node must stop.
             OperatingError: the listen address cannot be bound.
         """
+        await review_queue(self.store, self.author, self.replica.membership.epoch)
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
             nursery.start_soon(self.outbox.run)
@@ -459,9 +466,13 @@ class Runtime:
         return CosignatureMade(Cosignature(*place, log, ed25519, mldsa44, index, intent.epoch))
 
     def finalized(self, height: HeightFinalized) -> None:
-        """Wake the indexer and the clients that wait for a finalized height."""
+        """Count a finalized height's bytes, and wake the indexer and the clients that wait for it."""
         self._log.debug("finalized", height=height.height, size=height.size)
         self._grown.set()
+        self.finalized_at = trio.current_time()
+        for author, size in self.store.block_sizes(self._counted_size, height.size):
+            self.metrics.author_bytes.labels(author).inc(size)
+        self._counted_size = height.size
         if self.author is not None:
             self.author.on_progress(self.published_size)
 

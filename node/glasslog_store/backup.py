@@ -21,6 +21,7 @@ from glasslog.consensus.effects import CosignIntent, Record, StateRecovered
 from glasslog.consensus.wire import decode_proposal
 from glasslog.crypto.tiles import join_entries, split_entries
 from glasslog.ledger.block import Ref
+from glasslog.rule_versions import ONLINE_CHANGES_FROM
 from glasslog_host.errors import StoreError
 from glasslog_host.files.file_io import hold_lock, sync_folder
 from glasslog_host.files.node_owner import give_to_node_owner, make_folder
@@ -207,10 +208,13 @@ def _take_snapshot(txn: ReadTxn, source: Environment) -> _Snapshot:
     if schema.META_FLOOR in meta:
         proposal = decode_proposal(schema.read_height(meta[schema.META_FLOOR])[2])
         view = schema.view_key(proposal.epoch, proposal.view)
-    ended = len(read_epochs(txn, source.db)) - 1
-    if meta[schema.META_SCHEMA] == schema.u64(schema.SCHEMA_ARCHIVED):
-        # The copy has no archive, so older versions can read it.
-        meta[schema.META_SCHEMA] = schema.u64(schema.SCHEMA_CHANGED if ended else schema.SCHEMA_FIRST)
+    epochs = read_epochs(txn, source.db)
+    ended = len(epochs) - 1
+    if schema.read_u64(meta[schema.META_SCHEMA]) in (schema.SCHEMA_ARCHIVED, schema.SCHEMA_REJECTED):
+        # The copy has neither an archive nor a spool, so older versions can read it.
+        version = schema.SCHEMA_CHANGED if ended else schema.SCHEMA_FIRST
+        is_online = epochs[-1].members.version >= ONLINE_CHANGES_FROM
+        meta[schema.META_SCHEMA] = schema.u64(schema.SCHEMA_ONLINE if is_online else version)
     return _Snapshot(meta, tips, schema.read_u64(meta[schema.META_EDGE][:8]), view, schema.u64(ended))
 
 

@@ -84,6 +84,17 @@ class Ledger(LeafReader):
             with txn.cursor(self._db.indices) as cursor:
                 return schema.read_u64(bytes(cursor.value())) if seek(cursor, schema.u64(index)) else 0
 
+    def block_sizes(self, start: int, end: int) -> list[tuple[str, int]]:
+        """Return the author and stored bytes of each block that begins in leaves ``start..end-1``, copying none."""
+        sizes = list[tuple[str, int]]()
+        with self.environment.read() as txn, txn.cursor(self._db.spans) as cursor:
+            more = cursor.set_range(schema.u64(start))
+            while more and bytes(cursor.key()) < schema.u64(end):
+                if (key := schema.read_span(bytes(cursor.value())).key) is not None:
+                    sizes.append((schema.read_block_key(key).author, len(txn.get(key, b"", db=self._db.blocks))))
+                more = cursor.next()
+        return sizes
+
     def certificate(self, epoch: int, view: int, kind: VoteKind) -> Certificate | None:
         """Return a stored certificate."""
         value = self._get(self._db.certificates, schema.view_kind_key(epoch, view, kind))

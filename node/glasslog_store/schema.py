@@ -19,7 +19,8 @@ SCHEMA_FIRST = 1  # until the first epoch is closed, so that older versions can 
 SCHEMA_CHANGED = 2
 SCHEMA_ARCHIVED = 3  # old blocks have no entries (S15)
 SCHEMA_ONLINE = 4  # rules version 3, whose proposals and decisions older versions would report as damaged
-SCHEMA_VERSION = SCHEMA_ONLINE
+SCHEMA_REJECTED = 5  # the spool has rejected items, which older versions would report as published (S12)
+SCHEMA_VERSION = SCHEMA_REJECTED
 
 VIEW_MAX = (1 << 64) - 1
 
@@ -36,6 +37,10 @@ META_CLOSING = b"closing"  # the statement by which this validator closed the pr
 META_CLOSED = b"closed"  # after lost state, the view up to which nothing is signed (A10); normally absent
 META_SPOOL = b"spool"
 META_SEAL = b"seal"
+META_ACCEPTED = b"accepted/"  # with the spool position after a commit's items: the Unix time of that commit, in ms
+META_DAILY_USE = b"daily-use"
+META_REJECTED = b"rejected"
+META_REJECTED_ITEM = b"rejected/"  # with a spool position
 META_ARCHIVE = b"archive"  # ArchiveValue; absent if nothing was archived (S15)
 
 _U64 = struct.Struct(">Q")

@@ -440,6 +440,7 @@ class Pinner:
         root = digest_of(pin.content_root, TENSORS) or b""
         identity = ["pin", pin.address, pin.revision, pin.include, files.hex(), root.hex(), known]
         key = sha256(json.dumps([*identity, *filter(None, [pin.description])]).encode()).hexdigest()
+        key = session.skip_rejected(key)
         if not session.await_submission(key):
             planned = PlannedAttestation(statement, statement_id(statement), None, (), key)
             try:

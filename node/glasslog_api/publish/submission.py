@@ -31,6 +31,7 @@ from glasslog_host.contexts import ADDRESS_PREFIXES, OPTION, Setting, resolve_po
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._locations import mask_credentials
+from glasslog_lab._rejected_keys import skip_rejected
 from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab.client import Client, ClientError
 from glasslog_lab.spool import pack
@@ -47,7 +48,7 @@ IN_THE_LOG = "the attestations are in the log"
 _LOGGED = f"{IN_THE_LOG}, but a later step failed"
 _ACCEPTED = "the node accepted the attestations, but has not confirmed that they are logged"
 _PARTLY_ACCEPTED = "the node accepted only some of the attestations"
-_TELLS_PROGRESS = re.compile(r"(?:is|are) in the log|as published|node accepted|node has lost")
+_TELLS_PROGRESS = re.compile(r"(?:is|are) in the log|as published|node accepted|node has lost|had to reject")
 _NEXT_STEPS = {
     "CLIENT-01": "start the node or name another with --node, then run the same command again",
     "HTTP-02": "give --node the node's config.toml, or name its token with --token-file",
@@ -161,13 +162,17 @@ class LogSession:
         while True:
             history = self.own.list_releases(name, version)
             identity = json.dumps(["release", name, version, [logged.released.release.index for logged in history]])
-            key = sha256(identity.encode()).hexdigest()
+            key = self.skip_rejected(sha256(identity.encode()).hexdigest())
             if key == self._release_key:
                 refuse("PUBLISH-08", f"the node has published a release of {name}@{version} that {self._log} lacks")
             self._release_key = key
             if self._client.state(key) is None:
                 return history
             self._wait([key])
+
+    def skip_rejected(self, key: str) -> str:
+        """Return a key whose submission is not rejected. A publisher's client sends such a submission again itself."""
+        return key if self.publisher is not None else skip_rejected(self._client, key)
 
     def await_submission(self, key: str) -> bool:
         """Return whether the node has accepted a submission with this key, once it is published. Raises as ``send``."""

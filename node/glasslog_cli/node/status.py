@@ -22,9 +22,10 @@ REPORTED_CODES = (
     *("CLOCK-01", "CLOCK-02"),
     *("DISK-01", "DISK-02"),
     *("LAG-01", "LAG-02"),
-    *("QUORUM-01", "QUORUM-02", "QUORUM-03", "QUORUM-04", "QUORUM-05"),
+    *("QUORUM-01", "QUORUM-02", "QUORUM-03", "QUORUM-04", "QUORUM-05", "QUORUM-06"),
     "RULES-01",
     *("STORE-03", "STORE-05", "STORE-07"),
+    *("SUBMIT-12", "SUBMIT-14"),
     *("TWIN-01", "TWIN-02"),
     *("VOTE-10", "VOTE-11", "VOTE-12"),
 )
@@ -223,6 +224,7 @@ def describe_status(status: dict[str, Any]) -> list[str]:
             f"epoch {status['epoch']}, rules version {status.get('rules', 1)}, view {status['view']}, "
             f"entries waiting: {status['spooled']}"
         ),
+        *_describe_queue(status),
         *_describe_lag(status),
         f"root {status['root']}",
         *_describe_disk(status),
@@ -236,6 +238,16 @@ def describe_status(status: dict[str, Any]) -> list[str]:
         f"{connected} of {len(peers)} peers connected" if peers else "no peers",
         *map(describe_peer, peers),
     ]
+
+
+def _describe_queue(status: dict[str, Any]) -> list[str]:
+    """Return a line each on the oldest waiting submission and on rejected entries, if there are any."""
+    lines = list[str]()
+    if seconds := status.get("oldest_submission_seconds"):
+        lines.append(f"the oldest waiting submission is {seconds:.0f} s old")
+    if rejected := status.get("rejected"):
+        lines.append(f"entries rejected after they were acknowledged: {rejected}")
+    return lines
 
 
 def _describe_lag(status: dict[str, Any]) -> list[str]:

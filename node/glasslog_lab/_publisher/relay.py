@@ -134,9 +134,21 @@ class RelayConnection(RelayRequests):
             if (published := _reload(journal, batch).published) is not None:
                 return published
         self._require_pending(batch, standing, claim)
+        if claim.is_rejected:
+            self._resend_rejected(key)
         if wait_seconds:  # callers poll, and a relay need not wait as it was asked to
             time.sleep(max(0.0, started + _POLL_SECONDS_MIN - time.monotonic()))
         return describe_state(batch, "spooled")
+
+    def _resend_rejected(self, key: str) -> None:
+        """Offer a rejected submission again, because later ones count only after it. A refusal ends the wait."""
+        try:
+            with open_journal(self.publisher.path) as journal:
+                self._send_due(journal, self.publisher.read_key(), key)
+        except ClientError as error:
+            fact = f"{self.name} took submission {key}, but now says that it cannot log it: {error.fact}"
+            step = _ROTATE if error.code == "RELAY-05" else _SEND_AGAIN
+            raise ClientError("PUBLISHER-06", fact, step, status=_DENIED) from error
 
     def _is_sent(self, batch: Batch) -> bool:
         return batch.submission is not None and batch.name == self.publisher.name

@@ -40,6 +40,7 @@ class ProgressClaim(NamedTuple):
 
     is_known: bool
     checkpoint: int | None = None
+    is_rejected: bool = False
 
 
 class RelayRequests(NodeConnection):
@@ -70,10 +71,12 @@ class RelayRequests(NodeConnection):
         """Wait until the relay calls a request published. This only says when the log is worth reading."""
         try:
             state = self._fetch_state(f"/v1/relay/submissions/{request}", wait_seconds)
-        except ClientError:
-            return ProgressClaim(is_known=True)  # the log may have it all the same
-        if state is None or state.get("state") != "published":
-            return ProgressClaim(is_known=state is not None)
+        except ClientError as error:  # the log may have it all the same
+            return ProgressClaim(is_known=True, is_rejected=error.code == "SUBMIT-12")
+        if state is None:
+            return ProgressClaim(is_known=False)
+        if state.get("state") != "published":
+            return ProgressClaim(is_known=True, is_rejected=state.get("state") == "rejected")
         size = state.get("checkpoint")
         return ProgressClaim(is_known=True, checkpoint=size if type(size) is int else 0)
 

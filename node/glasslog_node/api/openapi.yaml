@@ -65,6 +65,7 @@ x-parts:  # anchors only; left out of openapi.json
       "204": {description: "In place of 302, with `http.scitt_draft = 11`.", headers: {<<: [*location, *retry]}}
       "302": *pending
       "404": *scitt_error
+      "410": *scitt_error
   - &index {name: index, in: path, required: true, description: "A log index, from 0.", schema: *number, example: 18}
   - &submission {name: submission, in: path, required: true, description: The submission's name., schema: {type: string, minLength: 1}, example: http-example}
   - &version {name: version, in: query, description: "The proof bundle's version; 2 also proves the date.", schema: {type: integer, enum: [1, 2], default: 1}}
@@ -143,7 +144,7 @@ paths:
       parameters:
         - name: Idempotency-Key
           in: header
-          description: "Names the submission and makes retries safe. 1 to 64 characters of `A-Za-z0-9._~-`, not only digits. Default: a random name."
+          description: "Names the submission and makes retries safe. 1 to 64 characters of `A-Za-z0-9._~-`, not only digits. Double quotes around the key are ignored. Default: a random name."
           schema: {type: string, pattern: "^[0-9]*[A-Za-z._~-][A-Za-z0-9._~-]*$", maxLength: 64}
         - *waive
         - *as_is
@@ -179,7 +180,10 @@ paths:
         - *submission
         - &wait {name: wait, in: query, description: "Waits for this state. A timeout also returns 200, so check `state`.", schema: {$ref: "#/components/schemas/Stage"}}
         - &timeout {name: timeout, in: query, description: "Seconds to wait, capped by `http.wait_timeout_ms_max`.", schema: {<<: *count, maximum: 999999, default: 30}}
-      responses: &progress {<<: *lookup, "200": {description: The progress., content: {application/json: {schema: {$ref: "#/components/schemas/Submission"}}}}}
+      responses: &progress
+        <<: *lookup
+        "200": {description: The progress., content: {application/json: {schema: {$ref: "#/components/schemas/Submission"}}}}
+        "410": {description: "Only with `wait`: some items are rejected (`SUBMIT-12`).", content: *problem}
   /v1/submissions/{submission}/bundles/{position}:
     get:
       operationId: getSubmissionBundle
@@ -187,7 +191,7 @@ paths:
       tags: [Submissions]
       x-listeners: *node
       parameters: [*submission, {name: position, in: path, required: true, description: "The item's position in the batch, from 0.", schema: *number, example: 0}, *version]
-      responses: *bundle
+      responses: {<<: *bundle, "410": {description: "The item is rejected (`SUBMIT-12`).", content: *problem}}
   /v1/relay:
     get:
       <<: *relay
@@ -392,7 +396,7 @@ components:
     Unauthorized: {description: "The token is missing, wrong or expired.", headers: {WWW-Authenticate: {required: true, schema: {type: string}}}, content: *problem}
     Forbidden: {description: "The token, the listener or this member's role does not allow this.", content: *problem}
     NotFound: {description: "There is no such resource, or not yet.", content: *problem}
-    TooManyRequests: {description: A rate limit is reached or a queue is full., headers: *retry, content: *problem}
+    TooManyRequests: {description: A rate limit or daily limit is reached or a queue is full., headers: *retry, content: *problem}
     HeadTooLarge: {description: "The request line and headers are too large (`HTTP-04`).", content: *problem}
     Bug: {description: "A bug in glasslog (`HTTP-99`).", content: *problem}
     Unavailable: {description: "The server is full, or something that it needs has failed.", headers: *retry, content: *problem}
@@ -412,6 +416,7 @@ components:
         next: &next {type: string, description: What to do next.}
         statement: &position {<<: *count, description: The position of the rejected item in its batch.}
         faults: {type: array, items: {$ref: "#/components/schemas/Finding"}, description: The first findings of the pre-submission check.}
+        rejected: &rejected {type: array, items: {$ref: "#/components/schemas/Rejected"}, description: "The items that the node acknowledged and can no longer log, if any. It logs all others."}
         retry_after: {<<: *count, description: Seconds until a rate limit or quota allows a request.}
         expected: {<<: *count, description: "The number that the first envelope must have, or the lowest serial of a new key set."}
         entries_left: {<<: *count, description: The entries that remain of a publisher's daily quota.}
@@ -514,14 +519,22 @@ components:
     Stage: {type: string, enum: [spooled, sealed, final, published], description: "On disk, in signed blocks, ordered by consensus, or in a signed checkpoint."}
     Submission:
       description: A submission's progress.
+      required: [submission, state, count, entries, runs, checkpoint]
       properties:
         submission: *name
-        state: {$ref: "#/components/schemas/Stage"}
+        state: {type: string, enum: [spooled, sealed, final, published, rejected], description: "The stage that it has reached, or `rejected` if any item can no longer be logged."}
+        rejected: *rejected
         count: *items
         entries: {type: array, items: {type: array, items: *count, minItems: 2, maxItems: 2}, description: "Ranges of the author's entry numbers, as `[first, count]`."}
         runs: {type: array, items: {$ref: "#/components/schemas/Run"}, description: "The log indices, once final."}
         checkpoint: {<<: *count_or_null, description: A published size that covers the entries.}
       examples: [{submission: http-example, state: published, count: 1, entries: [[0, 1]], runs: [{number: 0, index: 18, count: 1}], checkpoint: 21}]
+    Rejected:
+      description: Consecutive items of a submission that a reconfiguration has barred from the log.
+      properties:
+        position: {<<: *count, description: "The first one's position in the batch, from 0."}
+        count: *items
+        fact: *fact
     Run:
       description: Consecutive entries of a submission.
       properties:
@@ -603,6 +616,16 @@ components:
         clock_ms: &clock {type: [integer, "null"], description: The clock's offset from the validators' common time.}
         validators_spare: {type: [integer, "null"], description: How many more validators may fail before finalization stops.}
         independence: {type: [object, "null"], description: "The label of this epoch's validators: `kind`, `validators` and the sentence `caution`."}
+        waiting_changes: {type: array, items: {$ref: "#/components/schemas/WaitingChange"}}
+        oldest_submission_seconds: {type: number, description: The age of the oldest submission that is not final yet; 0 if there is none.}
+        rejected: {<<: *count, description: Accepted entries that can no longer be logged.}
+        rejected_ms: {<<: *count_or_null, description: The Unix time of the latest rejection.}
+    WaitingChange:
+      description: An approved reconfiguration that has not taken effect.
+      properties:
+        fingerprint: {<<: *digest, description: The fingerprint that was approved.}
+        expires: {type: string, description: When the approvals expire.}
+        not_ready: {type: array, items: {type: string}, description: The next validators that it waits for.}
     Peer:
       description: A peer as this node sees it.
       properties:

@@ -30,14 +30,15 @@ from glasslog_host.keys.key_files import read_token
 from glasslog_node.api.access import Call, describe_peer
 from glasslog_node.api.audit_log import AuditLog
 from glasslog_node.api.client_addresses import TrustedProxies
-from glasslog_node.api.private_routes import NodeServices, json_response, read_wait
+from glasslog_node.api.private_routes import NodeServices, json_response, progress_response, read_wait
 from glasslog_node.api.request_validation import BodyLimits, read_as_is, read_body, read_media_type, read_waive
 from glasslog_node.config import LOOPBACK_NETWORKS, NodeConfig
 from glasslog_node.relay.checks import BODY_BYTES_MAX, RelayChecks, RelayRequest, refusal
 from glasslog_node.relay.sponsor import Admitted, Sponsor
 from glasslog_node.relay.state import View, today
+from glasslog_node.submission.progress import read_state
 from glasslog_node.submission.request_body_parser import CBOR, COSE, JSON, SEALED
-from glasslog_node.submission.service import Acknowledgement, read_state, state_value
+from glasslog_node.submission.service import Acknowledgement
 
 PATH = "/v1/relay"
 UNITS_PER_SECOND = 100  # per client; a request costs one unit, and one more for each _UNIT_BYTES of its body
@@ -162,7 +163,8 @@ async def _screen(checks: RelayChecks, request: RelayRequest) -> Acknowledgement
     """Run every check on a new request; return the earlier answer to a repeated one."""
     if (known := _find_known(checks, request)) is None:
         try:
-            await checks.accept(request, await checks.screen(request))
+            missing = await checks.select_missing(request)
+            await checks.accept(missing, await checks.screen(missing))
         except RequestError:
             if (known := _find_known(checks, request)) is None:  # otherwise a concurrent retry came first
                 raise
@@ -266,8 +268,8 @@ def _make_routes(
             if found is None or not re.fullmatch("relay-[0-9a-f]{48}", submission):  # the member's own are private
                 step = "use the `submission` field of a 202 response"
                 raise RequestError("HTTP-10", "there is no such submission", step, status=404)
-            if found.stage >= stage or trio.current_time() >= deadline:
-                return json_response(state_value(found))
+            if found.ends_wait_for(stage) or trio.current_time() >= deadline:
+                return progress_response(request, found)
             await trio.sleep(_POLL_SECONDS)
 
     async def publisher(request: Request) -> Response:
@@ -325,7 +327,9 @@ async def _read_request(request: Request, checks: RelayChecks) -> RelayRequest:
 
 def _find_known(checks: RelayChecks, request: RelayRequest) -> Acknowledgement | None:
     known = checks.state.store.submission(request.submission.encode())
-    return None if known is None else Acknowledgement(request.submission, known.count, repeated=True)
+    if known is None or known.rejected:
+        return None
+    return Acknowledgement(request.submission, known.count, repeated=True)
 
 
 def _acknowledge(receipt: Acknowledgement) -> Response:

@@ -55,7 +55,7 @@ def read_media_type(request: Request) -> str:
 
 
 def read_idempotency_key(request: Request) -> str | None:
-    """Return the Idempotency-Key header, or None if it is absent.
+    """Return the Idempotency-Key header without the quotes that the IETF draft puts around it, or None.
 
     Raises:
         RequestError: HTTP-13 (400), not 1 to 64 unreserved characters.
@@ -63,6 +63,8 @@ def read_idempotency_key(request: Request) -> str | None:
     key = request.headers.get("idempotency-key")
     if key is None:
         return None
+    if key.startswith('"') and key.endswith('"'):
+        key = key[1:-1]
     if not _KEY.fullmatch(key) or key.isdigit():  # a number would be mistaken for a log index
         fact = f"Idempotency-Key must have 1 to {KEY_CHARS_MAX} characters of A-Z a-z 0-9 . _ ~ -, and not only digits"
         raise RequestError("HTTP-13", fact, "use a UUID", status=400)

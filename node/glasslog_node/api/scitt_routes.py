@@ -146,10 +146,10 @@ def scitt_write_routes(
             digest = sha256(leaf).digest()
             call.record["submission"] = submission_key(digest)
             registration = await service.find(digest)
-            if registration is None:
+            if registration is None or registration.rejection is not None:
                 if not as_is:
                     refuse_token(leaf, call.secrets)
-                batch = replace(read_cose_batch(leaf), as_is=as_is, waivers=waivers)
+                batch = replace(read_cose_batch(leaf), as_is=as_is, waivers=waivers, is_charged=True)
                 authorize_batch(call, batch)
                 acknowledgement = await writes.submissions.submit(batch, key=submission_key(digest))
                 writes.metrics.accepted.inc(
@@ -221,11 +221,14 @@ async def _find(request: Request, log: Ledger, service: TransparencyService) -> 
     """Return the log size to issue a receipt for, and the entry's log index (None until the entry is published).
 
     Raises:
-        RequestError: SCITT-02 (400), an invalid ID; SCITT-03 (404), the entry is unknown or beyond the requested size.
+        RequestError: SCITT-02 (400), an invalid ID; SCITT-03 (404), the entry is unknown or beyond the requested size;
+            SUBMIT-12 (410), it was rejected.
     """
     text = request.path_params["id"]
     entry_id, size, final = read_entry_id(text), _read_size(request), log.size
     registration = Registration(entry_id) if isinstance(entry_id, int) else await service.find(entry_id)
+    if registration is not None and registration.rejection is not None:
+        raise registration.rejection
     index = None if registration is None else registration.index
     until = final if size is None else min(size, final)
     if registration is None or (size or 0) > final or (index is not None and index >= until):

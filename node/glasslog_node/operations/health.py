@@ -34,9 +34,11 @@ from glasslog_node.operations.status import (
     RecoveryStatus,
     State,
 )
+from glasslog_node.operations.waiting_work import explain_changes, explain_queue, list_changes
 from glasslog_node.runtime import Runtime, now
 from glasslog_store.finalized_log_reader import Ledger
 from glasslog_store.lmdb_environment import FULL_BYTES, LOW_BYTES, free_bytes, used_bytes
+from glasslog_store.spool_rejections import RejectedTotal
 
 DAY_MS = 86_400_000
 STALLED_SECONDS = 3.0  # pending work without a finalized height for this long is reported
@@ -86,6 +88,8 @@ class _DiskReadings:
     """The parts of a node's status that need disk access."""
 
     spooled: int
+    oldest_waiting_ms: int | None
+    rejected: RejectedTotal
     store_bytes: int | None
     free_bytes: int | None
     growth_bytes: int | None
@@ -129,7 +133,9 @@ class HealthMonitor:
         store = self._runtime.store
         store_bytes, published = used_bytes(store.environment.path), store.published_size
         return _DiskReadings(
-            spooled=0 if self._runtime.author is None else store.spool_depth().unfinal,
+            spooled=store.spool_depth().unfinal,
+            oldest_waiting_ms=store.oldest_waiting_ms(),
+            rejected=store.rejected_total(),
             store_bytes=store_bytes,
             free_bytes=free_bytes(store.environment.path),
             growth_bytes=measure_growth(store, store_bytes, time.time_ns() // 1_000_000),
@@ -196,7 +202,7 @@ class HealthMonitor:
             rules=replica.membership.version,
             voting=None if replica.index is None else replica.may_sign,
             final_time_ms=replica.branches.last_final.time if state.height else None,
-            standstill_seconds=round(self._standstill(), 1),
+            standstill_seconds=round(max(self._standstill(), self._queue_standstill()), 1),
             lag=self._lag(),
             evidence=tuple(Accusation(*accused) for accused in sorted(replica.accused)),
             store_bytes=disk.store_bytes,
@@ -208,7 +214,19 @@ class HealthMonitor:
             validators_spare=self._count_appending() - replica.membership.quorum,
             catch_up=self._catching_up(),
             independence=replica.membership.independence.to_value(),
+            waiting_changes=list_changes(replica.change_pool),
+            oldest_submission_seconds=round(self._oldest_seconds(), 1),
+            rejected=disk.rejected.count,
+            rejected_ms=disk.rejected.latest_ms if disk.rejected.count else None,
         )
+
+    def _oldest_seconds(self) -> float:
+        accepted_ms = self._readings.oldest_waiting_ms
+        return 0.0 if accepted_ms is None else max(0.0, time.time() - accepted_ms / 1000)
+
+    def _queue_standstill(self) -> float:
+        """Return for how long a submission has waited without any height. A closed epoch's replica sees no work."""
+        return min(self._oldest_seconds(), trio.current_time() - max(self._runtime.finalized_at, self._began_at))
 
     def _catching_up(self) -> CatchUpStatus | None:
         """Estimate the time left from how fast the lag has shrunk, which allows for a log that keeps growing."""
@@ -268,6 +286,8 @@ class HealthMonitor:
             yield from self._lone_loss(folder) or (*self._recovery(), *self._quorum())
             yield from self._lagging()
             yield from self._stalled()
+        yield from explain_changes(list_changes(self._replica.change_pool))
+        yield from explain_queue(self._oldest_seconds(), self._readings.rejected, now().wall)
         yield from self._forgotten()
         yield from self._clocks()
         yield from self._twins_of_others()

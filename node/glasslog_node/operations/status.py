@@ -87,6 +87,15 @@ class CatchUpStatus:
 
 
 @dataclass(frozen=True, slots=True)
+class WaitingChange:
+    """An approved reconfiguration that has not taken effect, and the next validators that it waits for (RC3)."""
+
+    fingerprint: str
+    expires: str
+    not_ready: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class NodeStatus:
     """A snapshot of a node's status. None means unknown or not applicable."""
 
@@ -121,6 +130,10 @@ class NodeStatus:
     validators_spare: int | None = None  # how many more may fail before finalization stops
     catch_up: CatchUpStatus | None = None  # None unless the node is behind
     independence: Mapping[str, object] | None = None  # the label of this epoch (specs/protocol/log.md, L17)
+    waiting_changes: tuple[WaitingChange, ...] = ()
+    oldest_submission_seconds: float = 0.0  # since the oldest unfinalized submission was acknowledged
+    rejected: int = 0  # acknowledged entries that a reconfiguration has barred from the log
+    rejected_ms: int | None = None  # when the latest entry was rejected; None if ``rejected`` is 0
 
     @property
     def unready(self) -> Cause | None:

@@ -140,6 +140,9 @@ class Metrics:
             registry=registry,
         )
         self.blocks = Counter("glasslog_sealed_blocks", "Blocks closed by this node", registry=registry)
+        self.author_bytes = Counter(
+            "glasslog_author_bytes", "Bytes of finalized blocks, by author", ["author"], registry=registry
+        )
         self.misbehaved = Counter(
             "glasslog_peer_faults",
             "Peer messages rejected, by peer and error code",
@@ -168,6 +171,11 @@ class Metrics:
         self._exports = ExportGauge()
         registry.register(self._exports)
         ProcessCollector(registry=registry)  # the standard process metrics: start time, CPU, open files
+
+    def add_authors(self, names: Iterable[str]) -> None:
+        """Start each author's counter at 0, because Prometheus sees no increase in a series' first sample."""
+        for name in names:
+            self.author_bytes.labels(name)
 
     def show(self, get_status: Callable[[], NodeStatus]) -> None:
         """Register gauges that read the node's status on each scrape."""
@@ -235,6 +243,22 @@ _PLAIN: tuple[tuple[str, str, Callable[[NodeStatus], float | None]], ...] = (
     ("view", "Current consensus view", lambda node: node.view),
     ("epoch", "Current epoch", lambda node: node.epoch),
     ("spool_entries", "Entries acknowledged and not yet final", lambda node: node.spooled),
+    (
+        "oldest_submission_seconds",
+        "Age of the oldest submission that is acknowledged and not yet final; 0 if there is none",
+        lambda node: node.oldest_submission_seconds,
+    ),
+    ("rejected_entries", "Acknowledged entries that can no longer be logged", lambda node: node.rejected),
+    (
+        "rejected_timestamp_seconds",
+        "Unix time at which an acknowledged entry was last rejected; absent if none is rejected now",
+        lambda node: None if node.rejected_ms is None else node.rejected_ms / 1000,
+    ),
+    (
+        "changes_waiting",
+        "Approved reconfigurations that have neither taken effect nor expired",
+        lambda node: len(node.waiting_changes),
+    ),
     ("peers_connected", "Number of connected peers", lambda node: sum(peer.connected for peer in node.peers)),
     ("voting", "1 if this validator is voting; absent for other roles", lambda node: node.voting),
     ("recovering", "1 while this node is recovering lost state", lambda node: node.state is State.RECOVERING),

@@ -8,7 +8,7 @@ from __future__ import annotations
 import time
 from collections.abc import Generator, Sequence
 from contextlib import closing, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from hashlib import sha256
 from typing import cast
@@ -111,6 +111,15 @@ class RelayChecks:
             return RelayRequest(statements, self.verify(statements[0], 0, rules), as_is, waivers)
 
         return await trio.to_thread.run_sync(work, limiter=self._thread)
+
+    async def select_missing(self, request: RelayRequest) -> RelayRequest:
+        """Return the part of a request that would be spooled: all of a new one, or what was rejected before (S12)."""
+        known = self.state.store.submission(request.submission.encode())
+        if known is None or not known.rejected:
+            return request
+        statements = [request.statements[position] for position in known.rejected]
+        first = await trio.to_thread.run_sync(self.verify, statements[0], 0, self.read_terms()[1], limiter=self._thread)
+        return replace(request, statements=statements, first=first)
 
     async def screen(self, request: RelayRequest) -> list[Item]:
         """Verify all statements and run the gate, but only if the first is authorised and the quota has room.

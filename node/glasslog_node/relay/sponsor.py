@@ -62,12 +62,14 @@ class Sponsor:
         self._require_state()
         name = request.submission
         try:
-            items = await self._checks.screen(request)
+            missing = await self._checks.select_missing(request)
+            items = await self._checks.screen(missing)
             async with self._lock:
-                await self._checks.accept(request, items)
+                await self._checks.accept(missing, items)
                 return await self._author.submit(batch_of(request.statements, as_is=True), key=name)
         except RequestError:
-            if self._author.state(name) is None:  # otherwise a concurrent retry came first
+            state = self._author.state(name)
+            if state is None or state.rejected:  # otherwise a concurrent retry came first
                 raise
         return Acknowledgement(name, len(request.statements), repeated=True)
 

@@ -213,7 +213,7 @@ class RelayState:
         day = decode_header_leaf(header)[0].time // 1000 // DAY_SECONDS
         for index, leaf in enumerate(leaves, span.first_index):
             if leaf.startswith(STATEMENT_START) and _is_marked(leaf):
-                item = self._verify(cast("StatementEntry", decode_leaf(leaf)).statement)
+                item = _verify(cast("StatementEntry", decode_leaf(leaf)).statement, self.genesis_hash)
                 if item is not None:
                     yield index, span.ref.author, item, day
 
@@ -222,20 +222,27 @@ class RelayState:
         for start, items in batches:
             self._unread = start + len(items)
             for position, data in enumerate(items if _is_marked(b"".join(items)) else (), start):
-                if position >= first and data[0] >> 5 == _MAP and _is_marked(data) and (item := self._verify(data)):
+                if position >= first and (item := read_queued_item(data, self.genesis_hash)):
                     self._pending[position] = item
-        self._pending = {position: item for position, item in self._pending.items() if position >= first}
+        rejected = self.store.rejected_positions(first, self._unread)
+        self._pending = {at: item for at, item in self._pending.items() if at >= first and at not in rejected}
         return list(self._pending.values())
 
-    def _verify(self, data: bytes) -> Item | None:
-        """Return a valid statement as an item; None if readers ignore it."""
-        try:
-            entry = verify_publisher_entry(cast("Statement", cbor2.loads(data)), self.genesis_hash)
-        except ProtocolError:
-            return None
-        if isinstance(entry, VerifiedEnvelope):
-            entry = replace(entry, statement={})  # not needed, and large
-        return None if entry is None else Item(entry, len(data))
+
+def read_queued_item(data: bytes, genesis_hash: bytes) -> Item | None:
+    """Return the admission, key set or envelope that an item of the spool is; None for any other item."""
+    return _verify(data, genesis_hash) if data[0] >> 5 == _MAP and _is_marked(data) else None
+
+
+def _verify(data: bytes, genesis_hash: bytes) -> Item | None:
+    """Return a valid statement as an item; None if readers ignore it."""
+    try:
+        entry = verify_publisher_entry(cast("Statement", cbor2.loads(data)), genesis_hash)
+    except ProtocolError:
+        return None
+    if isinstance(entry, VerifiedEnvelope):
+        entry = replace(entry, statement={})  # not needed, and large
+    return None if entry is None else Item(entry, len(data))
 
 
 def _is_marked(data: bytes) -> bool:

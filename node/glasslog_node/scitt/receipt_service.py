@@ -16,6 +16,7 @@ from glasslog.scitt.receipt import CONSISTENCY, INCLUSION, CoseReceipt, sign_roo
 from glasslog.scitt.receipt_keys import TYPES, ReceiptKey, ReceiptSigner, read_attestation, read_receipt_keys
 from glasslog_host.errors import RequestError
 from glasslog_node.store_io import read_entry
+from glasslog_node.submission.progress import describe_rejection
 from glasslog_node.submission.service import SubmissionService
 from glasslog_store.finalized_log_reader import Ledger
 from glasslog_store.search_index import SearchIndex
@@ -30,6 +31,7 @@ class Registration:
     """A Signed Statement known to this node. ``index`` is None until it is finalized."""
 
     index: int | None
+    rejection: RequestError | None = None  # why the node can no longer log it
 
 
 class TransparencyService:
@@ -92,7 +94,9 @@ class SigningService(TransparencyService):
             for found in self._search.by_subject(digest, limit=CANDIDATES_MAX):
                 if await self._is_at(digest, found):
                     return Registration(found)
-        return Registration(None) if state is not None and index is None else None
+        if state is None or index is not None:
+            return None
+        return Registration(None, describe_rejection(state) if state.rejected else None)
 
     async def _is_at(self, digest: bytes, index: int) -> bool:
         leaf = await read_entry(self._log, index)

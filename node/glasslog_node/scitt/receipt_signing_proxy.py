@@ -78,6 +78,9 @@ class RelayedService(TransparencyService):
             response = await self._ask(f"/entries/{digest.hex()}")
         if response.status_code == 404:
             return None
+        if response.status_code == 410:
+            fact = "the node acknowledged this statement, but a reconfiguration has barred it from the log"
+            return Registration(None, RequestError("SUBMIT-12", fact, status=410))
         if response.status_code != 200:
             return Registration(None)
         return Registration(self._digests.keep(digest, _read(response).numbers[1]))
@@ -119,7 +122,7 @@ class RelayedService(TransparencyService):
         return keys if trio.current_time() - fetched_at < KEYS_SECONDS else None
 
     async def _ask(self, path: str) -> httpx.Response:
-        """Send a GET to the node and return its response, which is 200, 404, or 204 or 302 for a pending entry.
+        """Send a GET to the node and return its response, which is 200, 404, 410, or 204 or 302 for a pending entry.
 
         Raises:
             RequestError: SCITT-01 (501) the node has no receipt key, SCITT-06 (503) it is unavailable.
@@ -131,7 +134,7 @@ class RelayedService(TransparencyService):
         if response.status_code == 501:
             step = "ask another validator"
             raise RequestError("SCITT-01", "this node has no receipt key and cannot issue receipts", step, status=501)
-        if response.status_code not in (200, 204, 302, 404):
+        if response.status_code not in (200, 204, 302, 404, 410):
             raise _unusable(f"it responded with status {response.status_code}")
         return response
 

@@ -64,7 +64,7 @@ class Batch:
     ``statements`` may come from a fast heuristic split, which is correct whenever all items validate, because no
     statement is a prefix of another. If one fails, ``exactly`` splits by decoding, so that the error names the right
     item. ``sealed`` allows sealed items (specs/protocol/secrecy.md, X2). ``as_is`` skips the pre-submission check, and
-    ``waivers`` lists findings to ignore (statements.md, V14).
+    ``waivers`` lists findings to ignore (statements.md, V14). ``is_charged`` applies ``http.bytes_per_day``.
     """
 
     statements: Sequence[bytes]
@@ -73,6 +73,7 @@ class Batch:
     sealed: bool = False
     as_is: bool = False
     waivers: frozenset[str] = frozenset()
+    is_charged: bool = False
 
 
 def batch_of(statements: Sequence[bytes], *, as_is: bool = False) -> Batch:

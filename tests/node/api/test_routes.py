@@ -512,3 +512,17 @@ def test_canonical_form_is_judged_for_cbor_too(office: Office) -> None:
         check_problem(response.status_code, response.content, 400, None)
 
     with_api(office, work)
+
+
+def test_idempotency_key_may_be_quoted_as_in_the_ietf_draft(office: Office) -> None:
+    async def work(api: Api) -> None:
+        async def post(key: str) -> dict[str, object]:
+            return (await api.post(statement(1), "application/cbor", **{"idempotency-key": key})).json()
+
+        key = "k" * 64
+        assert await post(f'"{key}"') == {"submission": key, "count": 1, "repeated": False}
+        assert (await post(key))["repeated"]
+        for malformed in ('"', '""', '"a', 'a"', '""a""', '"12"'):
+            assert (await post(malformed))["code"] == "HTTP-13"
+
+    with_api(office, work)

@@ -22,6 +22,7 @@ from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, Commitment
 from glasslog.predicates.watermark import Beacon
 from glasslog_host.errors import OperatingError
+from glasslog_lab._rejected_keys import skip_rejected
 from glasslog_lab.client import Client, ClientError, Receipt
 from glasslog_lab.spool import MEDIA_TYPES, Waiting
 
@@ -98,7 +99,7 @@ def find_last(client: Client, known: BeaconEntry | None) -> BeaconEntry | None:
     Raises:
         ClientError: if the node is unreachable.
     """
-    while (receipt := client.follow(_idempotency_key(known))) is not None:
+    while (receipt := client.follow(skip_rejected(client, _idempotency_key(known)))) is not None:
         known = _read_entry(client, receipt)
     return known
 
@@ -125,7 +126,8 @@ def submit_successor(client: Client, last: BeaconEntry | None, beacon: Statement
         ClientError: if the node rejects the submission or is unreachable.
     """
     item = encode_statement(beacon)
-    waiting = Waiting(_idempotency_key(last), item, MEDIA_TYPES[".cbor"], (sha256(item).hexdigest(),))
+    key = skip_rejected(client, _idempotency_key(last))
+    waiting = Waiting(key, item, MEDIA_TYPES[".cbor"], (sha256(item).hexdigest(),))
     try:
         return _read_entry(client, client.submit_packed(waiting, wait=True))
     except ClientError as error:

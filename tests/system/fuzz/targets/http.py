@@ -25,6 +25,7 @@ from glasslog_node.api.public_routes import entry_value
 from glasslog_node.api.request_validation import BodyLimits, read_number
 from glasslog_node.operations.status import NodeStatus, PeerStatus, State
 from glasslog_node.operations.telemetry import Metrics
+from glasslog_node.submission.progress import LogRange, SubmissionState
 from glasslog_node.submission.request_body_parser import (
     Batch,
     read_cbor_batch,
@@ -32,7 +33,7 @@ from glasslog_node.submission.request_body_parser import (
     read_json_batch,
     read_ndjson_batch,
 )
-from glasslog_node.submission.service import Acknowledgement, LogRange, SubmissionService, SubmissionState
+from glasslog_node.submission.service import Acknowledgement, SubmissionService
 from glasslog_store.published_log_reader import PublishedLog
 from glasslog_store.spool import Stage
 from node.api_world import fixed_access
