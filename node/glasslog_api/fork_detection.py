@@ -7,15 +7,18 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from itertools import combinations
 from pathlib import Path
+from typing import cast
 
-from glasslog.audit import Comparison
+from glasslog.audit import Comparison, Side
 from glasslog.audit.log_fork_detection import collect_culprits, compare, find_earlier
 from glasslog.consensus.equivocation_evidence import FORK_CAVEAT
+from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_write, write_atomically
 from glasslog_host.unchecked_witnesses import skip_witnesses
-from glasslog_reader._sources import open_side
+from glasslog_reader._sources import Upstream, open_side
 from glasslog_reader._trust_files import load_policy
+from glasslog_reader.light._trust_root import follow_source
 
 _CHECK = (
     "Both .note files are C2SP signed checkpoints: verify them with the trust policy's keys. If their sizes differ, "
@@ -74,9 +77,20 @@ def run_comparison(sides: Sequence[str], policy: Path) -> list[Comparison]:
     if len(sides) < 2:
         refuse("COMPARE-01", "a comparison needs at least two copies")
     require_distinct(sides)
-    bft = skip_witnesses(load_policy(policy, witnesses=True), policy, "one branch of a fork is never witnessed").bft()
+    trusted = skip_witnesses(load_policy(policy, witnesses=True), policy, "one branch of a fork is never witnessed")
     with ExitStack() as stack:
         opened = [stack.enter_context(open_side(side)) for side in sides]
-        logs = [side.source for side in opened if side.source is not None]
-        earlier = find_earlier(opened, bft)
-        return [compare(first, second, bft, logs, earlier) for first, second in combinations(opened, 2)]
+        comparisons = _compare_pairs(opened, trusted)
+        for side in opened:  # the branches of a fork may lead to different validators, so each copy is tried
+            if side.source is None or not any(each.undecided for each in comparisons):
+                continue
+            if (followed := follow_source(cast("Upstream", side.source), trusted).policy) != trusted:
+                pairs = zip(comparisons, _compare_pairs(opened, followed), strict=True)
+                comparisons = [new if old.undecided and not new.undecided else old for old, new in pairs]
+        return comparisons
+
+
+def _compare_pairs(sides: Sequence[Side], policy: Policy) -> list[Comparison]:
+    bft, logs = policy.bft(), [side.source for side in sides if side.source is not None]
+    earlier = find_earlier(sides, bft)
+    return [compare(first, second, bft, logs, earlier) for first, second in combinations(sides, 2)]

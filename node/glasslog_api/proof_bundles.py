@@ -20,6 +20,7 @@ from glasslog_host.shell_commands import format_command
 from glasslog_reader._log_view import LogView
 from glasslog_reader._publisher_bundles import extend_bundle, find_credit
 from glasslog_reader._sources.entry_reader import SourceReader
+from glasslog_reader.light._trust_root import follow_to_newest
 
 _ID = re.compile("[0-9a-f]{64}")
 
@@ -115,6 +116,7 @@ def write_proofs(view: LogView, indices: Iterable[int], folder: Path | None) -> 
         raise cannot_write(folder, error) from error
     with view.without_policy() as unconfirmed:
         reader = SourceReader(unconfirmed.witnessed.source)
+        trusted = follow_to_newest(unconfirmed.witnessed.source, trusted)
         paths = {index: folder / _name_proof(unconfirmed, reader, index) for index in indices}
         existing = {index for index, path in paths.items() if os.path.lexists(path)}
         for index in [

@@ -29,7 +29,7 @@ from glasslog_reader._seen_log import SeenLog
 from glasslog_reader._sources import Upstream, open_side, open_source
 from glasslog_reader._trust_files import load_policy
 from glasslog_reader._witnessing.witnessed_log import WitnessedLog, limit_to_witnessed, locate_witnessed, read_witnessed
-from glasslog_reader.light._trust_root import read_trust_root
+from glasslog_reader.light._trust_root import FollowedPolicy, follow_source, read_trust_root
 
 if TYPE_CHECKING:
     from glasslog.audit import Listener, Report
@@ -95,10 +95,14 @@ class LogView(ExitStack):
         """The trust policy without its witnesses, for checkpoints that this view has checked against them."""
         return None if self.trusted is None else select_validators(self.trusted)
 
+    def follow(self, source: Upstream) -> FollowedPolicy | None:
+        """Return the validators for this part of the log: the policy's, or their successors. None without a policy."""
+        return None if self.validators is None else follow_source(source, self.validators)
+
     def _open_source(self) -> Upstream:
         """Return the whole copy, of which nothing is verified. Raises as ``open_source``."""
         if self._source is None:
-            self._source = self.enter_context(open_source(self.target))
+            self._source = self.enter_context(open_source(self.target, policy=self.trusted))
         return self._source
 
     @cached_property
@@ -166,8 +170,8 @@ class LogView(ExitStack):
             root = None if policy is None else read_trust_root(policy, None, None)
             if root is not None and not needs_witnesses:
                 root = root.with_witnesses(None)
-            witnesses = None if root is None else root.witnesses
-            opened = open_newest(stack, self.target, self._source, witnesses, at_least=at_least, wait=wait)
+            trusted = None if root is None else root.witnesses or root.epochs[0].policy
+            opened = open_newest(stack, self.target, self._source, trusted, at_least=at_least, wait=wait)
             lookup = Lookup(*opened, policy=policy, trust_root=root or genesis_hash, earlier=earlier)
             self.enter_context(stack.pop_all())
         return lookup
@@ -266,6 +270,8 @@ class LogView(ExitStack):
         validators, auditor, start = self.validators, self.auditor, time.monotonic()
         witnessed, obstacle = self._find_audited_part()
         source = witnessed.source
+        if (followed := self.follow(source)) is not None:
+            validators = followed.policy
         with ExitStack() as stack:
             on_progress = stack.enter_context(self._progress())
 
@@ -277,6 +283,7 @@ class LogView(ExitStack):
             report = auditor.audit(source, self.target, validators, listener, show_progress)
             if self.policy is not None:
                 report.renewal = format_command("log", "policy", "update", log=self.target, policy=self.policy)
+            report.notices += () if followed is None else followed.notices
             report.notices += [note[0].lower() + note[1:-1] for note in witnessed.notes]
             if obstacle is not None:
                 fact = f"{obstacle.fact} ({obstacle.code})"

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Collection
 from dataclasses import replace
 from functools import lru_cache
 from pathlib import Path
-from typing import cast
+from typing import NoReturn, cast
 
 from glasslog.audit import FindingKind, LeafRun, Report
 from glasslog.audit.clock_skew import ClockReader
@@ -30,7 +31,7 @@ from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._sources.static_tiles import TlogSource
 from glasslog_reader.light._client import LightClient
 from glasslog_reader.light._state_file import StateFile
-from glasslog_reader.light._trust_root import follow_log, read_trust_root
+from glasslog_reader.light._trust_root import follow_saved, read_trust_root
 
 READ_SECONDS = 10.0  # of reading before the progress is saved
 _PATIENCE_SECONDS = 120.0
@@ -76,9 +77,13 @@ class Follower(LightClient):
             index.clear()
             index.commit()
             LightClient.open(path, policy=policy)
-        self._policy, self._named, self._index = policy, read_trust_root(policy, None, None), index
-        self._require_witnesses(self._named)
-        self.trusted, self.caution = self._read()[1], ""
+        self._policy, self._index, self.caution = policy, index, ""
+        try:
+            self.trusted = self._anchor_at(read_trust_root(policy, None, None), has_policy=True)
+        except LightError as error:
+            if error.code == "LIGHT-02":
+                self._refuse_policy()
+            raise
         self.unread: dict[str, int] = {}
         self._heads: dict[str, Head] = {}  # of the copies that agreed with the index when they were last read
 
@@ -93,13 +98,18 @@ class Follower(LightClient):
         """Whether the index has every leaf of the trusted checkpoint."""
         return self.trusted.head is not None and self.size == self.trusted.head.checkpoint.size
 
-    def check_policy(self) -> None:
-        """Raise OperatingError MONITOR-03 unless the given policy is that of an epoch that was followed."""
-        try:
-            self.trusted.check_begun_with(self._named)
-        except LightError as error:
-            fact = f"{self._state.path.parent} follows other validators than those in {self._policy}"
-            raise OperatingError("MONITOR-03", fact) from error
+    def check_policy(self, codes: Collection[str]) -> None:
+        """Raise OperatingError MONITOR-03 if the copies' error codes show that the policy is of another network.
+
+        If the policy shares a key with the state, the copies may only lag behind it.
+        """
+        if not self.trusted.is_unlinked or not any(code.startswith("LIGHT") for code in codes):
+            return
+        if "LIGHT-02" in codes or _list_log_keys(self._named).isdisjoint(_list_log_keys(self._read()[1])):
+            self._refuse_policy()
+
+    def _refuse_policy(self) -> NoReturn:
+        refuse("MONITOR-03", f"{self._state.path.parent} follows other validators than those in {self._policy}")
 
     def visit(self, copy: str) -> Head:
         """Verify a copy's checkpoint, index its new leaves for up to ``READ_SECONDS``, and return the checkpoint.
@@ -128,7 +138,7 @@ class Follower(LightClient):
 
     def _advance(self, trusted: TrustedLog, source: Upstream) -> tuple[TrustedLog, tuple[TrustedLog, Head]]:
         try:
-            after = follow_log(trusted, source)
+            after = follow_saved(trusted, source)
         except RollbackError as behind:
             return trusted, (trusted, self._check_shorter(trusted, behind))
         head = after.pin(source.checkpoint() or b"").head  # this copy's own signatures, which may be older
@@ -149,7 +159,7 @@ class Follower(LightClient):
         for other in self._heads:
             try:
                 with self._open(other, trusted) as longer:
-                    follow_log(shorter, longer.source)
+                    follow_saved(shorter, longer.source)
             except (OperatingError, ProtocolError) as error:
                 if error.code == "LIGHT-06":
                     raise
@@ -184,6 +194,11 @@ class Follower(LightClient):
         self._index.set("founding", founding)
         done = summarise_range(start, end, scan, report, ClockReader())
         self._index.set("scan", encode_range(replace(done, evidence=())))
+
+
+def _list_log_keys(trusted: TrustedLog) -> set[bytes]:
+    listed = [each for epoch in trusted.epochs for each in (epoch.policy.bft(), *epoch.policy.earlier)]
+    return {member.log for each in listed for member in each.members}
 
 
 def _feed(scan: LeafScan, log: _SignedLeaves) -> None:

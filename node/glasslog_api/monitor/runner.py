@@ -153,11 +153,10 @@ class Monitor:
             text = f"{error.fact}. The log is no longer followed. Next: {error.next_step}"
             self._raise([Alert(error.kind, (error.fact,), text)], {_HALTED: text})
             return
-        if any(copy.head is not None or copy.failure.startswith("LIGHT") for copy in self._copies):
-            self.follower.check_policy()  # not during an outage, because the policy may be of an epoch to come
+        self.follower.check_policy([copy.failure.partition(" ")[0] for copy in self._copies])
         if self.follower.caution:
             text = f"The validators changed while the log was not followed, and {self.follower.caution}."
-            self._raise([Alert("members", ("caution", len(self.follower.trusted.epochs)), text)])
+            self._raise([Alert("members", ("caution", self.follower.trusted.epochs[-1].number), text)])
             self.follower.caution = ""
         checked = [] if self._options.allowlist is None else [self._check_allowlist(self._options.allowlist, grace)]
         checked += [self._check_health(copy, grace) for copy in self._copies]

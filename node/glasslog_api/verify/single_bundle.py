@@ -9,6 +9,7 @@ from glasslog.errors import ProofError, UndecidedError
 from glasslog.trust.policy import select_validators
 from glasslog_host.errors import refuse
 from glasslog_reader._trust_files import load_policy
+from glasslog_reader._witnessing.witnessed_bundles import load_policy_for_bundles
 
 
 def verify_single_bundle(data: bytes, policy: Path, log: str | None) -> Verified:
@@ -20,7 +21,12 @@ def verify_single_bundle(data: bytes, policy: Path, log: str | None) -> Verified
         OperatingError: LOOKUP-04, the log is older than the bundle; as ``load_policy`` and ``open_lookup``.
     """
     trusted = load_policy(policy, witnesses=True)
-    verified = verify_bundle(data, select_validators(trusted))
+    try:
+        verified = verify_bundle(data, select_validators(trusted))
+    except UndecidedError:
+        if not log:
+            raise
+        verified = verify_bundle(data, load_policy_for_bundles(policy, log, [data]))
     if log is not None:
         _check_in_log(verified, log, policy, is_witnessed=trusted.has_witnesses)
     elif trusted.has_witnesses:

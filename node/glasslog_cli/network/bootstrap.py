@@ -216,7 +216,7 @@ def _join(node: NewcomerNode, log: str, policy: Path, *, json: bool) -> None:
 
     with about_file(policy):
         text = read_policy_file(policy)
-        trust = Trust(skip_witnesses(Policy.parse(text), policy, "a node needs every entry"), policy, follows=True)
+        trust = Trust(skip_witnesses(Policy.parse(text), policy, "a node needs every entry"), policy)
     with as_operating():
         genesis = read_copy_genesis(log)
     with stage_audited(log, node.config, genesis.leaves, trust, ledger_only=True) as staged:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import shlex
 from collections.abc import Generator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from itertools import count, takewhile
 from pathlib import Path
@@ -14,8 +14,6 @@ from glasslog.audit import Report
 from glasslog.errors import ProtocolError
 from glasslog.ledger.entry import MEMBERSHIP_START
 from glasslog.ledger.membership import read_genesis
-from glasslog.light.epoch_transitions import verify_checkpoint
-from glasslog.light.transition_search import follow_policy
 from glasslog.trust.policy import Policy
 from glasslog_cli.verify.audit import show_audit_progress, show_progress
 from glasslog_host.errors import OperatingError, StoreError
@@ -24,22 +22,19 @@ from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig
 from glasslog_reader._log_view import LogView
 from glasslog_reader._mirror.store_records import read_records
-from glasslog_reader._sources import Upstream, open_source
+from glasslog_reader._sources import open_source
 from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._sources.static_tiles import TlogSource
+from glasslog_reader.light._trust_root import follow_source
 from glasslog_store.backup import StagedCopy, stage_copy, stage_records
 
 
 @dataclass(frozen=True, slots=True)
 class Trust:
-    """The trust policy for a copy, and the file that the user named for it.
-
-    With ``follows``, the copy's epoch transition proofs may update the policy.
-    """
+    """The trust policy for a copy, and the file that the user named for it."""
 
     policy: Policy
     path: Path | None
-    follows: bool
 
 
 def is_public(copy: str) -> bool:
@@ -78,8 +73,7 @@ def stage_audited(
             if is_public(copy)
             else stage_copy(Path(copy), config.data, config.name, ledger_only=ledger_only)
         ) as staged:
-            trusted = follow_copy(staged.folder, trust.policy) if trust.follows else trust.policy
-            _require_intact(_audit(staged.folder, trusted), copy, trust.path)
+            _require_intact(_audit(staged.folder, trust.policy), copy, trust.path)
             yield staged
     except StoreError as error:
         if error.code != "STORE-10":
@@ -95,35 +89,19 @@ def _stage_public(copy: str, data: Path, genesis: Sequence[bytes], trust: Trust)
     with ExitStack() as stack:
         with open_source(copy) as source, show_progress("restoring", "restored") as progress:
             assert isinstance(source, TlogSource), "it is a URL or a mirror"
-            trusted = _follow_source(source, trust.policy) if trust.follows else trust.policy
+            trusted = follow_source(source, trust.policy).policy
             try:
                 staged = stack.enter_context(
                     stage_records(genesis, read_records(source, genesis, trusted, progress), data)
                 )
             except ProtocolError as error:
                 step = "use another node, mirror or backup"
-                if error.code.startswith("POLICY") and trust.follows:
+                if error.code.startswith("POLICY"):
                     step += "; after a repair of the network, pass its latest trust policy with --policy FILE"
                 raise OperatingError(
                     "STORE-11", f"{copy} was not restored: {error.fact} ({error.code})", step
                 ) from error
         yield staged
-
-
-def follow_copy(folder: Path, founders: Policy) -> Policy:
-    """Return the trust policy for a copy of the log: an earlier policy, updated by its epoch transition proofs."""
-    with open_source(str(folder)) as source:
-        return _follow_source(source, founders)
-
-
-def _follow_source(source: Upstream, founders: Policy) -> Policy:
-    with suppress(ProtocolError):  # no proof leads past a repair; the caller reports that
-        epochs, _ = follow_policy(founders, source, SourceReader(source).read_epoch())
-        for epoch in reversed(epochs):  # the copy may have been made just as an epoch ended
-            with suppress(ProtocolError):
-                verify_checkpoint(source.checkpoint() or b"", epoch.policy)
-                return epoch.policy
-    return founders
 
 
 def _audit(folder: Path, policy: Policy) -> Report:

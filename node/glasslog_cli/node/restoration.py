@@ -147,7 +147,7 @@ def restore_store(
     trusted = make_policy(network.genesis.origin, network.genesis.network, network.membership)
     if policy is not None:
         trusted = skip_witnesses(load_policy(policy, witnesses=True), policy, "a restore needs every entry")
-    trust = Trust(trusted, policy, follows=policy is None)
+    trust = Trust(trusted, policy)
     with stage_audited(newest, settings, network.leaves, trust, ledger_only=ledger_only) as staged:
         compared = _compare(staged, newest, sources, target, network)
         if compared.is_single:

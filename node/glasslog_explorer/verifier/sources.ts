@@ -69,6 +69,7 @@ async function request(base: string, path: string, limit: number | Condense, cac
       await answer.body?.cancel();
       return null;
     }
+    if (status === 451) throw new Refusal("unreachable", "the file is unavailable for legal reasons (HTTP 451)", path);
     if (status !== 200) {
       throw new (PASSING.includes(status) ? TransientError : Refusal)(
         "unreachable",

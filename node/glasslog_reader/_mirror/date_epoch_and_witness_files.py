@@ -50,9 +50,9 @@ class Epochs:
         return make_policy(self.genesis.origin, self.genesis.network, epoch_info.members)
 
     def choose_policy(self, size: int, present: Policy) -> Policy:
-        """Return the trust policy for a log size: ``present`` in the current epoch, else the earlier epoch's."""
+        """Return the trust policy of the epoch that signs a log size; ``present`` if no epoch has ended."""
         signing = list_signing(self.epoch_history, size) if self.epoch_history else ()
-        return present if not signing or signing[-1] is self.epoch_history[-1] else self.policy_of(signing[-1])
+        return self.policy_of(signing[-1]) if signing else present
 
 
 def copy_epochs(upstream: Upstream, folder: LogFolder, trusted: TrustedTiles) -> Epochs | None:

@@ -15,16 +15,20 @@ from pathlib import Path
 from glasslog.audit.tile_check import TrustedTiles
 from glasslog.crypto.checkpoint import Checkpoint
 from glasslog.crypto.signed_note import NOTE_BYTES_MAX, Note
-from glasslog.errors import ProtocolError
+from glasslog.crypto.tiles import entries_path, split_entries, tile_width
+from glasslog.ledger.entry import Genesis, decode_leaf
 from glasslog.trust.policy import Policy
 from glasslog_host.errors import ForkedError, StoreError
 from glasslog_host.files.static_log_files import TEMPORARY, LogFolder
 from glasslog_reader._mirror.date_epoch_and_witness_files import copy_dates, copy_epochs, copy_witnessed
 from glasslog_reader._mirror.explorer_site import PAGE, POLICY, Site, SiteOptions, choose_copies, update_site
 from glasslog_reader._mirror.tile_files import MirrorTiles
+from glasslog_reader._mirror.verified_copy import require_entries
 from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader, read_published
 from glasslog_reader._sources.git_checkout import require_unaltered
+from glasslog_reader._sources.static_tiles import TilesFolder
+from glasslog_reader.light._trust_root import follow_source, is_confirmed
 
 CHECKPOINT = "checkpoint"
 _KEEP_SITE = SiteOptions()
@@ -37,7 +41,7 @@ class SyncResult:
     """The result of a sync: log sizes before and after, files and bytes written, and whether a policy confirmed it.
 
     The files of the ``site``'s search index are not counted. ``restored`` has the paths of the tiles and entry
-    bundles that the mirror had lost.
+    bundles that the mirror had lost, and ``notices`` say which transition proofs were followed.
     """
 
     origin: str
@@ -49,6 +53,7 @@ class SyncResult:
     confirmed: bool
     site: Site | None = None
     restored: tuple[str, ...] = ()
+    notices: tuple[str, ...] = ()
 
     def to_value(self) -> dict[str, object]:
         """Return the sync's result as a JSON object."""
@@ -82,8 +87,9 @@ def sync_mirror(
     with folder.locked():
         copies = choose_copies(folder, site_options)
         note, parsed, new = read_published(upstream)
-        if policy is not None:
-            policy.check(parsed)
+        followed = None if policy is None else follow_source(upstream, policy, note)
+        if followed is not None:
+            followed.check(parsed)
         old_note = folder.read(CHECKPOINT, NOTE_BYTES_MAX) or None  # an empty file is as good as lost
         require_unaltered(str(path / CHECKPOINT), CHECKPOINT, old_note or b"")
         old = None if old_note is None else Checkpoint.parse(Note.parse(old_note).text)
@@ -97,6 +103,7 @@ def sync_mirror(
         tiles = MirrorTiles(folder, upstream, trusted)
         lost = tiles.find_lost(before)
         tiles.extend(before, progress)
+        note = _drop_foreign_lines(parsed, new.origin, upstream, trusted).format()
         if note != old_note:
             folder.write(CHECKPOINT, note)
             folder.settle(CHECKPOINT)
@@ -109,10 +116,11 @@ def sync_mirror(
         tiles.delete_superseded(kept=witnessed)
         _delete_temporary_files(folder)
         site = None if copies is None else update_site(folder, copies, site_options.trusted, progress)
-        is_confirmed = policy is not None
+        notices = () if followed is None else followed.notices
         return SyncResult(
-            new.origin, before, new.size, new.root, folder.written, folder.bytes, is_confirmed, site, tuple(restored)
-        )
+            new.origin, before, new.size, new.root, folder.written, folder.bytes, policy is not None, site,
+            tuple(restored), notices,
+        )  # fmt: skip
 
 
 def _require_same_log(folder: LogFolder, old: Checkpoint, new: Checkpoint) -> None:
@@ -132,16 +140,22 @@ def _keep_fork(
     kept = f"fork-{new}.note"
     folder.write(kept, published)
     fact = f"the source's log at size {new} does not extend the mirrored log at size {old}"
-    proven = policy is not None and all(_is_cosigned(note, policy) for note in (mirrored, published))
+    sides = (TilesFolder(folder.path), mirrored), (upstream, published)
+    proven = policy is not None and all(is_confirmed(copy, policy, Note.parse(note)) for copy, note in sides)
     return ForkedError("MIRROR-05", fact, (folder.path, folder.path / kept, upstream.label), proven=proven)
 
 
-def _is_cosigned(note: bytes, policy: Policy) -> bool:
-    try:
-        policy.check(Note.parse(note))
-    except ProtocolError:
-        return False
-    return True
+def _drop_foreign_lines(note: Note, origin: str, upstream: Upstream, trusted: TrustedTiles) -> Note:
+    """Return a checkpoint without the signatures that others than validators added, which readers refuse (P5)."""
+    if len({line.name.partition("/")[2] for line in note.lines if line.name != origin}) < 2:
+        return note  # all cosigners name the same network, so the genesis need not be fetched
+    width = tile_width(trusted.size, 0, 0)
+    bundle = require_entries(upstream.entries(0, width), entries_path(0, width), trusted.tile(0, 0))
+    genesis = decode_leaf(split_entries(bundle)[0])
+    if not isinstance(genesis, Genesis):
+        return note
+    own = [line for line in note.lines if line.name == origin or line.name.partition("/")[2] == genesis.network]
+    return Note(note.text, tuple(own)) if own else note
 
 
 def _delete_temporary_files(folder: LogFolder) -> None:

@@ -49,7 +49,7 @@ def _is_address(target: str) -> bool:
 
 
 def open_newest(
-    stack: ExitStack, log: str, borrowed: Upstream | None, witnesses: Policy | None, *, at_least: int, wait: float
+    stack: ExitStack, log: str, borrowed: Upstream | None, policy: Policy | None, *, at_least: int, wait: float
 ) -> tuple[WitnessedLog, IndexFiles, ConnectionPool | None]:
     """Open the newest checkpoint, after waiting for one of this size, with an index that is not newer than it.
 
@@ -67,8 +67,8 @@ def open_newest(
 
     def reopen() -> tuple[Upstream, WitnessedLog, int]:
         opened.close()
-        source = opened.enter_context(_open_source(target, borrowed, connections))
-        witnessed = limit_to_witnessed(source, witnesses)
+        source = opened.enter_context(_open_source(target, borrowed, connections, policy))
+        witnessed = limit_to_witnessed(source, policy)
         return source, witnessed, read_published(witnessed.source)[2].size
 
     deadline = time.monotonic() + wait
@@ -83,7 +83,7 @@ def open_newest(
             if size >= at_least:
                 break
         if time.monotonic() >= deadline:
-            state = "published" if witnesses is None else "witnessed"
+            state = "witnessed" if policy is not None and policy.has_witnesses else "published"
             refuse("LOOKUP-04", f"{target} has only {size:,} {state} items, but {at_least:,} are required")
         time.sleep(_POLL_SECONDS)
     try:
@@ -100,13 +100,13 @@ def open_newest(
 
 
 def _open_source(
-    target: str, borrowed: Upstream | None, connections: ConnectionPool | None
+    target: str, borrowed: Upstream | None, connections: ConnectionPool | None, policy: Policy | None
 ) -> AbstractContextManager[Upstream]:
     if connections is None:
         return open_source(target) if borrowed is None else nullcontext(borrowed)
     from glasslog_reader._sources.http_log import LogAddress
 
-    return closing(LogAddress(target, connections=connections, first=[(HEAD_PATH, HEAD_BYTES_MAX)]))
+    return closing(LogAddress(target, connections=connections, first=[(HEAD_PATH, HEAD_BYTES_MAX)], policy=policy))
 
 
 def _find_index(source: Upstream, target: str) -> ReadFile:

@@ -17,6 +17,7 @@ from glasslog_host.files.file_io import cannot_read
 
 if TYPE_CHECKING:
     from glasslog.audit.log_fork_detection import Side
+    from glasslog.trust.policy import Policy
 
 
 class Upstream(Source, Protocol):
@@ -56,12 +57,18 @@ class Upstream(Source, Protocol):
 
 @contextmanager
 def open_source(
-    target: str, *, patience: float | None = None, is_proven: bool = False, readers: int = 1
+    target: str,
+    *,
+    patience: float | None = None,
+    is_proven: bool = False,
+    readers: int = 1,
+    policy: Policy | None = None,
 ) -> Generator[Upstream]:
     """Open a log from an HTTP(S) URL, a node's store or backup, or a mirror's folder.
 
     ``patience`` limits the total time for a URL, in seconds. ``is_proven`` skips validating a store's LMDB pages, if
     the caller has just done so. ``readers`` processes share the connections that a URL is allowed.
+    ``policy`` only supplies the addresses of other copies, for the error about a blocked file.
 
     Raises:
         StoreError: STORE-nn, the store cannot be read.
@@ -71,7 +78,7 @@ def open_source(
     if target.startswith(("http://", "https://")):
         from glasslog_reader._sources.http_log import LogAddress
 
-        with closing(LogAddress(target, patience, readers=readers)) as remote:
+        with closing(LogAddress(target, patience, readers=readers, policy=policy)) as remote:
             yield remote
         return
     path = Path(target)

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Generator, Iterable
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from functools import cached_property
 from time import monotonic
 
 from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX
 from glasslog.limits import MESSAGE_BYTES_MAX
+from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError
 from glasslog_host.http.http_client import ConnectionPool
 from glasslog_host.http.http_messages import Condense, HttpResponse, NoResponseError, blame_proxy
@@ -19,6 +21,8 @@ from glasslog_reader._sources.static_tiles import TlogSource, find_compression, 
 
 _NEXT = "check the address and try again, or use a local copy of the log"
 _MISSING = (403, 404, 410)  # buckets that forbid listing answer 403 for a missing file
+_BLOCKED = 451  # RFC 7725
+_COPIES_NAMED = 8
 _CHECKPOINT = "checkpoint"
 _HEADERS = {"user-agent": "glasslog-audit"}
 _RAMP = 8  # files requested ahead for each one that was read in sequence
@@ -36,7 +40,7 @@ class LogAddress(TlogSource):
     ``patience`` limits the total time of all reads, in seconds. Without it only an idle connection times out, because
     an audit of a large log may take any length of time. ``readers`` processes share the allowed connections. With
     ``first``, the caller announces what it reads: these files now, and others with ``prefetch``. The caller closes
-    its own ``connections``.
+    its own ``connections``. The addresses in ``policy`` are suggested if a file is blocked.
     """
 
     def __init__(
@@ -47,12 +51,13 @@ class LogAddress(TlogSource):
         *,
         readers: int = 1,
         first: Iterable[File] | None = None,
+        policy: Policy | None = None,
     ) -> None:
         self.label = base_address(url)
         if (shown := hide_login(self.label)) != self.label:  # reports and state files record a log's address
             raise OperatingError("SOURCE-02", f"{shown} has a login, which a log's address cannot have", _NEXT)
         self._pool, self._owns_pool = connections or ConnectionPool(self.label), connections is None
-        self._patience = patience
+        self._patience, self._policy = patience, policy
         self._ends = None if patience is None else monotonic() + patience
         self._files = Prefetcher(self._pool, _HEADERS, self._ends, max(1, CONNECTIONS_MAX // readers))
         self._reads_ahead = first is None
@@ -116,7 +121,7 @@ class LogAddress(TlogSource):
         if answer.status in _MISSING and (path != _CHECKPOINT or answer.status != 403):
             return None
         if answer.status != 200:
-            raise _refuse(f"{url} answered {answer.status}{_describe_retry(answer)}", answer, _NEXT)
+            raise self._explain_status(url, answer)
         if compression := find_compression(path, answer.body):
             fact = f"{url} is compressed with {compression}, and its Content-Encoding header does not say so"
             raise OperatingError("SOURCE-06", fact)
@@ -135,8 +140,28 @@ class LogAddress(TlogSource):
         with self._explaining_failure(url):
             answer = self._pool.ask(path, size_max=0, headers=_HEADERS, ends=self._ends, condense=condense)
         if answer.status != 200:
-            raise _refuse(f"{url} answered {answer.status}{_describe_retry(answer)}", answer, _NEXT)
+            raise self._explain_status(url, answer)
         return answer.body
+
+    def _explain_status(self, url: str, answer: HttpResponse) -> OperatingError:
+        if answer.status != _BLOCKED:
+            return _refuse(f"{url} answered {answer.status}{_describe_retry(answer)}", answer, _NEXT)
+        others = ", ".join(self._other_copies[:_COPIES_NAMED])
+        step = f"read another copy of the log: {others}" if others else "ask a member for another copy of the log"
+        proxied = "" if answer.proxy is None else ", from the server or your proxy"
+        return OperatingError("SOURCE-02", f"{url} is unavailable for legal reasons (HTTP 451{proxied})", step)
+
+    @cached_property
+    def _other_copies(self) -> list[str]:
+        """The addresses in the trust policy and in this copy's explorer. They are only named, and never contacted."""
+        from glasslog_explorer.page import PAGE_BYTES_MAX, find_network
+
+        known = [] if self._policy is None else [url for _, url in self._policy.logs if url]
+        with suppress(NoResponseError):
+            page = self._pool.ask(_EXPLORER, size_max=PAGE_BYTES_MAX, headers=_HEADERS, ends=self._ends)
+            if (network := find_network(page.body)) is not None:
+                known += [copy.address for copy in network.copies]
+        return [address for address in dict.fromkeys(map(base_address, known)) if address != self.label]
 
     @contextmanager
     def _explaining_failure(self, url: str) -> Generator[None]:

@@ -13,7 +13,7 @@ from glasslog.crypto.tiles import join_entries, split_entries, tile_width
 from glasslog.errors import ProtocolError, UnconfirmedError
 from glasslog.ledger.date_list import DateList
 from glasslog.light.epoch_transitions import EpochTransitionProof
-from glasslog.trust.policy import Policy, select_validators
+from glasslog.trust.policy import Policy
 from glasslog.trust.witness_protocol import Witnessed, check_witnesses, drop_witness_lines
 from glasslog_host.errors import ForkedError, refuse
 from glasslog_host.files.static_log_files import LogFolder
@@ -21,6 +21,7 @@ from glasslog_reader._checkpoint_files import read_checkpoint
 from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader, read_published
 from glasslog_reader._sources.static_tiles import TlogSource
+from glasslog_reader.light._trust_root import is_confirmed
 
 WITNESSED = "witnessed/checkpoint"
 
@@ -122,16 +123,9 @@ def require_same_log(source: Upstream, note: Note, policy: Policy) -> Checkpoint
             raise UnconfirmedError("WITNESS-05", fact) from None
     if not is_consistent or published.origin != witnessed.origin:
         fact = f"the served log differs from the one that witnesses cosigned at size {witnessed.size}"
-        proven = all(_is_signed(each, select_validators(policy)) for each in (signed, note))
+        proven = all(is_confirmed(source, policy, each) for each in (signed, note))
         raise ForkedError("WITNESS-05", fact, (source.label, locate_witnessed(source)), proven=proven)
     return published
-
-
-def _is_signed(note: Note, validators: Policy) -> bool:
-    try:
-        return validators.evaluate(note).satisfied
-    except ProtocolError:
-        return False
 
 
 class _LogAtCheckpoint(TlogSource):

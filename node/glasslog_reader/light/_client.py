@@ -29,7 +29,7 @@ from glasslog_reader._sources import open_source
 from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._witnessing.witnessed_log import WitnessedLog
 from glasslog_reader.light._state_file import StateFile
-from glasslog_reader.light._trust_root import follow_log, read_bounded, read_trust_root, translate_file_errors
+from glasslog_reader.light._trust_root import follow_saved, read_bounded, read_trust_root, translate_file_errors
 
 PATIENCE_SECONDS = 60.0
 _TRIES = 16
@@ -46,6 +46,7 @@ class LightClient:
     def __init__(self, state: StateFile, patience: float) -> None:
         self._state = state
         self._patience = patience
+        self._named = TrustedLog()
 
     @classmethod
     def open(
@@ -59,7 +60,8 @@ class LightClient:
     ) -> LightClient:
         """Resume from a state file, or create one that trusts a policy or genesis, a checkpoint, or both (U1, U2).
 
-        The named files are read on every call, and must match the state file.
+        The named files are read on every call, and must be of the state file's log. The policy may be of any epoch:
+        the client trusts only its keys and their successors, and the log must extend the saved checkpoint (U10).
 
         Args:
             state: The state file. It is created if it does not exist.
@@ -72,8 +74,8 @@ class LightClient:
             The client.
 
         Raises:
-            LightError: LIGHT-01, there is no valid state file or trust anchor; LIGHT-02, the state file has another
-                trust anchor.
+            LightError: LIGHT-01, there is no valid state file or trust anchor; LIGHT-02, the state file is of
+                another log, or has not seen the checkpoint.
             OperatingError: a file cannot be read or written.
         """
         named = read_trust_root(policy, genesis, checkpoint)
@@ -83,9 +85,7 @@ class LightClient:
                 fact = f"{state} does not exist, and no trust policy, genesis or checkpoint was given"
                 raise LightError("LIGHT-01", fact, "give a trust policy: LightClient.open(state, policy=FILE)")
             client._state.swap(None, encode_trusted(named))
-        client._read()[1].check_begun_with(named)
-        if policy is not None:
-            client._require_witnesses(named)
+        client._anchor_at(named, has_policy=policy is not None)
         return client
 
     def update(self, log: str | Path, *, max_age: float | None = None, hand_overs: Sequence[str | Path] = ()) -> Head:
@@ -108,7 +108,7 @@ class LightClient:
 
         def follow(trusted: TrustedLog) -> tuple[TrustedLog, Head]:
             with self._open(log, trusted) as opened:
-                after = follow_log(trusted, opened.source, files)
+                after = follow_saved(trusted, opened.source, files)
             assert after.head is not None
             signed = opened.limit_time(after.head.time)
             if max_age is not None and time() - signed > max_age:
@@ -145,7 +145,7 @@ class LightClient:
         def prove(trusted: TrustedLog) -> tuple[TrustedLog, Verified]:
             with self._open(log, trusted) as opened:
                 reader = SourceReader(source := opened.source)
-                after = follow_log(trusted, source)
+                after = follow_saved(trusted, source)
                 try:
                     with LogView(str(log), None, source=source) as view:
                         bundle = extend_bundle(view, reader, index, make_dated_bundle(reader, index))
@@ -179,7 +179,7 @@ class LightClient:
             if log is None:
                 return trusted.verify(data)
             with self._open(log, trusted) as opened:
-                return follow_log(trusted, opened.source).verify(data, SourceReader(opened.source))
+                return follow_saved(trusted, opened.source).verify(data, SourceReader(opened.source))
 
         return self._step(check)
 
@@ -200,7 +200,8 @@ class LightClient:
         """Open the part of a log that the required witnesses cosigned, or all of it if none are required."""
         with ExitStack() as stack:
             with translate_file_errors(log, "SOURCE-01"):  # a copy that cannot be opened is no error of the witnesses
-                source = stack.enter_context(open_source(str(log), patience=self._patience))
+                policy = trusted.epochs[0].policy if trusted.epochs else None
+                source = stack.enter_context(open_source(str(log), patience=self._patience, policy=policy))
             view = stack.enter_context(LogView(str(log), trusted.witnesses, source=source))
             try:
                 opened = view.witnessed
@@ -210,20 +211,31 @@ class LightClient:
                 raise LightError(error.code, error.fact, error.next_step) from error
             yield opened
 
-    def _require_witnesses(self, named: TrustedLog) -> None:
-        """Save the given trust policy's witnesses, so that a later call without that policy still requires them."""
-        self._step(lambda trusted: (trusted.with_witnesses(named.witnesses), None))
+    def _anchor_at(self, named: TrustedLog, *, has_policy: bool) -> TrustedLog:
+        """Trust only what these anchors lead to, and return the state.
+
+        A policy's keys and witnesses are saved, so that they also apply to a later call without that policy.
+        """
+        self._read()[1].check_begun_with(named)
+        self._named = named
+
+        def adopt(trusted: TrustedLog) -> tuple[TrustedLog, TrustedLog]:
+            after = trusted.with_witnesses(named.witnesses) if has_policy else trusted
+            return after, after
+
+        return self._step(adopt)
 
     def _step(self, work: Callable[[TrustedLog], tuple[TrustedLog, _T]]) -> _T:
         """Apply ``work`` to the trusted state and save the result, retrying if another process changed the state."""
         for _ in range(_TRIES):
-            data, before = self._read()
+            data, saved = self._read()
+            before = saved.anchor_at(self._named)
             try:
                 after, result = work(before)
             except (ForkError, RollbackError) as error:
                 self._keep(error, before)
                 raise
-            if after == before or self._state.swap(data, encode_trusted(after)):
+            if after == saved or after.is_unlinked or self._state.swap(data, encode_trusted(after)):
                 return result
         fact = f"other processes changed {self._state.path} during each of {_TRIES} attempts"
         raise StoreError("LIGHT-13", fact)

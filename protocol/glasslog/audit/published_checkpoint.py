@@ -162,9 +162,9 @@ class CheckpointCheck(Listener):
         try:
             policy.check(self._note, strict=True)
         except ProtocolError as error:
-            is_counted = error.code.startswith("POLICY")
+            is_counted = error.code in ("POLICY-02", "POLICY-09")
             proved = self._find_invalid_signature(policy)
-            fact = str(error) if explanation is None else explanation
+            fact = str(error) if explanation is None or error.code == "POLICY-10" else explanation
             if proved is None:
                 self._add(
                     quorum_rule if is_counted else "AUDIT-13", fact, shows if is_counted else FindingKind.UNCONFIRMED

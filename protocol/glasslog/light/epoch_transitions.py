@@ -98,7 +98,7 @@ def verify_checkpoint(data: bytes, policy: Policy) -> Head:
         checkpoint, finalizers = Checkpoint.parse(note.text), read_finalizers(note, bft)
     except ProtocolError as error:
         fact = f"the checkpoint is not one that a trusted quorum finalized: {error.fact} ({error.code})"
-        raise LightError("LIGHT-04", fact) from error
+        raise LightError("LIGHT-04", fact, error.next_step if error.code == "POLICY-10" else None) from error
     # Of the f + 1 latest times at least one is an honest validator's, and it is no earlier than the earliest of them.
     faults = len(bft.members) - bft.quorum
     return Head(
@@ -188,9 +188,8 @@ class EpochTransitionProof:
         except LightError as error:
             raise LightError("LIGHT-09", f"the epoch transition proof is invalid: {error.fact}") from error
         except ProtocolError as error:
-            raise LightError(
-                "LIGHT-09", f"the epoch transition proof is invalid: {error.fact} ({error.code})"
-            ) from error
+            fact = f"the epoch transition proof is invalid: {error.fact} ({error.code})"
+            raise LightError("LIGHT-09", fact) from error
 
     def make_policy(self, before: Policy) -> Policy:
         """Return the next epoch's unverified trust policy; ``before`` is any earlier policy of the log.

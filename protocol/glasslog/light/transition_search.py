@@ -41,11 +41,15 @@ def find_transitions(epoch: Epoch | None, files: EpochFiles, present: int) -> Tr
         LightError: LIGHT-09 for a malformed proof; LIGHT-14 if a repair ended an epoch without its validators'
             signatures.
     """
-    first = 1 if epoch is None else epoch.number or 1
+    ended = epoch.policy.earlier[-1].number if epoch is not None and epoch.policy.earlier else 0
+    first = 1 if epoch is None else epoch.number or ended + 1
     listed = {number: files.hand_over(number) for number in range(first, min(present, EPOCHS_MAX) + 1)}
     if epoch is not None and epoch.number == 0:
         proofs = [EpochTransitionProof.decode(data) for data in listed.values() if data is not None]
-        first = find_epoch_number(epoch.policy, proofs) or 1
+        # The keys of a policy from after a repair may have signed before it too, from where no proof leads on.
+        gap = max((number for number, data in listed.items() if data is None and number < present), default=0)
+        recent = [proof for proof in proofs if proof.ends > gap] if gap else []
+        first = find_epoch_number(epoch.policy, recent) or find_epoch_number(epoch.policy, proofs) or first
     found: list[bytes] = []
     while (data := listed.get(first + len(found))) is not None:
         found.append(data)

@@ -8,6 +8,7 @@ everything read from it against a checkpoint's root.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import reduce
 from hashlib import sha256
@@ -93,6 +94,7 @@ class TrustedLog:
 
     ``founded`` is True once leaf 0 of that checkpoint has been verified to be this genesis. ``witnesses`` is a trust
     policy whose witnesses are required: the caller must then pass only the witnessed part of a log (N8).
+    ``is_unlinked`` is True while ``head`` may be of any epoch, before or after ``epochs``. Such a state is not saved.
     """
 
     epochs: tuple[Epoch, ...] = ()
@@ -100,13 +102,13 @@ class TrustedLog:
     head: Head | None = None
     founded: bool = False
     witnesses: Policy | None = None
+    is_unlinked: bool = False
 
     # --- trust anchors (U1, U2) -------------------------------------------------------------------
 
     @classmethod
     def from_policy(cls, policy: Policy) -> TrustedLog:
         """Trust a policy's current validators, of whichever epoch. Raises ``ProofError`` POLICY-10 or POLICY-11."""
-        policy = replace(policy, earlier=())
         validators = select_validators(policy) if policy.has_witnesses else policy
         validators.bft()
         return cls((Epoch(0, validators),)).with_witnesses(policy)
@@ -115,7 +117,8 @@ class TrustedLog:
         """Return the state with the witnesses that a policy requires, instead of the previous ones."""
         if policy is None or not policy.has_witnesses:
             return replace(self, witnesses=None)
-        return replace(self, witnesses=replace_validators(policy, self.epochs[0].policy))
+        first = self.epochs[0].policy
+        return replace(self, witnesses=replace(replace_validators(policy, first), earlier=first.earlier))
 
     @classmethod
     def from_genesis(cls, leaves: Sequence[bytes]) -> TrustedLog:
@@ -154,8 +157,10 @@ class TrustedLog:
         """
         if b"" not in (self.genesis_hash, named.genesis_hash) and self.genesis_hash != named.genesis_hash:
             raise LightError("LIGHT-02", "the saved state belongs to a network with another genesis")
-        if named.epochs and named.epochs[0].policy not in [epoch.policy for epoch in self.epochs]:
-            raise LightError("LIGHT-02", "the saved state trusts other validators than those given")
+        if self.epochs and named.epochs:
+            saved, given = self.epochs[0].policy.bft(), named.epochs[0].policy.bft()
+            if (saved.origin, saved.network) != (given.origin, given.network):
+                raise LightError("LIGHT-02", f"the saved state belongs to {saved.origin} on network {saved.network}")
         if named.head is not None:
             pinned = named.head.checkpoint
             seen = pinned if self.head is None else self.head.checkpoint
@@ -163,6 +168,35 @@ class TrustedLog:
                 raise LightError(
                     "LIGHT-02", f"the saved state has not seen the pinned checkpoint of {pinned.size} leaves"
                 )
+
+    def anchor_at(self, named: TrustedLog) -> TrustedLog:
+        """Return this saved state with only the keys that the trust anchor *named* has or leads to (U10).
+
+        The genesis and the checkpoint stay, so the log must still extend all that was seen.
+        """
+        if not named.epochs:
+            return self
+        given = named.epochs[0]
+        validators, ended = given.policy.bft(), max((epoch.number for epoch in given.policy.earlier), default=0)
+        for place, epoch in enumerate(self.epochs):
+            number = self.epochs[-1].number - (len(self.epochs) - 1 - place)  # also if the first one has none
+            if not 0 < number <= ended and epoch.policy.bft() == validators:
+                epochs = (replace(epoch, policy=given.policy, begins=0), *self.epochs[place + 1 :])
+                kept = replace(self, epochs=epochs).with_witnesses(self.witnesses)
+                return kept.pin(self.head.note) if place and self.head is not None else kept
+        listed = self.epochs[0].policy.earlier if self.epochs else ()
+        for place, earlier in enumerate(listed):
+            if earlier.number > ended and earlier.members == validators.members:  # known to be retired
+                policy = replace(self.epochs[0].policy, earlier=listed[place:])
+                epochs = (replace(self.epochs[0], policy=policy), *self.epochs[1:])
+                return replace(self, epochs=epochs).with_witnesses(self.witnesses)
+        is_genesis = bool(given.membership_hash)  # which says nothing about witnesses
+        restarted = replace(self.restart_from(given), genesis_hash=self.genesis_hash or named.genesis_hash)
+        return restarted.with_witnesses(self.witnesses if is_genesis else named.witnesses)
+
+    def restart_from(self, epoch: Epoch) -> TrustedLog:
+        """Return the state with this epoch alone, from which the log must lead to an extension of the checkpoint."""
+        return replace(self, epochs=(epoch,), founded=False, is_unlinked=self.head is not None)
 
     # --- newer checkpoints (U3 to U5) -------------------------------------------------------------
 
@@ -181,14 +215,18 @@ class TrustedLog:
             return self._learn_members(log, served).follow(log)
         newer, _ = self._verify_signed(note, served.size)
         tree = ServedTree(log, newer.checkpoint, served.size)
+        if self.is_unlinked:
+            self._check_genesis(tree)  # first, because another network is neither a fork nor a rollback
         if self.head is not None:
             if newer.checkpoint.size < self.head.checkpoint.size:
                 fact = f"the served log has only {served.size} leaves, but {self.head.checkpoint.size} were seen before"
                 raise RollbackError(fact, self.head.note, newer.note)
             _compare(self.head, newer, tree)
-            if newer.checkpoint == self.head.checkpoint:  # cosigned again, as proof of life (L9)
+            if (
+                newer.checkpoint == self.head.checkpoint and not self.is_unlinked
+            ):  # cosigned again, as proof of life (L9)
                 newer = max(self.head, newer, key=lambda head: head.time)
-        return replace(self._check_ending(tree), head=newer)
+        return replace(self._check_ending(tree), head=newer, is_unlinked=False)
 
     def hand_over(self, data: bytes, log: LedgerReader) -> TrustedLog:
         """Verify an epoch transition proof and return the state with one more epoch (U5), unless it is known already.
@@ -204,16 +242,18 @@ class TrustedLog:
             return self
         boundary, following = proof.follow(self.epochs[-1], self.genesis_hash)
         tree = ServedTree(log, boundary.checkpoint, served.size)
+        crossed = replace(self._check_genesis(tree), epochs=(*self.epochs, following))
         if self.head is not None:
             if self.head.checkpoint.size > boundary.checkpoint.size:
+                if self.is_unlinked:
+                    return crossed
                 fact = (
                     f"the transition proof ends the epoch at size {boundary.checkpoint.size}, below the trusted "
                     "checkpoint"
                 )
                 raise LightError("LIGHT-09", fact)
             _compare(self.head, boundary, tree)
-        founded = self._check_genesis(tree)
-        return replace(founded, epochs=(*self.epochs, following), head=boundary)
+        return replace(crossed, head=boundary)
 
     def _verify_signed(self, note: bytes, size: int) -> tuple[Head, Epoch]:
         """Verify a checkpoint against the epoch that may sign its size, and return both.
@@ -309,7 +349,8 @@ class TrustedLog:
             size = Checkpoint.parse(Note.parse(bundle.checkpoint).text).size
         except ProtocolError as error:
             raise _refuse_bundle(error) from error
-        stated, epoch = self._verify_signed(bundle.checkpoint, size)
+        by_earlier = self._verify_earlier(bundle.checkpoint, size)
+        stated, epoch = by_earlier or self._verify_signed(bundle.checkpoint, size)
         try:
             verified = verify_bundle(data, epoch.policy)
         except ProtocolError as error:
@@ -318,10 +359,23 @@ class TrustedLog:
         if self.genesis_hash not in (b"", verified.genesis_hash):
             fact = f"the bundle belongs to another network, with genesis {verified.genesis_hash.hex()[:16]}"
             raise LightError("LIGHT-02", fact)
-        if self.head is None:
+        if self.head is not None:
+            self._link(stated, self.head, log)
+        elif by_earlier is None:  # retired keys must not choose the history that the client follows
             return replace(self, head=stated, genesis_hash=verified.genesis_hash, founded=True), verified
-        self._link(stated, self.head, log)
         return self, verified
+
+    def _verify_earlier(self, note: bytes, size: int) -> tuple[Head, Epoch] | None:
+        """Verify a bundle's checkpoint by an earlier epoch that the trust policy lists (Y18); None if none signed."""
+        if not self.epochs:
+            return None
+        policy, begins = self.epochs[0].policy, 0
+        for earlier in policy.earlier:
+            if begins <= size <= earlier.final_size:
+                with suppress(LightError):
+                    return verify_checkpoint(note, policy.of_epoch(earlier)), Epoch(earlier.number, policy)
+            begins = earlier.final_size
+        return None
 
     def _link(self, stated: Head, head: Head, log: LedgerReader | None) -> None:
         """Check that a bundle's checkpoint is consistent with the trusted one; without *log*, only at equal sizes."""

@@ -13,12 +13,13 @@ from __future__ import annotations
 import re
 from base64 import b64encode
 from dataclasses import dataclass, replace
+from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from glasslog.crypto.checkpoint import Checkpoint, Cosigner, check_line
 from glasslog.crypto.identity import TYPE_COSIGNATURE_V1, TYPE_ED25519, TYPE_SUBTREE_V1, VerifierKey, decode_base64
 from glasslog.crypto.signed_note import Note, verify_note
-from glasslog.errors import DecodeError, ProofError, UnconfirmedError
+from glasslog.errors import DecodeError, ProofError, UnconfirmedError, UndecidedError
 from glasslog.ledger.membership import Membership, quorum_size
 
 if TYPE_CHECKING:
@@ -203,6 +204,9 @@ class Policy:
         """
         checkpoint = Checkpoint.parse(note.text)
         keys = self.bft().keys if strict else self.keys
+        if strict and _has_other_log_order(note, keys):
+            fact = "the trust policy has its log lines in another order than the checkpoint has their signatures"
+            raise UndecidedError("POLICY-10", fact, "use the trust policy exactly as a member publishes it")
         verified = frozenset(verify_note(note, keys, check=check_line, strict=strict))
         log_keys = tuple([key for key, _ in self.logs if key in verified and key.name == checkpoint.origin])
         satisfied = {witness.name: witness.key in verified for witness in self.witnesses}
@@ -293,9 +297,16 @@ class Policy:
         try:
             return Policy.build(bft.origin, bft.network, epoch.members)
         except (ValueError, DecodeError) as error:
-            raise ProofError(
-                "POLICY-10", f"the keys of the earlier epoch {epoch.number} are invalid: {error}"
-            ) from error
+            fact = f"the keys of the earlier epoch {epoch.number} are invalid: {error}"
+            raise ProofError("POLICY-10", fact) from error
+
+
+def _has_other_log_order(note: Note, keys: Sequence[VerifierKey]) -> bool:
+    """Return whether the signatures would be in order if each log key belonged to the cosigner that follows it."""
+    known = {(key.name, key.key_id): place for place, key in enumerate(keys)}  # three for each validator
+    places = [known.get((line.name, line.key_id), -1) for line in note.lines]
+    moved = [place if place % 3 else after - after % 3 for place, after in pairwise(places)] + places[-1:]
+    return len(set(places) - {-1}) == len(places) and places != sorted(places) and moved == sorted(set(moved))
 
 
 def _read_member(group: Group, network: str, origin: str, lines: tuple[VerifierKey, Witness, Witness]) -> PolicyMember:
@@ -388,17 +399,6 @@ def write_addresses(policy: Policy, addresses: Mapping[str, str]) -> Policy:
             urls |= {f"{member.name}@{member.jurisdiction}/{kind}": address for kind in ("ed", "pq")}
     witnesses = [replace(witness, url=urls.get(witness.name, witness.url)) for witness in policy.witnesses]
     return replace(policy, logs=tuple(logs), witnesses=tuple(witnesses))
-
-
-def keep_log_line(policy: Policy, name: str) -> Policy:
-    """Return the policy with only this validator's log line, for tools that require every listed log to sign.
-
-    Raises:
-        ProofError: as ``write_addresses``.
-        ValueError: no such validator.
-    """
-    names = [member.name for member in select_validators(policy).bft().members]
-    return replace(policy, logs=(policy.logs[names.index(name)],))
 
 
 # --- reading files --------------------------------------------------------------------------------

@@ -20,6 +20,7 @@ import pytest
 import trio
 
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
+from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.genesis_file import found_network, print_genesis
 from glasslog_node.api.app import public_app, serve
@@ -138,7 +139,15 @@ def test_state_goes_on_with_what_it_began_with_and_with_nothing_else(place: Path
         begun.update(place / "log")
     LightClient.open(tmp_path / "seen")
     LightClient.open(tmp_path / "seen", policy=place / "policy")
-    (tmp_path / "policy").write_bytes(World(validators=5).policy.format())
+    other, before = World(validators=5), (tmp_path / "seen").read_bytes()
+    other.forge_height([])
+    other.publish()
+    write_log(tmp_path / "other", other)
+    (tmp_path / "policy").write_bytes(other.policy.format())  # only its log shows that this is no later epoch
+    anchored = LightClient.open(tmp_path / "seen", policy=tmp_path / "policy")
+    assert refused(lambda: anchored.update(tmp_path / "other")).code == "LIGHT-02"
+    assert (tmp_path / "seen").read_bytes() == before
+    (tmp_path / "policy").write_bytes(Policy.build("other.example/log", "other", other.policy.bft().members).format())
     assert refused(lambda: LightClient.open(tmp_path / "seen", policy=tmp_path / "policy")).code == "LIGHT-02"
     assert refused(lambda: LightClient.open(tmp_path / "seen", checkpoint=place / "fork.bundle")).code == "LIGHT-02"
     (tmp_path / "seen").write_bytes(b"torn")

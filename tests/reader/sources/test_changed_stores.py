@@ -9,10 +9,10 @@ import pytest
 from glasslog.audit import Verdict, audit
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.light.transition_search import follow_policy
-from glasslog_cli.node.log_copies import follow_copy
 from glasslog_reader._mirror.sync import sync_mirror
 from glasslog_reader._sources import open_source
 from glasslog_reader._sources.entry_reader import SourceReader
+from glasslog_reader.light._trust_root import follow_source
 from glasslog_store.rollback_guard import create_guard, default_guard_path
 from glasslog_store.store import Store
 from support.audit_ledger import LAB, World, make_validator
@@ -61,4 +61,5 @@ def test_mirror_and_policy_follow_a_store(folder: Path, world: World, tmp_path: 
 
 
 def test_copy_that_is_restored_is_judged_by_those_to_whom_the_founders_lead(folder: Path, world: World) -> None:
-    assert follow_copy(folder, world.policies[1]) == world.policy != world.policies[1]
+    with open_source(str(folder)) as source:
+        assert follow_source(source, world.policies[1]).policy.bft() == world.policy.bft() != world.policies[1].bft()

@@ -19,7 +19,6 @@ from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
-from glasslog.trust.policy import select_validators
 from glasslog_api.arguments import StrPath
 from glasslog_api.verify.files.model_files import ModelFiles
 from glasslog_api.verify.result import REFUSED, UNDETERMINED, Reason, VerificationError, reject
@@ -34,7 +33,6 @@ from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._searching.log_entry import Entry, is_publisher, select
 from glasslog_reader._seen_log import SeenLog
-from glasslog_reader._trust_files import load_policy
 
 _FILES_SEARCHED = 32  # each costs a shard of every range of the index
 
@@ -92,11 +90,9 @@ class DownloadSearch(LogSearch):
         """
         if self._proof is None or self._lookup.trusted is None:
             return
-        # A pipe cannot be read again, but only the file lists the validators of earlier epochs.
-        trusted = load_policy(policy, witnesses=True) if policy.is_file() else self._lookup.trusted.epochs[0].policy
         try:
             first = replace(self._proof, bundles=self._proof.bundles[:1])
-            validators = select_validators(trusted)  # an unwitnessed proof counts too
+            validators = self._lookup.trusted.epochs[0].policy  # an unwitnessed proof counts too
             signed = verify_proof_file(first, validators, int(time.time())).bundles[0]
         except ProtocolError:
             return  # a proof that is forged, or that the policy cannot judge, is ignored here: the log decides

@@ -149,7 +149,8 @@ class VerifiedProof:
                     UNDETERMINED, [Reason("not-witnessed", f"{where}: {error.fact}", step)]
                 ) from error
             fact = f"your trust policy cannot judge {where}: {error.fact} ({error.code})"
-            step = f"do not load it yet: verify with --log ADDRESS, or, {error.next_step}"
+            online = "" if error.code == "POLICY-10" else "verify with --log ADDRESS, or, "
+            step = f"do not load it yet: {online}{error.next_step}"
             raise VerificationError(UNDETERMINED, [Reason("unknown-validators", fact, step)]) from error
         except ProtocolError as error:
             if isinstance(error, MissingError) or error.code == "BUNDLE-07":  # it needs newer software

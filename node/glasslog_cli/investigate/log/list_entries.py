@@ -131,7 +131,8 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     with LogView(place.log, place.policy) as view:
         published = open_listing(view.witnessed.source)
         _require_members([name for name in place.authors if not is_publisher(name)], published)
-        evaluation = None if view.validators is None else view.validators.check(published.parsed_note)
+        followed = view.follow(view.witnessed.source)
+        evaluation = None if followed is None else followed.check(published.parsed_note)
         followers = None if evaluation is None else read_followers(published)
         entries = list_entries(published, filters, followers, EntryChecker(view))
         asked = _describe_asked(place.authors, kind or (), first, last)

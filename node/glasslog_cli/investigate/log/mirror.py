@@ -178,7 +178,7 @@ def _run(source: str, folder: Path, policy: Path | None, copies: Path | None, *,
         record_export(source, folder),
         with_fresh_checkpoint(source),
         show_progress("mirroring", "mirrored") as progress,
-        open_source(source) as upstream,
+        open_source(source, policy=trusted) as upstream,
         LogView(source, trusted, source=upstream) as log,
     ):
         if (warning := _ask_witnesses(source, upstream)) is not None:
@@ -219,6 +219,7 @@ def _describe(mirrored: SyncResult, folder: Path, policy: Path | None) -> list[s
         more = f" and {count_of(len(others), 'other file')}" if others else ""
         lines.append(f"  restored     {first}{more}, which the mirror had lost")
     lines.append(f"  written      {count_of(mirrored.files, 'file')}, {mirrored.bytes} bytes")
+    lines += [f"  note         {notice}" for notice in mirrored.notices]
     if not mirrored.confirmed:
         lines.append("  not checked  who signed the log: no trust policy was given")
     else:

@@ -14,7 +14,7 @@ import typer
 
 from glasslog.light.epoch_transitions import advance_policy, warn_of_retired_keys
 from glasslog.text.plurals import count_of
-from glasslog.trust.policy import BFT_GROUP, Policy, keep_log_line, select_validators, write_addresses
+from glasslog.trust.policy import BFT_GROUP, Policy, select_validators, write_addresses
 from glasslog_api.policy_update import compare_epochs, follow_epochs, review_earlier_epochs
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_document, print_json, print_line
@@ -196,7 +196,9 @@ def export_policy(
         if name not in names:
             refuse("TRUST-02", f"{given} has no validator {name!r}", f"name one of {', '.join(names)}")
     written = write_addresses(trusted, addresses)
-    print_document((written if log is None else keep_log_line(written, log)).format().decode())
+    if log is not None:  # for tools that require every listed log to sign
+        written = replace(written, logs=(written.logs[names.index(log)],))
+    print_document(written.format().decode())
 
 
 def _read_address(text: str) -> tuple[str, str]:

@@ -23,6 +23,7 @@ from glasslog_reader._checkpoint_files import read_checkpoint, read_note_file
 from glasslog_reader._sources import open_source
 from glasslog_reader._trust_files import read_policy_file
 from glasslog_reader._witnessing.witnessed_log import read_witnessed, require_same_log
+from glasslog_reader.light._trust_root import follow_source
 
 if TYPE_CHECKING:
     from glasslog_store.witness_config import Witnessing
@@ -136,7 +137,8 @@ def check(
         if data is None:
             step = "ask its operator to run `glasslog log witness feed`, or give a checkpoint that witnesses cosigned"
             refuse("WITNESS-07", f"{target} has no witnessed checkpoint", step)
-        checkpoint, names = check_note(data, target, rules)
+        followed = rules if log is None else follow_source(log, rules, data).policy
+        checkpoint, names = check_note(data, target, followed)
         if log is not None:
             require_same_log(log, Note.parse(data), rules)
     used = describe_policy(trusted)

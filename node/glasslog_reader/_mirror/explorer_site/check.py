@@ -197,7 +197,7 @@ def check_site(
         ProtocolError: MIRROR-01, a file of the log itself is missing or wrong.
         OperatingError: the site cannot be read; SITE-04, the target is a node's store; as ``LogView.witnessed``.
     """
-    with open_source(target) as source:
+    with open_source(target, policy=policy) as source:
         if not isinstance(source, TlogSource):
             refuse(
                 "SITE-04",
@@ -207,11 +207,11 @@ def check_site(
         head = source.read(HEAD_PATH, size_max=HEAD_BYTES_MAX)
         dates = source.read(DATES, size_max=DATE_LIST_BYTES_MAX)
     # Open it again, so that the checkpoint is not older than these files.
-    with open_source(target) as source, LogView(target, policy, source=source) as log:
+    with open_source(target, policy=policy) as source, LogView(target, policy, source=source) as log:
         assert isinstance(source, TlogSource), "it was a moment ago"
         copy = VerifiedCopy(source)
-        if log.validators is not None:
-            log.validators.check(copy.parsed)
+        if (followed := log.follow(source)) is not None:
+            followed.check(copy.parsed)
             _ = log.witnessed  # raises unless the policy's witnesses confirm this log
         return _check(copy, head, dates, copies, progress, is_confirmed=policy is not None)
 
