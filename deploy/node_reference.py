@@ -152,9 +152,8 @@ def _describe_bounds(schema: dict[str, Any]) -> str:
 
 
 def _render_metrics() -> str:
-    metrics = Metrics()
+    metrics = Metrics(lambda: {"mirror": 1})
     metrics.show(lambda: _STATUS)
-    metrics.show_exports(lambda: {"mirror": 1})
     for metric in vars(metrics).values():
         # A labelled counter has no sample until it is used, and the library has no public list of its labels.
         if isinstance(metric, MetricWrapperBase) and (names := metric._labelnames):  # noqa: SLF001 - as above

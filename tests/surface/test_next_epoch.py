@@ -108,8 +108,8 @@ def test_light_client_follows_from_what_it_remembers(folder: Path) -> None:
 def test_audit_goes_on_with_the_policy_that_follows(folder: Path) -> None:
     """From the state that the released auditor kept, too: it is read anew."""
     (folder / "mine").write_bytes((folder / "network" / "policy").read_bytes())
-    step = ask(folder, "audit later --policy mine", 3)["next"].partition(": glasslog ")[2]
-    updated = ask(folder, step)
+    assert ask(folder, "audit later --policy mine --state audit.state")["verdict"] == "intact"
+    updated = ask(folder, "log policy update --log later --policy mine")
     assert (updated["epoch"], updated["steps"][0]["renewed"]) == (2, [INSTITUTE])
     assert (folder / "mine").read_bytes().startswith((folder / "newest").read_bytes())
     assert "verified with the keys of epoch 1" in ask(folder, "verify public.bundle --policy mine")["sentence"]

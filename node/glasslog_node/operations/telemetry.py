@@ -107,7 +107,7 @@ class _StructlogHandler(logging.Handler):
 class Metrics:
     """A node's Prometheus metrics, in a separate registry so that several nodes can share a process."""
 
-    def __init__(self) -> None:
+    def __init__(self, read_export_times: Callable[[], Mapping[str, float]] = dict) -> None:
         self.registry = registry = CollectorRegistry()
         self.outbox = Gauge("glasslog_outbox_depth", "Consensus effects waiting to be executed", registry=registry)
         self.commit_seconds = Histogram(
@@ -168,8 +168,7 @@ class Metrics:
         self.received_bytes = Gauge("glasslog_received_bytes", "Bytes received from peers", registry=registry)
         rss = Gauge("glasslog_rss_anonymous_bytes", "Anonymous resident memory of this process", registry=registry)
         rss.set_function(read_anonymous_rss)
-        self._exports = ExportGauge()
-        registry.register(self._exports)
+        registry.register(ExportGauge(read_export_times))
         ProcessCollector(registry=registry)  # the standard process metrics: start time, CPU, open files
 
     def add_authors(self, names: Iterable[str]) -> None:
@@ -180,10 +179,6 @@ class Metrics:
     def show(self, get_status: Callable[[], NodeStatus]) -> None:
         """Register gauges that read the node's status on each scrape."""
         self.registry.register(NodeGauges(get_status))
-
-    def show_exports(self, read_times: Callable[[], Mapping[str, float]]) -> None:
-        """Read the time of each mirror's last export on each scrape."""
-        self._exports.read_times = read_times
 
     def text(self) -> bytes:
         """Return all metrics in the Prometheus text format."""
@@ -340,13 +335,13 @@ class NodeGauges(Collector):
 class ExportGauge(Collector):
     """The times of the last exports, which other processes record beside the store."""
 
-    def __init__(self) -> None:
-        self.read_times: Callable[[], Mapping[str, float]] = dict
+    def __init__(self, read_times: Callable[[], Mapping[str, float]]) -> None:
+        self._read_times = read_times
 
     def collect(self) -> Iterator[GaugeMetricFamily]:
         """Yield the gauge, with one sample for each mirror."""
         help_text = "Unix time of the last successful export of this node's store, for each mirror that is kept current"
-        samples = [((mirror,), seconds) for mirror, seconds in self.read_times().items()]
+        samples = [((mirror,), seconds) for mirror, seconds in self._read_times().items()]
         yield _labelled("export_timestamp_seconds", help_text, ["mirror"], samples)
 
 

@@ -10,8 +10,8 @@ from support.command_line import run_cli
 
 def test_only_a_successful_export_advances_the_time_of_a_repeatedly_exported_mirror(tmp_path):
     assert run_cli("init", "acme.example", "--folder", tmp_path / "log").returncode == 0
-    store, site, metrics = tmp_path / "log/data", tmp_path / "site", Metrics()
-    metrics.show_exports(lambda: read_export_times(store))
+    store, site = tmp_path / "log/data", tmp_path / "site"
+    metrics = Metrics(lambda: read_export_times(store))
     (wrong := tmp_path / "wrong.policy").write_bytes(World().policy.format())
 
     def export(policy):
