@@ -9,6 +9,7 @@ from threading import Condition
 
 from glasslog.encoding.statement import Statement
 from glasslog_host.errors import OperatingError
+from glasslog_host.http.submission_retries import NOT_A_NODE, REJECTED
 from glasslog_lab._node_connection import ClientError
 from glasslog_lab._receipts import Receipt
 from glasslog_lab.spool import pack
@@ -126,9 +127,11 @@ class Combiner:
 
 def _is_rejection(error: OperatingError) -> bool:
     """Return whether an error shows that this attempt stored nothing, and may be due to one attestation."""
+    if error.code in (REJECTED, "SUBMIT-08"):
+        return False  # the node has accepted the request, and logs at least a part of it
     return not isinstance(error, ClientError) or error.is_for_good or _is_denial(error)
 
 
 def _is_denial(error: OperatingError) -> bool:
     """Return whether the token lacked a scope, which says nothing about an earlier attempt."""
-    return isinstance(error, ClientError) and error.status == HTTPStatus.FORBIDDEN
+    return isinstance(error, ClientError) and error.status == HTTPStatus.FORBIDDEN and error.code != NOT_A_NODE

@@ -16,9 +16,19 @@ from glasslog_host.http.admin_socket import prefers_admin_socket, shorten_socket
 from glasslog_host.http.http_client import WAIT_SECONDS_MAX, ConnectionPool
 from glasslog_host.http.http_messages import TEMPORARY, HttpResponse, NoResponseError
 from glasslog_host.http.http_routes import check_address, hide_login
+from glasslog_host.http.submission_retries import (
+    NOT_A_NODE,
+    OUTAGE_SECONDS,
+    check_not_rejected,
+    describe_forgotten,
+    has_nodes_own_key,
+    is_progress,
+    poll_progress,
+)
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.on_demand_node import using_node
 from glasslog_lab._node_address import NodeAddress
+from glasslog_lab._spool_refusals import NOT_ABOUT_THE_BODY
 from glasslog_lab.spool import Waiting
 
 if TYPE_CHECKING:
@@ -51,13 +61,15 @@ class ClientError(OperatingError):
 
     @property
     def is_offline(self) -> bool:
-        """Whether the failure is temporary, so that a retry may succeed. A used-up daily quota is not."""
+        """Whether the failure is temporary, so that a retry may succeed. A publisher's used-up quota is not."""
+        if self.code == NOT_A_NODE and self.status >= 500:
+            return self.status != 501  # "not implemented": a server that takes no POST
         return self.status == 0 or (self.status in TEMPORARY and self.code != "RELAY-03")
 
     @property
     def is_for_good(self) -> bool:
-        """Whether the rejection is permanent for this request body."""
-        return self.status in _PERMANENT
+        """Whether the node itself has rejected this request body permanently. A proxy's response never counts."""
+        return self.status in _PERMANENT and self.code not in NOT_ABOUT_THE_BODY
 
 
 class ForeignResponseError(ClientError):
@@ -79,6 +91,7 @@ class NodeConnection:
         self.name = address.url
         self._address = address
         self._patience = patience
+        self._sleep = sleep
         self._node_in_use: ExitStack | None = None
         self._headers = {"accept": "*/*"}
         if address.token is not None:
@@ -116,13 +129,24 @@ class NodeConnection:
 
     def state(self, key: str, wait_seconds: int = 0) -> Mapping[str, Any] | None:
         """Return a submission's state, waiting this long for its publication; None if the node does not know it."""
-        return self._fetch_state(f"/v1/submissions/{key}", wait_seconds)
+        state = self._fetch_state(f"/v1/submissions/{key}", wait_seconds)
+        if state is not None and not is_progress(state, key):
+            raise unexpected_response(self.name, 200)
+        return state
+
+    def await_state(self, key: str, wait_seconds: int) -> Mapping[str, Any] | None:
+        """Return ``state`` for an accepted submission, through interruptions. Raise SUBMIT-12 if it is rejected."""
+        patience = max(self._patience, OUTAGE_SECONDS) if self._patience else 0.0
+        state = poll_progress(lambda seconds: self.state(key, seconds), key, wait_seconds, patience, self._sleep)
+        if state is not None:
+            check_not_rejected(state, ClientError)
+        return state
 
     def _fetch_state(self, path: str, wait_seconds: int) -> Mapping[str, Any] | None:
         try:
             return self._poll(path, wait_seconds) if wait_seconds else self.fetch_json(path)
         except ClientError as error:
-            if error.status != 404:  # only 404 proves absence
+            if error.status != 404 or error.code == NOT_A_NODE:  # only the node's own 404 proves absence
                 raise
             return None
 
@@ -151,6 +175,10 @@ class NodeConnection:
         headers = {"content-type": item.media_type, "idempotency-key": item.key}
         path = "/v1/submissions" + format_query(item.waivers, as_is=as_is)
         answer = self._request_json(path, item.body, headers)
+        if answer.get("submission") != item.key and has_nodes_own_key(answer):
+            fact = f"the node accepted submission {item.key} as {answer['submission']}: a proxy dropped its key"
+            step = "let the proxy pass the header Idempotency-Key, and do not send this batch again"
+            raise ClientError("SUBMIT-08", fact, step, status=400)  # a spool sets it aside, and does not repeat it
         if answer.get("submission") != item.key or (item.ids and answer.get("count") != len(item.ids)):
             raise unexpected_response(self.name, 200)
 
@@ -164,10 +192,10 @@ class NodeConnection:
 
     def wait_published(self, key: str, poll_seconds: int) -> Mapping[str, Any]:
         """Poll until the submission is published, and return its status."""
-        while True:
-            state = self._poll(f"/v1/submissions/{key}", poll_seconds)
-            if state.get("state") == "published":
+        while (state := self.await_state(key, poll_seconds)) is not None:
+            if state["state"] == "published":
                 return state
+        raise describe_forgotten(key, ClientError)
 
     def fetch(self, path: str) -> bytes:
         """Return the raw response body."""
@@ -204,6 +232,8 @@ class NodeConnection:
             raise ClientError("CLIENT-01", fact, cause.next_step) from error
         if response.is_success and len(response.body) <= _ANSWER_BYTES_MAX:
             return response
+        if response.is_diverted(path):
+            raise self._explain_foreign(response)
         answer = _read_object(response) or {}
         try:
             code, fact, step = str(answer["code"]), str(answer["fact"]), str(answer["next"])

@@ -33,10 +33,13 @@ from glasslog.rule_versions import FIRST, Rules
 from glasslog.text.plurals import count_of
 from glasslog_host.contexts import resolve_publisher
 from glasslog_host.errors import OperatingError, as_operating
+from glasslog_host.http.submission_retries import DAILY_LIMIT, REJECTED, check_not_rejected, describe_forgotten
 from glasslog_lab._combined_calls import Combiner, Submitted
 from glasslog_lab._node_address import NodeAddress, find_node, format_node_command
 from glasslog_lab._node_connection import ClientError, NodeConnection, unexpected_response
 from glasslog_lab._receipts import Receipt, Run, State
+from glasslog_lab._spool_files import find_submission, is_confirmed, mark_confirmed
+from glasslog_lab._spool_refusals import list_refusals, set_aside
 from glasslog_lab.spool import BATCH_BYTES_MAX, BATCH_STATEMENTS_MAX, Spool, Waiting, is_ours, pack
 
 if TYPE_CHECKING:
@@ -81,7 +84,8 @@ class Client:
             node: ``http(s)://HOST:PORT``, ``unix:PATH`` or the path of the node's configuration file.
             token_file: A file with the API token; defaults to the one in the node's configuration.
             spool: A folder that queues submissions until a node accepts them.
-            patience: Seconds to keep retrying an unavailable node.
+            patience: Seconds to keep retrying an unavailable node. Unless it is 0, a wait for an accepted submission
+                continues through failures for at least a minute.
             transport: A replacement HTTP transport, for tests.
             sleep: A replacement for ``time.sleep``, for tests.
             publisher: The folder of the publisher that signs; ``node`` then defaults to its sponsor. Without a token,
@@ -203,7 +207,7 @@ class Client:
                 receipts = [self._await(batch.key, batch.ids) for batch in batches]
         except ClientError as error:
             if self.spool is None or not error.is_offline:
-                if accepted and (error.is_offline or accepted < len(batches)):
+                if accepted and len(batches) > 1:
                     state = f"the node accepted {accepted} of {count_of(len(batches), 'submission')}, but then"
                     error.reword(lambda fact: f"{state}: {fact}", lambda step: step)
                 raise
@@ -248,7 +252,8 @@ class Client:
         Waits up to ``wait_seconds`` for the state ``published``. A publisher's state is ``published`` only if the
         verified log shows it, and ``spooled`` until then. Raises as ``follow``.
         """
-        return self._require_node().state(key, wait_seconds)
+        node = self._require_node()
+        return node.await_state(key, wait_seconds) if wait_seconds else node.state(key)
 
     def identity(self) -> tuple[str, bytes | None, bytes | None]:
         """Return the author's current name, then a publisher's ID and genesis hash, which are None for a member.
@@ -277,6 +282,10 @@ class Client:
             return self._node is not None and self._node.knows(key)
         except ClientError:
             return False
+
+    def _is_accepted(self, key: str) -> bool:
+        state = self._require_node().state(key)
+        return state is not None and state["state"] != "rejected"
 
     def stream(
         self, *, count: int = BATCH_STATEMENTS_MAX, seconds: float = 1.0, as_is: bool = False, waive: Waive = None
@@ -332,7 +341,8 @@ class Client:
             waive: IDs of findings to accept. Submissions rejected earlier for these findings are retried.
 
         Returns:
-            The receipts, and an error for each file that was not accepted.
+            The receipts, and an error for each file that was not accepted, is in ``refused``, or was accepted and
+            then rejected or lost by the node.
 
         Raises:
             OperatingError: CLIENT-03 without both a spool and a node; SPOOL-01 or SPOOL-02 if the spool cannot be
@@ -343,9 +353,11 @@ class Client:
             raise OperatingError("CLIENT-03", "sending a spool needs both a spool and a node", "pass both")
         waivers = _read_waivers(waive)
         self.spool.restore_waived(waivers)
+        earlier = self.spool.unpublished()
         problems = self.spool.take_in()
         if problems and (rules := self.find_rules()) != FIRST:
             problems = self.spool.take_in(rules)
+        problems += self._review_refusals(self.spool)
         receipts = list[Receipt]()
         for name in self.spool.names():
             if not is_ours(self.spool.folder / name):
@@ -359,8 +371,8 @@ class Client:
                     receipts.append(self._send(item, as_is=as_is))
                     on_receipt(receipts[-1])
             except ClientError as error:
-                # A submission that needs another scope stays queued, and must not hold up the later ones.
-                if not error.is_for_good and error.code != "ACCESS-04":
+                # A submission that needs another scope or another day stays queued, and must not hold up a withdrawal.
+                if not error.is_for_good and error.code not in ("ACCESS-04", DAILY_LIMIT):
                     raise
                 problems.append(error)
             except OperatingError as error:
@@ -368,11 +380,54 @@ class Client:
                     raise
                 problems.append(error)
         if wait:
-            receipts = list[Receipt]()
-            for key, ids in self.spool.unpublished():
+            published = self._await_spool(self.spool, on_receipt)
+            return Drained(published.receipts, (*problems, *published.problems))
+        return Drained(tuple(receipts), (*problems, *self._review_accepted(self.spool, earlier)))
+
+    def _review_refusals(self, spool: Spool) -> list[OperatingError]:
+        """Requeue what only a proxy refused or the node has accepted since, and report the rest of ``refused``."""
+        problems = list[OperatingError]()
+        for refusal in list_refusals(spool.folder):
+            if refusal.is_mistaken or find_submission(spool.folder, refusal.key) or self._is_accepted(refusal.key):
+                refusal.requeue()
+            else:
+                problems.append(refusal.error)
+        return problems
+
+    def _await_spool(self, spool: Spool, on_receipt: Callable[[Receipt], None]) -> Drained:
+        """Wait for every accepted submission. One that will never be published does not hide the others."""
+        receipts, problems = list[Receipt](), list[OperatingError]()
+        for key, ids in spool.unpublished():
+            try:
                 receipts.append(self._await(key, ids))
+            except ClientError as error:
+                if error.code not in (REJECTED, "HTTP-10"):
+                    raise
+                problems.append(error if error.code == REJECTED else _describe_forgotten(spool, key))
+            else:
                 on_receipt(receipts[-1])
         return Drained(tuple(receipts), tuple(problems))
+
+    def _review_accepted(self, spool: Spool, earlier: Sequence[tuple[str, tuple[str, ...]]]) -> list[OperatingError]:
+        """Report what the node has rejected or lost since an earlier call, for a sender that never waits."""
+        problems = list[OperatingError]()
+        for key, ids in earlier if self._publisher is None else ():  # a publisher's journal sends those again
+            if is_confirmed(spool.folder, key):
+                continue
+            try:
+                state = self._require_node().state(key)
+                if state is None:
+                    problems.append(_describe_forgotten(spool, key))
+                elif state["state"] == "published":
+                    mark_confirmed(spool.folder, key)
+                else:
+                    check_not_rejected(state, ClientError)
+            except ClientError as error:
+                if error.code != REJECTED:
+                    break  # the next call asks again
+                set_aside(spool.folder, key, ids, error)
+                problems.append(error)
+        return problems
 
     def _check_spooled(self, item: Waiting) -> None:
         """Run the pre-submission check on a queued submission; on GATE-nn, move it to ``refused`` and raise."""
@@ -406,8 +461,13 @@ class Client:
 
     def _await(self, key: str, ids: tuple[str, ...]) -> Receipt:
         assert self._node is not None, "the caller checks for a node"
-        receipt = _read_receipt(key, ids, self._node.wait_published(key, POLL_SECONDS), self._node.name)
-        receipt = replace(receipt, publisher=self._publisher)
+        try:
+            state = self._node.wait_published(key, POLL_SECONDS)
+        except ClientError as error:
+            if self.spool is not None and error.code == REJECTED:
+                set_aside(self.spool.folder, key, ids, error)
+            raise
+        receipt = replace(_read_receipt(key, ids, state, self._node.name), publisher=self._publisher)
         if self.spool is not None:
             self.spool.publish(key, receipt.describe())
         return receipt
@@ -469,6 +529,13 @@ class Stream:
             self._items, self._tried = self._items[self._tried :], 0
         self._bytes = 0
         return receipts
+
+
+def _describe_forgotten(spool: Spool, key: str) -> OperatingError:
+    error, done = describe_forgotten(key, ClientError), spool.folder / "done"
+    finish = f"if it lacks all, move the batch from {done} to {spool.folder}; otherwise delete {done / key}.taken.json"
+    error.reword(lambda fact: fact, lambda step: f"{step}: {finish}")
+    return error
 
 
 def _read_waivers(waive: Waive) -> frozenset[str]:

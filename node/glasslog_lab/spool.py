@@ -7,12 +7,14 @@
     SPOOL/<digest>.as-is.cbor               a submission that skips the pre-submission check
     SPOOL/waivers/<digest>                  a submission's waivers, one per line
     SPOOL/done/                             accepted submissions, with <digest>.taken.json or <digest>.published.json
+    SPOOL/done/.imported/<name>             how much of the imported file done/<name> has been queued
     SPOOL/refused/                          permanently rejected submissions, with the reason in <digest>.json
 
 ``<digest>`` is the file's SHA-256 in hexadecimal, which for a single attestation is its ID (V6).
 It is also the idempotency key, which the node stores permanently (S10). A file is therefore logged
 once, however often it is sent, from any copy of the folder, concurrently or after a crash. Files are written atomically
 and durably. Attestation files with other names are imported under their digests and moved to ``done``.
+What a job still appends to such a file is imported the next time.
 """
 
 from __future__ import annotations
@@ -20,15 +22,15 @@ from __future__ import annotations
 import json
 import os
 import re
-from collections.abc import Generator, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass, replace
 from hashlib import sha256
 from pathlib import Path
 
 from glasslog.crypto.cose import parse_signed_statement
 from glasslog.encoding.codec import read_item
-from glasslog.encoding.statement import decode_statement, encode_statement, from_json
+from glasslog.encoding.statement import decode_statement
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.gate.rejections_and_waivers import Fault, read_waivers
 from glasslog.gate.submission_check import GATE
@@ -36,12 +38,23 @@ from glasslog.rule_versions import FIRST, SECOND, Rules
 from glasslog.sealing.commitments import SEALED_ITEM
 from glasslog_host.entry_preview import AS_IS_ENDING
 from glasslog_host.errors import OperatingError
-from glasslog_host.files.file_io import describe_os_error, open_plain, sync_folder, write_durably
-from glasslog_host.text_files import in_utf8
+from glasslog_host.files.file_io import describe_os_error, sync_folder, write_durably
+from glasslog_lab import _spool_files
+from glasslog_lab._spool_files import (
+    SUBMISSION_NAME,
+    describe_invalid,
+    encode_record,
+    move,
+    read_content,
+    read_file,
+    writing,
+)
+from glasslog_lab._spool_imports import Imports
+from glasslog_lab._spool_refusals import list_refusals, set_aside
 
 ArtifactError = OperatingError  # the name in 0.1.0, which programs import from here
 
-FILE_BYTES_MAX = 256 << 20
+FILE_BYTES_MAX = _spool_files.FILE_BYTES_MAX
 BATCH_BYTES_MAX = 1 << 20
 BATCH_STATEMENTS_MAX = 1_000
 MEDIA_TYPES: Mapping[str, str] = {
@@ -49,8 +62,6 @@ MEDIA_TYPES: Mapping[str, str] = {
     ".sealed": "application/vnd.glasslog.sealed+cbor",
     ".cose": "application/cose",
 }
-_JSON = {".json", ".jsonl", ".ndjson"}
-_SPACE = " \t\r\n"
 _DIGEST = re.compile("[0-9a-f]{64}")
 
 
@@ -97,9 +108,9 @@ class Spool:
         """Queue ``item`` durably, unless it is already queued."""
         path = self._path(item)
         if item.waivers:  # written first, so that the submission is never queued without them
-            with _writing(self.folder), _writing(self.folder / "waivers"):
+            with writing(self.folder), writing(self.folder / "waivers"):
                 write_whole(self.folder / "waivers" / item.key, "\n".join([*sorted(item.waivers), ""]).encode())
-        with _writing(self.folder):
+        with writing(self.folder):
             if item.as_is:  # also applies to a copy that is already queued
                 with suppress(FileNotFoundError):
                     self._path(replace(item, as_is=False)).replace(path)
@@ -112,19 +123,19 @@ class Spool:
     def names(self) -> list[str]:
         """Return the names of queued files, oldest first, ignoring hidden files and folders."""
         try:
+            found = list[tuple[int, str]]()
             with os.scandir(self.folder) as entries:
-                found = [
-                    (entry.stat(follow_symlinks=False).st_mtime_ns, entry.name)
-                    for entry in entries
-                    if not entry.name.startswith(".") and not entry.is_dir(follow_symlinks=False)
-                ]
+                for entry in entries:
+                    if not entry.name.startswith(".") and not entry.is_dir(follow_symlinks=False):
+                        with suppress(FileNotFoundError):  # another sender has just moved it
+                            found.append((entry.stat(follow_symlinks=False).st_mtime_ns, entry.name))
         except OSError as error:
             fact = f"{self.folder} cannot be read: {describe_os_error(error)}"
             raise OperatingError("SPOOL-02", fact, "name the folder given to --spool") from error
         return [name for _, name in sorted(found)]
 
     def take_in(self, rules: Rules = FIRST) -> list[OperatingError]:
-        """Import attestation files that are not named by their digest.
+        """Import attestation files that are not named by their digest, and what was appended to imported ones.
 
         Args:
             rules: The protocol rules of the target log.
@@ -132,19 +143,25 @@ class Spool:
         Returns:
             An error for each file that could not be imported.
         """
-        problems = list[OperatingError]()
-        for name in self.names():
-            path = self.folder / name
-            if is_ours(path):
-                continue
-            try:
-                for item in read_submissions(path, rules):
-                    self.put(replace(item, as_is=_is_as_is(path)))
-            except OperatingError as error:
-                problems.append(error)
-                continue
-            self._move(path, self.folder / "done")
+        problems, imports = list[OperatingError](), Imports(self.folder)
+        paths = imports.list_pending(self.names())
+        with imports.lock() if paths else nullcontext():
+            for path in paths:
+                try:
+                    self._import(path, imports, rules)
+                except FileNotFoundError:
+                    continue  # another process was faster
+                except OperatingError as error:
+                    problems.append(error)
         return problems
+
+    def _import(self, path: Path, imports: Imports, rules: Rules) -> None:
+        content = read_content(path, rules)
+        for items in imports.split_pending(path, content.items):
+            for item in _pack_as(items, content.media_type):
+                self.put(replace(item, as_is=_is_as_is(path)))
+                imports.known.add(item.key)
+        imports.finish(path, content)
 
     def read(self, name: str) -> Waiting | None:
         """Return the submission in the queued file ``name``, or None if another process has just moved it.
@@ -154,7 +171,7 @@ class Spool:
         """
         path = self.folder / name
         try:
-            body = _read(path)
+            body = read_file(path)
         except FileNotFoundError:
             return None
         key = path.stem.removesuffix(AS_IS_ENDING)
@@ -166,42 +183,34 @@ class Spool:
     def read_waivers(self, key: str) -> frozenset[str]:
         """Return the IDs of the check findings waived for the submission ``key``. A damaged file waives nothing."""
         try:
-            return read_waivers(_read(self.folder / "waivers" / key).decode().split())
+            return read_waivers(read_file(self.folder / "waivers" / key).decode().split())
         except (OSError, ValueError, ProtocolError, OperatingError):
             return frozenset()
 
     def restore_waived(self, waivers: frozenset[str]) -> None:
         """Requeue each submission that was rejected for a finding in ``waivers``. It is checked again."""
-        refused = self.folder / "refused"
-        for path in sorted(filter(is_ours, refused.glob("*"))) if waivers else ():
-            reason = refused / f"{path.name.partition('.')[0]}.json"
-            with _writing(self.folder), suppress(FileNotFoundError):
-                if not waivers.isdisjoint(re.findall(r"--waive (\w+)", reason.read_text(errors="replace"))):
-                    self._move(path, self.folder)
-                    reason.unlink()
+        for refusal in list_refusals(self.folder):
+            if refusal.is_waived(waivers):
+                refusal.requeue()
 
     def settle(self, item: Waiting, receipt: Mapping[str, object]) -> None:
         """Store the JSON ``receipt`` of a submission that a node accepted, then move ``item`` to ``done``."""
         done = self.folder / "done"
-        with _writing(done):
+        with writing(done):
             if not (done / f"{item.key}.published.json").exists():
-                write_whole(done / f"{item.key}.taken.json", _receipt(receipt))
-        self._move(self._path(item), done)
+                write_whole(done / f"{item.key}.taken.json", encode_record(receipt))
+        move(self._path(item), done)
 
     def publish(self, key: str, receipt: Mapping[str, object]) -> None:
         """Store the JSON ``receipt`` showing that the accepted submission ``key`` is published."""
         done = self.folder / "done"
-        with _writing(done):
-            write_whole(done / f"{key}.published.json", _receipt(receipt))
+        with writing(done):
+            write_whole(done / f"{key}.published.json", encode_record(receipt))
             (done / f"{key}.taken.json").unlink(missing_ok=True)
 
     def refuse(self, item: Waiting, why: OperatingError) -> None:
         """Move a permanently rejected ``item`` to ``refused``, and store the error ``why`` beside it."""
-        folder = self.folder / "refused"
-        with _writing(folder):
-            reason = {"code": why.code, "fact": why.fact, "next": why.next_step, "statements": list(item.ids)}
-            write_whole(folder / f"{item.key}.json", _receipt(reason))
-        self._move(self._path(item), folder)
+        set_aside(self.folder, item.key, item.ids, why)
 
     def unpublished(self) -> list[tuple[str, tuple[str, ...]]]:
         """Return the key and attestation IDs of each accepted submission not yet seen published, sorted by key."""
@@ -210,7 +219,7 @@ class Spool:
             key = path.name.partition(".")[0]
             ids = tuple[str, ...]()
             with suppress(OSError, ValueError, TypeError, LookupError, OperatingError):
-                ids = tuple(map(str, json.loads(_read(path))["statements"]))
+                ids = tuple(map(str, json.loads(read_file(path))["statements"]))
             if _DIGEST.fullmatch(key):
                 found.append((key, ids))
         return found
@@ -222,12 +231,6 @@ class Spool:
     def refused_path(self, item: Waiting) -> Path:
         """Return the path that ``item`` has after it is rejected."""
         return self.folder / "refused" / self._path(item).name
-
-    def _move(self, path: Path, folder: Path) -> None:
-        with _writing(folder), suppress(FileNotFoundError):  # another process may have been faster
-            path.replace(folder / path.name)
-            sync_folder(folder)
-            sync_folder(self.folder)
 
 
 def pack(items: Sequence[bytes]) -> Iterator[Waiting]:
@@ -246,7 +249,7 @@ def read_submissions(path: Path, rules: Rules = FIRST) -> list[Waiting]:
     """Read a file of attestations, commitments or a signed statement.
 
     Args:
-        path: The file. Its suffix selects the format: JSON, JSON Lines or a key of ``MEDIA_TYPES``.
+        path: The file. Its suffix is that of JSON or JSON Lines, or a key of ``MEDIA_TYPES``.
         rules: The protocol rules of the target log.
 
     Returns:
@@ -255,21 +258,11 @@ def read_submissions(path: Path, rules: Rules = FIRST) -> list[Waiting]:
     Raises:
         OperatingError: SPOOL-02 unreadable or an unknown suffix; SPOOL-04 malformed content.
     """
-    suffix = path.suffix.lower()
-    if suffix not in _JSON and suffix not in MEDIA_TYPES:
-        known = ", ".join([*sorted(_JSON), *MEDIA_TYPES])
-        raise OperatingError(
-            "SPOOL-02", f"{path} has an unknown file type", f"remove it, or rename it to one of {known}"
-        )
     try:
-        data = _read(path)
+        content = read_content(path, rules)
     except FileNotFoundError as error:
         raise OperatingError("SPOOL-02", f"{path} does not exist", "check the path") from error
-    if suffix in _JSON:
-        return list(pack(_cut_json(path, data, rules)))
-    if suffix == ".cbor":
-        return list(pack(_cut(path, data, rules)))
-    return [Waiting(sha256(data).hexdigest(), data, MEDIA_TYPES[suffix], _list_ids(path, data))]
+    return _pack_as(content.items, content.media_type)
 
 
 def write_whole(path: Path, data: bytes) -> None:
@@ -283,7 +276,7 @@ def write_whole(path: Path, data: bytes) -> None:
 
 def is_ours(path: Path) -> bool:
     """Return whether ``path`` is named like a queued submission: a digest and a known suffix."""
-    return path.suffix in MEDIA_TYPES and _DIGEST.fullmatch(path.stem.removesuffix(AS_IS_ENDING)) is not None
+    return SUBMISSION_NAME.fullmatch(path.name) is not None
 
 
 def cut_items(body: bytes, media_type: str, rules: Rules = SECOND) -> Iterator[bytes]:
@@ -314,54 +307,18 @@ def _is_as_is(path: Path) -> bool:
     return path.stem.endswith(AS_IS_ENDING)
 
 
+def _pack_as(items: Sequence[bytes], media_type: str) -> list[Waiting]:
+    """Return attestations in batches, and commitments or a signed statement as one submission."""
+    if media_type == MEDIA_TYPES[".cbor"] or not items:
+        return list(pack(items))
+    body = b"".join(items)
+    return [Waiting(sha256(body).hexdigest(), body, media_type, ())]
+
+
 def _packed(items: Sequence[bytes]) -> Waiting:
     body = b"".join(items)
     ids = tuple(sha256(item).hexdigest() for item in items)
     return Waiting(sha256(body).hexdigest(), body, MEDIA_TYPES[".cbor"], ids)
-
-
-def _cut_json(path: Path, data: bytes, rules: Rules) -> list[bytes]:
-    """Return the encoded statements of a JSON object, JSON array or JSON Lines file."""
-    data = in_utf8(data)
-    if path.suffix.lower() != ".json":
-        lines = [(f"line {number}", text) for number, text in enumerate(data.split(b"\n"), 1) if text.strip()]
-        return [_convert(path, where, text, rules) for where, text in lines]
-    try:
-        text = data.decode().strip(_SPACE)
-        if not text.startswith("["):
-            return [_convert(path, "", text, rules)]
-        return [_convert(path, f"attestation {number}", text, rules) for number, text in enumerate(_cut_array(text))]
-    except (ValueError, RecursionError) as error:
-        raise _broken(path, f"not JSON: {error}") from None
-
-
-def _cut_array(text: str) -> Iterator[str]:
-    """Yield the source text of each element of a JSON array, so that ``from_json`` validates it as written."""
-    decoder = json.JSONDecoder()
-    at = _skip(text, 1)
-    while not text.startswith("]", at):
-        _, end = decoder.raw_decode(text, at)
-        yield text[at:end]
-        at = _skip(text, end)
-        if text.startswith(",", at):
-            at = _skip(text, at + 1)
-        elif not text.startswith("]", at):
-            raise ValueError(f"expected a comma or the end of the array at character {at}")
-    if at + 1 != len(text):
-        raise ValueError(f"unexpected text after the array at character {at + 1}")
-
-
-def _skip(text: str, at: int) -> int:
-    while at < len(text) and text[at] in _SPACE:
-        at += 1
-    return at
-
-
-def _convert(path: Path, where: str, text: str | bytes, rules: Rules) -> bytes:
-    try:
-        return encode_statement(from_json(text), rules)
-    except ProtocolError as error:
-        raise _broken(path, f"{where + ': ' if where else ''}{error.code} {error.fact}") from error
 
 
 def _cut(path: Path, body: bytes, rules: Rules = SECOND) -> list[bytes]:
@@ -370,7 +327,7 @@ def _cut(path: Path, body: bytes, rules: Rules = SECOND) -> list[bytes]:
         items.extend(cut_items(body, MEDIA_TYPES[path.suffix.lower()], rules))
     except DecodeError as error:
         where = "" if path.suffix == ".cose" else f"attestation {len(items)}: "
-        raise _broken(path, f"{where}{error.code} {error.fact}") from error
+        raise describe_invalid(path, f"{where}{error.code} {error.fact}") from error
     return items
 
 
@@ -379,38 +336,5 @@ def _list_ids(path: Path, body: bytes) -> tuple[str, ...]:
         return ()
     items = _cut(path, body)
     if not items:
-        raise _broken(path, "it is empty")
+        raise describe_invalid(path, "it is empty")
     return tuple(sha256(item).hexdigest() for item in items) if path.suffix == ".cbor" else ()
-
-
-def _broken(path: Path, fact: str) -> OperatingError:
-    return OperatingError("SPOOL-04", f"{path} is not a valid attestation file: {fact}"[:400])
-
-
-def _read(path: Path) -> bytes:
-    """Return a file's bytes; raise FileNotFoundError, or SPOOL-02 for a link, pipe or oversized file."""
-    try:
-        with open_plain(path, follow=False) as file:
-            if os.fstat(file.fileno()).st_size > FILE_BYTES_MAX:
-                raise OperatingError("SPOOL-02", f"{path} has more than {FILE_BYTES_MAX} bytes")
-            return file.read(FILE_BYTES_MAX)
-    except FileNotFoundError:
-        raise
-    except OSError as error:
-        fact = f"{path} cannot be read: {describe_os_error(error)}"
-        raise OperatingError("SPOOL-02", fact) from error
-
-
-@contextmanager
-def _writing(folder: Path) -> Generator[None]:
-    """Create a folder if needed, and convert write failures to SPOOL-01."""
-    try:
-        folder.mkdir(parents=True, exist_ok=True)
-        yield
-    except OSError as error:
-        fact = f"{folder} cannot be written: {describe_os_error(error)}"
-        raise OperatingError("SPOOL-01", fact) from error
-
-
-def _receipt(value: Mapping[str, object]) -> bytes:
-    return json.dumps(value, indent=1).encode() + b"\n"

@@ -8,7 +8,7 @@ import shutil
 import tempfile
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext, suppress
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
@@ -234,7 +234,8 @@ def test_what_the_node_refuses_for_good_is_moved_aside_with_the_reason(tmp_path:
     [
         ("a.json", b"", "SPOOL-04 * is not a valid attestation file: STMT-02 not JSON"),
         ("a.json", b"[" + b"[" * 100_000, "SPOOL-04 * is not a valid attestation file: not JSON"),
-        ("a.json", b"[{}", "SPOOL-04 * is not a valid attestation file: attestation 0: STMT-08 "),
+        ("a.json", b"[{}", "SPOOL-04 * is not a valid attestation file: not JSON"),
+        ("a.json", b"[{}]", "SPOOL-04 * is not a valid attestation file: attestation 0: STMT-08 "),
         ("a.json", b"[{}] x", "SPOOL-04 * is not a valid attestation file: "),
         ("a.json", b"\xff", "SPOOL-04 * is not a valid attestation file: not JSON"),
         ("a.json", b'[{"_type":1,"_type":1}]', "SPOOL-04 * is not a valid attestation file: attestation 0: STMT-"),
@@ -363,3 +364,45 @@ def test_statement_that_only_later_rules_have_a_form_for_goes_where_they_hold(tm
         assert client.send_spool().receipts == (receipt,)
     with FakeNode(4).client(None) as client, pytest.raises(OperatingError, match="RULES-01"):
         client.submit([unnamed])
+
+
+@settings(max_examples=few(40), deadline=None)
+@given(steps=st.lists(st.tuples(st.integers(0, 3), st.booleans(), st.integers(0, 60)), max_size=5))
+def test_a_growing_file_is_logged_once_whatever_crashes(steps: list[tuple[int, bool, int]]) -> None:
+    """Two jobs use one name: the first keeps its file open, and the second opens it for each write."""
+    with tempfile.TemporaryDirectory() as base, mock.patch.object(os, "fsync", return_value=None):
+        path, node, written = Path(base, "job.jsonl"), FakeNode(), list[Statement]()
+        with path.open("ab", buffering=0) as kept_open, node.client(Path(base)) as client:
+            for count, reopens, crash_after in steps:
+                lines = [make(len(written) + number) for number in range(count)]
+                with path.open("ab") if reopens else nullcontext(kept_open) as file:
+                    file.write("".join(to_json(line) + "\n" for line in lines).encode())
+                written += lines
+                with suppress(CrashError), crashing(crash_after):
+                    client.send_spool()
+            assert client.send_spool(wait=True).problems == ()
+        assert all(b"".join(node.ledger).count(encode_statement(line)) == 1 for line in written)
+
+
+def test_a_refusal_is_reported_until_its_file_is_deleted(tmp_path: Path) -> None:
+    (item,) = pack([encode_statement(make_misspelt(1))])
+    Spool(tmp_path).put(item)
+    with FakeNode().client(tmp_path) as client:
+        for _ in range(2):
+            assert [problem.code for problem in client.send_spool().problems] == ["GATE-04"]
+        Spool(tmp_path).refused_path(item).unlink()
+        assert client.send_spool().problems == ()
+
+
+@pytest.mark.parametrize("wait", [False, True])
+def test_what_the_node_has_forgotten_is_reported_and_not_sent_again_unasked(tmp_path: Path, wait: bool) -> None:
+    with FakeNode().client(tmp_path) as client:
+        (lost,) = client.submit([make(1)])
+    Client(spool=tmp_path).submit([make(2)])
+    restored = FakeNode()
+    with restored.client(tmp_path) as client:
+        drained = client.send_spool(wait=wait)
+        assert (len(drained.receipts), [problem.code for problem in drained.problems]) == (1, ["HTTP-10"])
+        assert len(restored.ledger) == 1
+        shutil.move(tmp_path / "done" / f"{lost.submission}.cbor", tmp_path)
+        assert (client.send_spool(wait=wait).problems, len(restored.ledger)) == ((), 2)

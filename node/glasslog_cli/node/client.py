@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import ExitStack, suppress
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Self, cast
+from typing import TYPE_CHECKING, Any, Self, TypeAlias, cast
 
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import RequestError
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 STARTING_SECONDS = 60.0  # how long a node may take to answer after it starts, even on a slow disk
 RATE_LIMIT_SECONDS = 60.0  # how long a request waits for a token's rate limit; the slowest limit is one per minute
 _RESPONSE_BYTES_MAX = 256 << 20
+_IsValid: TypeAlias = Callable[[dict[str, Any]], bool] | None  # whether a JSON object can be the node's answer
 
 
 class NodeClient:
@@ -70,18 +71,22 @@ class NodeClient:
         """Send a POST request; errors as in ``get``. Set ``again`` if the request is safe to retry."""
         return self._ask(path, body, headers, self._timeout, again=again)
 
-    def get_json(self, path: str, *, timeout: float | None = None) -> dict[str, Any]:
+    def get_json(self, path: str, *, timeout: float | None = None, is_valid: _IsValid = None) -> dict[str, Any]:
         """Send a GET request and parse the response; errors as in ``get``."""
-        return self._parse(self.get(path, timeout=timeout))
+        return self._parse(self.get(path, timeout=timeout), is_valid)
 
-    def post_json(self, path: str, body: bytes, headers: Mapping[str, str]) -> dict[str, Any]:
+    def post_json(
+        self, path: str, body: bytes, headers: Mapping[str, str], *, is_valid: _IsValid = None
+    ) -> dict[str, Any]:
         """Send a POST request and parse the response; errors as in ``get``."""
-        return self._parse(self.post(path, body, headers))
+        return self._parse(self.post(path, body, headers), is_valid)
 
-    def _parse(self, response: HttpResponse) -> dict[str, Any]:
+    def _parse(self, response: HttpResponse, is_valid: _IsValid) -> dict[str, Any]:
         with suppress(ValueError):
             if isinstance(value := json.loads(response.body), dict):
-                return cast("dict[str, Any]", value)
+                answer = cast("dict[str, Any]", value)
+                if is_valid is None or is_valid(answer):
+                    return answer
         raise _problem(response, self._address)
 
     def _ask(
@@ -107,6 +112,8 @@ class NodeClient:
             raise self._explain(error) from error
         finally:
             pool.close()
+        if response.is_diverted(path):
+            raise RequestError("CLIENT-02", *response.explain_foreign(self._address), status=response.status)
         if not response.is_success or len(response.body) > _RESPONSE_BYTES_MAX:
             raise _problem(response, self._address)
         return response

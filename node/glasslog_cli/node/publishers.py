@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from glasslog_cli.node.client import NodeClient, connect_admin
+from glasslog_cli.node.sending import wait_until_published
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_result
 from glasslog_host.errors import OperatingError, RequestError, as_operating, refuse
@@ -219,14 +220,10 @@ def _post_and_wait(node: NodeClient, config: Path, change: dict[str, Any]) -> di
         if error.code == "HTTP-01" and "compromised_from" in error.fact:
             refuse(error.code, "the running node is too old to mark a name", "upgrade the node, and restart it")
         raise
-    deadline = time.monotonic() + PUBLISH_SECONDS
-    path = f"/v1/submissions/{answer['submission']}?wait=published&timeout=10"
-    while answer["submission"] is not None and node.get_json(path)["state"] != "published":
-        if time.monotonic() > deadline:
-            fact = (
-                f"the node accepted the admission of {answer['name']}, but has not published it in {PUBLISH_SECONDS} s"
-            )
-            refuse("RELAY-09", fact, format_command("node", "status", node=config))
+    submission = answer["submission"]
+    if submission is not None and wait_until_published(node, submission, PUBLISH_SECONDS)["state"] != "published":
+        fact = f"the node accepted the admission of {answer['name']}, but has not published it in {PUBLISH_SECONDS} s"
+        refuse("RELAY-09", fact, format_command("node", "status", node=config))
     return answer
 
 

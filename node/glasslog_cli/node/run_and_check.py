@@ -21,7 +21,7 @@ import typer
 from glasslog.codes import list_families
 from glasslog.encoding.statement import encode_statement
 from glasslog_cli.node.client import connect, connect_admin
-from glasslog_cli.node.submit import wait_until_published
+from glasslog_cli.node.sending import post_submission, wait_until_published
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import (
     EXIT_AGAIN,
@@ -83,7 +83,7 @@ def prepare_downgrade(config: ConfigOption, json: JsonFlag = False) -> None:
         raise OperatingError("CONFIG-21", fact, step)
     body = encode_statement(withdrawal_of_rules(member.name, member.vote_key, datetime.now(UTC).date().isoformat()))
     with connect_admin(config) as node:
-        answer = node.post_json("/v1/submissions", body, {"content-type": "application/cbor"})
+        answer = post_submission(node, body, "application/cbor")
         wait_until_published(node, str(answer["submission"]))
     if json:
         print_json({"name": settings.name, "submission": answer["submission"]})

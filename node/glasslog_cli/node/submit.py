@@ -3,37 +3,29 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
+from hashlib import sha256
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
 from glasslog.gate.rejections_and_waivers import format_query, read_waivers
-from glasslog.sealing.commitments import SEALED_ITEM
+from glasslog.rule_versions import FIRST, NEWEST, Rules
 from glasslog.text.plurals import count_of
-from glasslog_cli.node.client import NodeClient, connect_to_submit, locate
+from glasslog_cli.node.client import NodeClient, connect, connect_to_submit, locate
+from glasslog_cli.node.sending import UnconfirmedError, fetch_progress, post_submission, wait_until_published
 from glasslog_cli.options import AsIs, AuthorName, DryRun, JsonFlag, OptionalConfig, TokenOption, UrlOption, Waivers
 from glasslog_cli.output import print_error, print_json, print_line, print_result
-from glasslog_host.contexts import resolve_publisher
+from glasslog_host.contexts import ADDRESS_PREFIXES, resolve_node, resolve_publisher
 from glasslog_host.entry_preview import AS_IS_ENDING, describe_item, show_entry
-from glasslog_host.errors import RequestError, as_operating
+from glasslog_host.errors import OperatingError, RequestError, as_operating
 from glasslog_host.shell_commands import format_command
-from glasslog_host.text_files import in_utf8
-from glasslog_node.submission.request_body_parser import PresubmissionError, list_items, run_presubmission_check
+from glasslog_host.submission_reader import CBOR, check_count, detect_format, explain_envelope, list_items
+from glasslog_node.submission.request_body_parser import PresubmissionError, run_presubmission_check
 
 if TYPE_CHECKING:
     from glasslog_lab.spool import Waiting
-
-POLL_SECONDS = 30
-_SUFFIXES = {
-    ".cbor": "application/cbor",
-    ".cose": "application/cose",
-    ".sealed": "application/vnd.glasslog.sealed+cbor",
-    ".ndjson": "application/x-ndjson",
-    ".jsonl": "application/x-ndjson",
-    ".json": "application/json",
-}
 
 
 def command(  # noqa: PLR0913, PLR0917 - a command's options
@@ -41,7 +33,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         str,
         typer.Argument(
             help="A file of JSON, NDJSON (.jsonl), CBOR (.cbor), one COSE_Sign1 (.cose) or commitments (.sealed); "
-            "a spool folder; or - for JSON on standard input."
+            "a spool folder; or - for standard input."
         ),
     ],
     config: OptionalConfig = None,
@@ -64,8 +56,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     with as_operating():
         waivers = read_waivers(waive)
     if show_public:
-        items = [item for name in _list_files(file) for item in _read_items(name, waivers, as_is=as_is)]
-        _print_dry_run(items, author, json=json)
+        _print_dry_run(_preview(file, config or url, waivers, as_is=as_is), author, json=json)
         return
     if Path(file).is_dir():
         if key is not None:
@@ -80,18 +71,16 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         submit_spool(Path(file), target, wait=wait, json=json, as_is=as_is, waive=waivers)
         return
     body, media_type = _read(file)
+    if key is None and Path(file).name.startswith(f"{(digest := sha256(body).hexdigest())}."):
+        key = digest  # a spool's file, of which the node may already have logged a part
     if url is not None and token_file is None and resolve_publisher(url) is not None:
         _submit_as_publisher(url, _pack(body, media_type, key, waivers, as_is=as_is), wait=wait, json=json)
         return
-    headers = {"content-type": media_type, **({} if key is None else {"idempotency-key": key})}
     with connect_to_submit(config, url, token_file, body) as node:
         if not as_is:
             _check_unless_known(body, media_type, file, waivers, lambda: key is not None and _is_known(node, key))
-        path = "/v1/submissions" + format_query(waivers, as_is=as_is)
-        answer = node.post_json(path, body, headers)
-        submission = str(answer["submission"])
-        if wait:
-            answer |= wait_until_published(node, submission)
+        answer = _send(node, body, media_type, key, format_query(waivers, as_is=as_is), wait=wait)
+    submission = answer["submission"]
     if json:
         print_json(answer)
         return
@@ -102,14 +91,36 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         print_line(f"Next: {format_command('log', 'prove', f'{submission}/0', '-o', 'bundle', node=config or url)}")
 
 
-def _pack(body: bytes, media_type: str, key: str | None, waivers: frozenset[str], *, as_is: bool) -> Waiting:
-    from hashlib import sha256
+def _send(node: NodeClient, body: bytes, media_type: str, key: str | None, query: str, *, wait: bool) -> dict[str, Any]:
+    """Submit a body. If the node may have it after a failure, say how to repeat the command safely."""
+    try:
+        answer = post_submission(node, body, media_type, key, query)
+    except UnconfirmedError as error:
+        _advise_key(error, error.key)
+        raise
+    try:
+        return answer | wait_until_published(node, answer["submission"]) if wait else answer
+    except RequestError as error:
+        if error.code != "HTTP-10":
+            _advise_key(error, answer["submission"])
+            raise
+        from glasslog_host.http.submission_retries import describe_forgotten
 
+        raise describe_forgotten(answer["submission"], RequestError) from error
+
+
+def _advise_key(error: RequestError, key: str) -> None:
+    again = f"repeat this command only with --key {key} and the same input, so that nothing is logged twice"
+    error.reword(lambda fact: fact, lambda step: f"{step}; {again}")
+
+
+def _pack(body: bytes, media_type: str, key: str | None, waivers: frozenset[str], *, as_is: bool) -> Waiting:
     from glasslog_lab.spool import Waiting
 
-    items = list_items(body, media_type)
-    media_type, body = _SUFFIXES[".cbor"] if "json" in media_type else media_type, b"".join(items)
-    ids = tuple(sha256(item).hexdigest() for item in items) if media_type == _SUFFIXES[".cbor"] else ()
+    items = list_items(body, media_type, NEWEST)  # the sponsor applies the log's rules
+    check_count(len(items))
+    media_type, body = CBOR if "json" in media_type else media_type, b"".join(items)
+    ids = tuple(sha256(item).hexdigest() for item in items) if media_type == CBOR else ()
     return Waiting(key or sha256(body).hexdigest(), body, media_type, ids, as_is, waivers)
 
 
@@ -126,13 +137,13 @@ def _format_run(first: int, count: int) -> str:
 
 
 def _read(file: str) -> tuple[bytes, str]:
-    if file == "-":
-        return in_utf8(sys.stdin.buffer.read()), "application/json"
-    path = Path(file)
-    data = path.read_bytes()
-    other = ".sealed" if data.startswith(SEALED_ITEM) else ".json"  # `vault seal -o` accepts any file name
-    media_type = _SUFFIXES.get(path.suffix.lower(), _SUFFIXES[other])
-    return in_utf8(data) if "json" in media_type else data, media_type
+    data = sys.stdin.buffer.read() if file == "-" else Path(file).read_bytes()
+    body, media_type = detect_format(data, Path(file).suffix)
+    if (envelope := explain_envelope(body, file)) is not None:
+        fact, step = envelope
+        name = "standard input" if file == "-" else file
+        raise RequestError("STMT-08", f"{name} cannot be submitted: {fact}", step, status=422)
+    return body, media_type
 
 
 # --- before anything is sent ----------------------------------------------------------------------
@@ -156,7 +167,7 @@ def _check_unless_known(
 ) -> None:
     """Run the pre-submission check, but let a submission pass that the node has already accepted."""
     try:
-        items = list_items(body, media_type)
+        items = list_items(body, media_type, NEWEST)
     except RequestError:
         return  # the node rejects malformed input, after it has checked the token
     try:
@@ -168,29 +179,58 @@ def _check_unless_known(
 
 def _is_known(node: NodeClient, key: str) -> bool:
     try:
-        node.get(f"/v1/submissions/{key}")
+        fetch_progress(node, key)
     except RequestError:
         return False
     return True
 
 
-def _list_files(file: str) -> Iterator[str]:
-    """Yield the file itself, or a spool folder's files in the order in which they would be sent."""
-    folder = Path(file)
-    if file == "-" or not folder.is_dir():
-        yield file
-        return
-    waiting = [path for path in folder.iterdir() if path.is_file() and not path.name.startswith(".")]
-    yield from map(str, sorted(waiting, key=lambda path: (path.stat().st_mtime_ns, path.name)))
-
-
-def _read_items(file: str, waivers: frozenset[str], *, as_is: bool) -> Sequence[bytes]:
+def _preview(file: str, node: Path | str | None, waivers: frozenset[str], *, as_is: bool) -> list[bytes]:
+    """Return the items that would be sent. The node is asked for its rules only if the first version refuses them."""
     from glasslog_lab.spool import Spool
 
-    items, path = list_items(*_read(file)), Path(file)
-    if not as_is and not path.stem.endswith(AS_IS_ENDING):
-        _check_items(items, file, waivers | Spool(path.parent).read_waivers(path.stem))
-    return items
+    try:
+        files = _read_all(file, FIRST, waivers)
+    except OperatingError:
+        _read_all(file, NEWEST, waivers)  # no node is needed to refuse what no rules allow
+        files = _read_all(file, _fetch_rules(node), waivers)
+    for path, items in files:
+        if not as_is and not path.stem.endswith(AS_IS_ENDING):
+            spool = Spool(Path(file) if Path(file).is_dir() else path.parent)
+            _check_items(items, str(path), waivers | spool.read_waivers(path.stem))
+    return [item for _, items in files for item in items]
+
+
+def _read_all(file: str, rules: Rules, waivers: frozenset[str]) -> list[tuple[Path, list[bytes]]]:
+    """Return the items of a file, or those that each file of a spool has yet to send."""
+    from glasslog_lab._spool_imports import Imports
+    from glasslog_lab._spool_refusals import list_refusals
+    from glasslog_lab.spool import Spool, is_ours
+
+    folder = Path(file)
+    if file == "-" or not folder.is_dir():
+        items = list_items(*_read(file), rules)
+        check_count(len(items))
+        return [(folder, items)]
+    names, imports = Spool(folder).names(), Imports(folder)
+    queued = [refusal.path for refusal in list_refusals(folder) if refusal.is_mistaken or refusal.is_waived(waivers)]
+    queued += filter(is_ours, (folder / name for name in names))
+    files = [(path, list_items(*_read(str(path)), rules)) for path in queued]
+    for path in imports.list_pending(names):
+        groups = imports.split_pending(path, list_items(*_read(str(path)), rules))
+        files.append((path, [item for group in groups for item in group]))
+    return files
+
+
+def _fetch_rules(node: Path | str | None) -> Rules:
+    """Return the rules of the named or the default node's log, or the first version if there is no node."""
+    if (setting := resolve_node(None if node is None else str(node))) is None:
+        return FIRST
+    config, url = (None, setting.value) if setting.value.startswith(ADDRESS_PREFIXES) else (setting.path, None)
+    is_sponsor = url is not None and resolve_publisher(url) is not None
+    with connect(config, url, None, starts=True) as client, as_operating():
+        version = client.get_json("/v1/relay" if is_sponsor else "/v1/status").get("rules")
+        return Rules.of(version) if isinstance(version, int) else FIRST
 
 
 def _print_dry_run(items: Sequence[bytes], author: str | None, *, json: bool) -> None:
@@ -204,12 +244,3 @@ def _print_dry_run(items: Sequence[bytes], author: str | None, *, json: bool) ->
         print_line(entry)
         print_line(f"  {summary}")
     print_error("nothing was sent" if shown else "the spool folder is empty")
-
-
-def wait_until_published(node: NodeClient, submission: str) -> dict[str, Any]:
-    """Poll until the submission is published. Ctrl-C stops the polling, not the submission."""
-    path = f"/v1/submissions/{submission}?wait=published&timeout={POLL_SECONDS}"
-    while True:
-        state = node.get_json(path, timeout=POLL_SECONDS + 10)
-        if state["state"] == "published":
-            return state

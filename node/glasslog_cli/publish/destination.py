@@ -216,18 +216,19 @@ def find_rules(to: Destination) -> Rules:
     Raises:
         OperatingError: CLIENT-03 or CLIENT-06 for an unusable node; RULES-01 if the rules are newer than this release.
     """
-    from glasslog.errors import ProtocolError
     from glasslog.rule_versions import FIRST
 
-    if to.node is None or to.show_public:
+    if to.node is None:
         return FIRST
     from glasslog_lab.client import Client
 
-    with Client(to.node, token_file=to.token_file, patience=0) as client:
-        try:
+    try:
+        with Client(to.node, token_file=to.token_file, patience=0) as client, as_operating():
             return client.find_rules()
-        except ProtocolError as error:
-            raise OperatingError(error.code, error.fact) from error
+    except OperatingError:
+        if to.show_public:
+            return FIRST  # a preview works without a usable node
+        raise
 
 
 def _encode(statements: Sequence[Statement], to: Destination) -> list[bytes]:

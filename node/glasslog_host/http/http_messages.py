@@ -63,6 +63,11 @@ class HttpResponse:
         title = "" if found is None else " ".join(unescape(found[1].decode("utf-8", "replace")).split())
         return "".join(letter for letter in title if letter.isprintable())[:60] or "without a title"
 
+    def is_diverted(self, path: str) -> bool:
+        """Return whether this is a 404 after a redirect to another path, which says nothing about ``path``."""
+        is_asked = self.url.partition("?")[0].endswith(path.partition("?")[0])
+        return self.status == HTTPStatus.NOT_FOUND and not is_asked
+
     def explain_foreign(self, address: str) -> Explanation:
         """Explain a response that is not in the format of the node at ``address``.
 

@@ -50,7 +50,7 @@ _RENUMBERINGS_MAX = 5
 _REQUEST_BYTES_MAX = 256 << 10  # fewer than the 1,000 envelopes and half a block that a relay accepts
 _REREAD_SECONDS = 60.0  # a stream of submissions does not read the log for each one
 _POLL_SECONDS_MIN = 1.0
-_NOT_ABOUT_CONTENT = frozenset(["CLIENT-02", *(f"ENVELOPE-0{number}" for number in range(3, 10))])
+_NOT_ABOUT_CONTENT = frozenset(f"ENVELOPE-0{number}" for number in range(3, 10))
 _LOG_UNAVAILABLE = frozenset(["SOURCE-02", "SOURCE-03", "SOURCE-05", "LOOKUP-04"])
 _SEE_STATUS = "see why with `glasslog publisher status`"
 _ROTATE = "cancel it with `glasslog publisher keys --rotate`, and submit its attestations again"
@@ -177,7 +177,7 @@ class RelayConnection(RelayRequests):
     def wait_published(self, key: str, poll_seconds: int) -> Mapping[str, Any]:
         """Poll until the verified log has the submission, and return its state. Raises as ``state``."""
         deadline = time.monotonic() + WAIT_SECONDS_MAX
-        while (state := self.state(key, poll_seconds)) is not None:
+        while (state := self.await_state(key, poll_seconds)) is not None:
             if state["state"] == "published":
                 return state
             if time.monotonic() >= deadline:

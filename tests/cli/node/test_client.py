@@ -11,7 +11,7 @@ from contextlib import contextmanager
 import pytest
 
 from glasslog_cli.node.client import NodeClient
-from glasslog_cli.node.submit import wait_until_published
+from glasslog_cli.node.sending import wait_until_published
 from glasslog_host.errors import RequestError
 from support.waiting import PATIENCE
 
@@ -38,8 +38,9 @@ def answering(answers: Sequence[dict[str, object] | None]) -> Generator[NodeClie
 
 
 def test_waiting_for_a_submission_outlasts_the_end_of_an_epoch() -> None:
-    with answering([{"state": "sealed"}, None, {"state": "published"}]) as node:
-        assert wait_until_published(node, "s") == {"state": "published"}
+    published = {"submission": "s", "state": "published", "runs": [{"index": 1, "count": 1}], "checkpoint": 2}
+    with answering([{"submission": "s", "state": "sealed"}, None, published]) as node:
+        assert wait_until_published(node, "s") == published
 
 
 def test_what_may_have_been_taken_is_sent_again_only_where_that_does_no_harm() -> None:

@@ -167,7 +167,12 @@ def publish_hourly(
                 tell(last)
             complained = False
         except OperatingError as error:
-            if isinstance(error, ClientError) and 400 <= error.status < 500 and not error.is_offline:
+            if (
+                isinstance(error, ClientError)
+                and 400 <= error.status < 500
+                and not error.is_offline
+                and error.code != "CLIENT-02"
+            ):
                 raise
             if not complained:
                 complain(error)
