@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Annotated
@@ -19,7 +20,7 @@ from glasslog_host.files.file_io import cannot_write, write_atomically
 from glasslog_host.text_files import on_one_line
 from glasslog_lab._formats.import_result import Imported
 
-_NAMES_SHOWN, _NAME_SHOWN = 8, 24
+_NAMES_SHOWN = 8
 
 
 @with_destination
@@ -107,8 +108,8 @@ def _describe_withheld(names: Sequence[str]) -> list[str]:
     """Return the line that names a run's unpublished values and says how to publish them."""
     if not names:
         return []
-    more = f" and {len(names) - _NAMES_SHOWN} more" if names[_NAMES_SHOWN:] else ""
-    shown = ", ".join(name[:_NAME_SHOWN] for name in names[:_NAMES_SHOWN]) + more
+    more = f" and {len(names) - _NAMES_SHOWN} more, which --json lists" if names[_NAMES_SHOWN:] else ""
+    shown = ", ".join(shlex.quote(name) for name in names[:_NAMES_SHOWN]) + more
     step = "add --publish NAME for each value that may be public permanently"
     return [f"not published: {len(names)} of its names and values: {shown}. Next: {step}"]
 

@@ -28,6 +28,7 @@ from glasslog_lab._formats.import_result import (
     Reference,
 )
 from glasslog_lab._formats.licences import note_unknown, read_licence, read_licences
+from glasslog_lab._formats.omissions import Omissions
 from glasslog_lab._formats.parsing import Cursor, find_cycle, format_decimal, is_digest, keep_valid_digests
 from glasslog_lab._strict_json import load_json, refusal
 
@@ -41,6 +42,7 @@ ALGORITHMS = {
 VERSIONS = ("1.5", "1.6", "1.7")
 _MEDIA_TYPE = "application/vnd.cyclonedx+json"
 CONVERT_CYCLONEDX = "convert it with CycloneDX's tool: cyclonedx convert --input-file FILE --output-file bom.json"
+_IMPORTED_TYPES = ("machine-learning-model", "data")
 _COMPONENTS_MAX = 100_000
 
 
@@ -166,19 +168,22 @@ def import_bom(data: bytes, where: str) -> Imported:
     by_reference = _index(components)
     _check_ancestors(top, components)
     models, datasets, evaluations = list[ModelFacts](), list[DatasetFacts](), list[EvaluationFacts]()
-    unknown = list[str]()
+    unknown, lost = list[str](), Omissions()
     for component in components:
         kind = component.need("type").text()
         if kind == "machine-learning-model":
             models.append(_read_model(component, by_reference, unknown))
-            evaluations += _read_metrics(component, models[-1])
+            evaluations += _read_metrics(component, models[-1], lost)
             datasets += _read_described(component)
         elif kind == "data":
             datasets.append(_read_data(component, unknown))
+    used = sum(1 + len(_read_files(item)) for item in components if item.text_of("type") in _IMPORTED_TYPES)
+    lost.add(len(components) - used, len(components), "components", "not a model, a dataset or one of their files")
     return Imported(
         format="cyclonedx", evidence=(Original.of(data, _MEDIA_TYPE, where),), models=tuple(models),
         datasets=tuple(datasets), evaluations=tuple(evaluations),
-        unchecked=("what it declares", "a signature inside the BOM"), notes=note_unknown(unknown, "licenses"),
+        unchecked=("what it declares", "a signature inside the BOM"),
+        notes=(*note_unknown(unknown, "licenses"), *lost.list_notes()),
     )  # fmt: skip
 
 
@@ -262,10 +267,11 @@ def _read_described(component: Cursor) -> list[DatasetFacts]:
     ]  # fmt: skip
 
 
-def _read_metrics(component: Cursor, model: ModelFacts) -> Iterator[EvaluationFacts]:
+def _read_metrics(component: Cursor, model: ModelFacts, lost: Omissions) -> Iterator[EvaluationFacts]:
     for metric in component.list("modelCard", "quantitativeAnalysis", "performanceMetrics"):
         value = metric.get("value")
         number = None if value is None else format_decimal(value.value)
+        lost.add(int(number is None), 1, "metrics", "the value is not a single number")
         if number is not None:
             yield EvaluationFacts(
                 model=Reference(name=model.name, digests=model.digests), metric=metric.text_of("type") or "unnamed",

@@ -75,7 +75,8 @@ def check_folder(imported: Imported, folder: Where | None) -> Imported:
     if left:
         # The count is published; the unverified file names are only shown to the user.
         unchecked = (*unchecked, f"{count_of(len(left), 'file')} not here or without a strong digest")
-        notes = (*notes, f"not compared: {', '.join(repr(name[:80]) for name in left[:_LEFT_SHOWN])}")
+        more = f" and {len(left) - _LEFT_SHOWN:,} more" if left[_LEFT_SHOWN:] else ""
+        notes = (*notes, f"not compared: {', '.join(repr(name[:80]) for name in left[:_LEFT_SHOWN])}{more}")
     return replace(imported, models=models, datasets=datasets, unchecked=unchecked, notes=notes)
 
 

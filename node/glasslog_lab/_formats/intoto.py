@@ -42,7 +42,10 @@ _STATEMENT_TYPES = STATEMENT_TYPE, "https://in-toto.io/Statement/v0.1"  # cosign
 _OURS = "urn:glasslog:"
 _OUR_DIGEST = re.compile("glasslog[A-Za-z]+V[0-9]+")
 _TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)")
-_NOT_ENTERED = "the statement itself is not logged: no signature was verified; if it is your own, submit it directly"
+_NOT_ENTERED = (
+    "the statement itself is not logged: no signature was verified with --key or --root; if it is your own, "
+    "submit it without an envelope"
+)
 _OLD = "the statement itself is not logged: it is in-toto version 0.1, and the log accepts version 1"
 
 

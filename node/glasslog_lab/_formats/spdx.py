@@ -31,6 +31,7 @@ from glasslog_lab._formats.import_result import (
     Reference,
 )
 from glasslog_lab._formats.licences import note_unknown, read_licences
+from glasslog_lab._formats.omissions import Omissions
 from glasslog_lab._formats.parsing import Cursor, find_cycle, format_decimal, is_digest, keep_valid_digests
 from glasslog_lab._strict_json import load_json, refusal
 from glasslog_lab._weights.reading_versions import is_weights
@@ -252,17 +253,20 @@ def import_document(data: bytes, where: str) -> Imported:
         raise refusal("IMPORT-05", where, fact, "give an SPDX 3.0 file, or use `glasslog vault originals add`")
     graph = _Elements(top)
     models, datasets, evaluations = list[ModelFacts](), list[DatasetFacts](), list[EvaluationFacts]()
+    lost = Omissions()
     for identifier, element in graph.elements.items():
         kind = element.need("type").text()
+        if kind.endswith("Package"):
+            lost.add(int(kind == "software_Package"), 1, "packages", "not a model or a dataset")
         if kind == "ai_AIPackage":
             models.append(graph.read_model(identifier))
-            evaluations += _read_metrics(element, models[-1])
+            evaluations += _read_metrics(element, models[-1], lost)
         elif kind == "dataset_DatasetPackage":
             datasets.append(graph.read_dataset(identifier))
     return Imported(
         format="spdx", evidence=(Original.of(data, _MEDIA_TYPE, where),), models=tuple(models),
         datasets=tuple(datasets), evaluations=tuple(evaluations), unchecked=("what it declares",),
-        notes=note_unknown(graph.unknown_licences, "hasDeclaredLicense"),
+        notes=(*note_unknown(graph.unknown_licences, "hasDeclaredLicense"), *lost.list_notes()),
     )  # fmt: skip
 
 
@@ -370,11 +374,12 @@ def _read_relations(elements: dict[str, Cursor]) -> dict[str, list[tuple[str, st
     return found
 
 
-def _read_metrics(element: Cursor, model: ModelFacts) -> Iterator[EvaluationFacts]:
+def _read_metrics(element: Cursor, model: ModelFacts, lost: Omissions) -> Iterator[EvaluationFacts]:
     for entry in element.list("ai_metric"):
         key, value = entry.need("key").text(), entry.get("value")
         number = None if value is None else format_decimal(value.value)
         metric, _, dataset = key.partition(" on ")
+        lost.add(int(number is None or not metric), 1, "metrics", "no name, or the value is not a single number")
         if number is not None and metric:
             yield EvaluationFacts(
                 model=Reference(name=model.name, digests=model.digests), metric=metric, value=number,

@@ -40,6 +40,7 @@ from glasslog_lab._formats.import_result import (
     RunFacts,
 )
 from glasslog_lab._formats.model_matching import Link, ModelMatch, find_model, is_about
+from glasslog_lab._formats.omissions import Omissions
 from glasslog_lab._formats.parsing import flatten, is_uri
 from glasslog_lab._strict_json import Json, refusal
 
@@ -161,11 +162,12 @@ def make_attestations(
     signed, notes = _keep_signed(imported, selected)
     model = None if measured is None else Model.read(measured)
     match = None if model is None else find_model(imported, model)
-    results = [*signed]
+    results, lost = [*signed], Omissions()
     try:
-        results += [_dataset(item, imported) for item in selected.datasets]
+        results += [_dataset(item, imported, lost) for item in selected.datasets]
         if measured is None or model is None or match is None:
-            results += [_evaluation(item, imported, None) for item in imported.evaluations]
+            results += [_evaluation(item, imported, None, lost) for item in imported.evaluations]
+            lost.select(imported.models, _is_bare, "models' metadata", "it is attested only with --model")
         elif match.tie is Link.NOTHING and not is_same:
             notes += _warn_unlinked(imported, match, model)
         else:
@@ -175,9 +177,16 @@ def make_attestations(
             ours = [item for item in imported.evaluations if is_about(item.model, match.facts)]
             if left := len(imported.evaluations) - len(ours):
                 notes += (f"{left} results are for other models in the document, and were omitted",)
-            results += [_evaluation(item, imported, next(iter(list_subjects(measured)))) for item in ours]
-            results.append(enrich_model(model, match.facts, imported.evidence).statement(*list_subjects(measured)))
-        record, has_runs = _record(imported, selected, results)
+            results += [_evaluation(item, imported, next(iter(list_subjects(measured))), lost) for item in ours]
+            enriched = enrich_model(model, match.facts, imported.evidence, lost)
+            results.append(enriched.statement(*list_subjects(measured)))
+            lost.select(
+                imported.models,
+                lambda facts: facts is match.facts or _is_bare(facts),
+                "models' metadata",
+                "--model names another model",
+            )
+        record, has_runs = _record(imported, selected, results, lost)
         if not has_runs:
             notes += ("its run metadata is too large for an attestation, and was omitted",)
     except DecodeError as error:
@@ -185,7 +194,12 @@ def make_attestations(
             "IMPORT-16", f"{imported.evidence[0].name} does not fit an attestation: {error.code} {error.fact}",
             "attest its key facts manually, with the file as evidence",
         ) from error  # fmt: skip
-    return ImportAttestations([*results, record], notes, selected.withheld)
+    return ImportAttestations([*results, record], (*notes, *lost.list_notes()), selected.withheld)
+
+
+def _is_bare(facts: ModelFacts) -> bool:
+    """Return whether a document says nothing about a model that its attestation could take over."""
+    return not (facts.version or facts.architecture or facts.license or facts.description or facts.base_models)
 
 
 def _keep_signed(imported: Imported, selected: PublishedMetadata) -> tuple[tuple[Statement, ...], tuple[str, ...]]:
@@ -201,16 +215,19 @@ def _warn_unlinked(imported: Imported, match: ModelMatch, model: Model) -> tuple
     return (f"nothing links it to {model.name!r}: {match.why}. Nothing is attested about that model{left}: {step}",)
 
 
-def enrich_model(model: Model, facts: ModelFacts, evidence: Iterable[Original] = ()) -> Model:
+def enrich_model(
+    model: Model, facts: ModelFacts, evidence: Iterable[Original] = (), lost: Omissions | None = None
+) -> Model:
     """Fill a model's unset fields from a card, BOM or bundle, and attach the evidence."""
+    lost = lost or Omissions()
     relation = next((item for item in _RELATIONS if item == facts.base_model_relation), None)
     return replace(
         model,
         version=model.version or facts.version,
         architecture=model.architecture or facts.architecture,
         license=model.license or facts.license,
-        description=model.description or _short(facts.description),
-        base_model=model.base_model or tuple(_resource(item) for item in facts.base_models),
+        description=model.description or _short(facts.description, lost),
+        base_model=model.base_model or tuple(_resource(item, lost) for item in facts.base_models),
         base_model_relation=model.base_model_relation or relation,
         evidence=(*model.evidence, *(as_resource(item) for item in evidence)),
     )
@@ -223,7 +240,7 @@ def as_resource(evidence: Original) -> Resource:
 
 
 def _record(
-    imported: Imported, selected: PublishedMetadata, attestations: Sequence[Statement]
+    imported: Imported, selected: PublishedMetadata, attestations: Sequence[Statement], lost: Omissions
 ) -> tuple[Statement, bool]:
     """Return the import record that lists the attestations, and whether the run metadata fitted in it."""
     record = ImportRecord(
@@ -231,10 +248,10 @@ def _record(
         signers=tuple(Commitment(digest={"sha256": bytes.fromhex(item)}) for item in imported.signers),
         unchecked=imported.unchecked,
         statements=tuple(Resource(digest={STATEMENT: statement_id(item)}) for item in attestations),
-        runs=tuple(_run(run, withheld) for run, withheld in selected.runs),
+        runs=tuple(_run(run, withheld, lost) for run, withheld in selected.runs),
         evidence=tuple(as_resource(item) for item in imported.evidence),
     )  # fmt: skip
-    subjects = _list_subjects(imported)
+    subjects = _list_subjects(imported, lost)
     try:
         return record.statement(*subjects), True
     except DecodeError as error:
@@ -243,11 +260,16 @@ def _record(
         return replace(record, runs=()).statement(*subjects), False
 
 
-def _run(run: RunFacts, withheld: int) -> ImportedRun:
+def _run(run: RunFacts, withheld: int, lost: Omissions) -> ImportedRun:
     """Convert a run's metadata for the import record."""
     is_plain = run.invocation is not None and _PLAIN_ID.fullmatch(run.invocation) is not None
+    lost.add(len(run.dependencies), len(run.dependencies), "run dependencies", "an import record has no such field")
+    lost.add(
+        int(run.invocation is not None and not is_plain), 1, "run ids", "not a plain name, and so possibly private"
+    )
+    lost.select([time for time in (run.started, run.finished) if time], _time, "run times", "not a valid date")
     return ImportedRun(
-        name=run.name[:255] or "run", build_type=run.build_type, builder=run.builder,
+        name=lost.shorten(run.name, "names") or "run", build_type=run.build_type, builder=run.builder,
         invocation=run.invocation if is_plain else None, started=_time(run.started), finished=_time(run.finished),
         parameters=_texts(run.parameters), metrics=_texts(run.metrics), environment=_texts(run.internal),
         withheld=withheld,
@@ -271,34 +293,42 @@ def _time(text: str | None) -> str | None:
     return None if time is None else time.isoformat(timespec="seconds").replace("+00:00", "Z")
 
 
-def _list_subjects(imported: Imported) -> list[Subject]:
+def _list_subjects(imported: Imported, lost: Omissions) -> list[Subject]:
     """Return the subjects that the document names by strong digest, or else the document itself."""
-    named = [(model.name, model.digests) for model in imported.models]
-    named += [(dataset.name, dataset.digests) for dataset in imported.datasets]
+    named = [(model.name, model.digests) for model in imported.models if model.digests]
+    named += [(dataset.name, dataset.digests) for dataset in imported.datasets if dataset.digests]
     named += [(file.name, file.digests) for model in imported.models for file in model.files]
     named += [(file.name, file.digests) for dataset in imported.datasets for file in dataset.files]
     named += [(item.name or "output", item.digests) for run in imported.runs for item in run.outputs]
     named += [(item.name or "subject", item.digests) for item in imported.subjects]
+    distinct = {(name, frozenset(_strong(digests).items())): (name, digests) for name, digests in named}
+    strong = lost.select([*distinct.values()], lambda pair: _strong(pair[1]), "subjects", "no valid, strong digest")
     found = list[Subject]()
-    for name, digests in named:
-        subject = _name_subject(name, digests)
-        if subject.digest and subject not in found and len(found) < SUBJECTS_MAX:
+    for name, digests in lost.limit(strong, "subjects of the import record", SUBJECTS_MAX):
+        if (subject := _name_subject(name, digests, lost)) not in found:
             found.append(subject)
     return found or [_name_original(item) for item in imported.evidence]
 
 
-def _name_subject(name: str, digests: Digests) -> Subject:
-    return Subject(name[:255], _strong(digests))
+def _name_subject(name: str, digests: Digests, lost: Omissions) -> Subject:
+    return Subject(lost.shorten(name, "names"), _strong(digests))
 
 
 def _name_original(evidence: Original) -> Subject:
     return Subject(as_resource(evidence).name or "document", {"sha256": evidence.digest})
 
 
-def _dataset(facts: DatasetFacts, imported: Imported) -> Statement:
-    kept = [file for file in facts.files if file.size is not None and _strong(file.digests)][:_FILES_MAX]
-    subjects = [_name_subject(facts.name, facts.digests)] if _strong(facts.digests) else []
-    subjects += [_name_subject(file.name, file.digests) for file in kept[: SUBJECTS_MAX - 1]]
+def _dataset(facts: DatasetFacts, imported: Imported, lost: Omissions) -> Statement:
+    usable = lost.select(
+        facts.files,
+        lambda file: file.size is not None and _strong(file.digests),
+        "dataset files",
+        "no size or no strong digest",
+    )
+    kept = lost.limit(usable, "dataset files", _FILES_MAX)
+    named = lost.limit(kept, "listed files from their dataset's subjects", SUBJECTS_MAX - 1)
+    subjects = [_name_subject(facts.name, facts.digests, lost)] if _strong(facts.digests) else []
+    subjects += [_name_subject(file.name, file.digests, lost) for file in named]
     evidence = tuple(as_resource(item) for item in imported.evidence)
     fields = {
         "name": facts.name, "version": facts.version, "description": facts.description, "license": facts.license,
@@ -307,39 +337,44 @@ def _dataset(facts: DatasetFacts, imported: Imported) -> Statement:
     checked = {"files"} if all(item.is_rehashed for item in facts.files) else set[str]()
     unverified = sorted(name for name, value in fields.items() if value and name not in checked)
     identifier = facts.uri if is_uri(facts.uri) and len(facts.uri or "") <= 2000 else None
+    lost.add(int(bool(facts.uri) and identifier is None), 1, "dataset addresses", "not a URI, or too long")
+    languages = lost.select(
+        facts.languages, lambda tag: _LANGUAGE.fullmatch(tag) and len(tag) <= 35, "languages", "not a BCP 47 tag"
+    )
     dataset = Dataset(
-        name=facts.name[:255], version=facts.version[:255] if facts.version else None,
-        identifier=identifier, description=_short(facts.description), license=facts.license, metadata=evidence[0],
-        files=tuple(_file(file) for file in sorted(kept, key=lambda item: item.name.encode())),
-        derived_from=tuple(_resource(item) for item in facts.derived_from),
-        languages=tuple(item for item in facts.languages if _LANGUAGE.fullmatch(item) and len(item) <= 35),
+        name=lost.shorten(facts.name, "names"), version=lost.shorten(facts.version or "", "versions") or None,
+        identifier=identifier, description=_short(facts.description, lost), license=facts.license, metadata=evidence[0],
+        files=tuple(_file(file, lost) for file in sorted(kept, key=lambda item: item.name.encode())),
+        derived_from=tuple(_resource(item, lost) for item in facts.derived_from), languages=tuple(languages),
         source_category=("other",), declared_unverified=(*unverified, "sourceCategory"), evidence=evidence,
     )  # fmt: skip
     return dataset.statement(*(subjects or [_name_original(imported.evidence[0])]))
 
 
-def _evaluation(facts: EvaluationFacts, imported: Imported, measured: Subject | None) -> Statement:
+def _evaluation(facts: EvaluationFacts, imported: Imported, measured: Subject | None, lost: Omissions) -> Statement:
     """Build an evaluation whose subject is the local model, else the document's model, else the document."""
     if measured is None:
-        named = _name_subject(facts.model.name or "model", facts.model.digests)
+        named = _name_subject(facts.model.name or "model", facts.model.digests, lost)
         measured = named if named.digest else _name_original(imported.evidence[0])
     return Evaluation(
-        metric=facts.metric[:255], value=facts.value, dataset=_resource(facts.dataset),
+        metric=lost.shorten(facts.metric, "names"), value=facts.value, dataset=_resource(facts.dataset, lost),
         harness=Resource(name="not stated"), assurance_level="self-reported",
         evidence=tuple(as_resource(item) for item in imported.evidence),
     ).statement(measured)  # fmt: skip
 
 
-def _file(file: FileFact) -> File:
-    return File(name=file.name[:1000], bytes=file.size or 0, digest=_strong(file.digests))
+def _file(file: FileFact, lost: Omissions) -> File:
+    return File(name=lost.shorten(file.name, "file paths", 1000), bytes=file.size or 0, digest=_strong(file.digests))
 
 
-def _resource(reference: Reference) -> Resource:
+def _resource(reference: Reference, lost: Omissions) -> Resource:
     uri = reference.uri if is_uri(reference.uri) else None
     strong = _strong(reference.digests)
-    name = reference.name[:255] if reference.name else None
+    name = lost.shorten(reference.name, "names") if reference.name else None
     if name is None and uri is None and not strong:
-        name = (reference.uri or "unnamed")[:255]
+        name = lost.shorten(reference.uri or "unnamed", "names")
+    elif reference.uri:
+        lost.add(int(uri is None), 1, "addresses in references", "not a URI")
     return Resource(name=name, uri=uri, digest=strong or None)
 
 
@@ -347,5 +382,5 @@ def _strong(digests: Digests) -> dict[str, bytes | str]:
     return {name: bytes.fromhex(value) for name, value in digests.items() if name not in WEAK_DIGESTS}
 
 
-def _short(text: str | None) -> str | None:
-    return text[:2000] if text else None
+def _short(text: str | None, lost: Omissions) -> str | None:
+    return lost.shorten(text, "descriptions", 2000) if text else None

@@ -53,6 +53,7 @@ class RunLog:
     config: dict[str, Json] = field(default_factory=dict[str, Json])
     summary: dict[str, Json] = field(default_factory=dict[str, Json])
     environment: dict[str, Json] = field(default_factory=dict[str, Json])
+    is_cut: bool = False
 
 
 def read_log(path: Path) -> RunLog:
@@ -62,7 +63,7 @@ def read_log(path: Path) -> RunLog:
         with path.open("rb") as stream:
             if not stream.read(_HEAD_BYTES).startswith(_HEAD):
                 raise refusal("IMPORT-05", str(path), "is not a W&B run log", "give the folder of a run")
-            for record in _read_records(stream, str(path)):
+            for record in _read_records(stream, str(path), found):
                 _apply(record, found, str(path))
     except (ValueError, IndexError) as error:
         step = "stop the run first, or copy its folder again"
@@ -70,7 +71,7 @@ def read_log(path: Path) -> RunLog:
     return found
 
 
-def _read_records(stream: BinaryIO, where: str) -> Iterator[bytes]:
+def _read_records(stream: BinaryIO, where: str, found: RunLog) -> Iterator[bytes]:
     """Yield the complete records of a log, which may still be growing."""
     record = b""
     while True:
@@ -80,11 +81,14 @@ def _read_records(stream: BinaryIO, where: str) -> Iterator[bytes]:
             continue
         head = stream.read(_RECORD.size)
         if len(head) < _RECORD.size:
+            found.is_cut = found.is_cut or any(head)
             return
         _, size, part = _RECORD.unpack(head)
         data = stream.read(size)
         if len(data) < size or part not in (_WHOLE, _FIRST, _MIDDLE, _LAST):
+            found.is_cut = found.is_cut or any(head)  # zeros are padding
             return
+        found.is_cut = part in (_FIRST, _MIDDLE)
         record = data if part in (_WHOLE, _FIRST) else record + data
         if len(record) > _RECORD_BYTES_MAX:
             raise refusal("IMPORT-03", where, f"has a record of over {_RECORD_BYTES_MAX} bytes")
@@ -252,8 +256,10 @@ def _imported(log: RunLog, evidence: tuple[Original, ...]) -> Imported:
         number = format_decimal(value)
         if number is not None:
             metrics[name] = number
-        elif isinstance(value, str | float):
+        else:
             notes.append(f"metric {name!r} was omitted: its last value is not a number")
+    if log.is_cut:
+        notes.append("the run's log has an incomplete record, and was read only up to it")
     parameters = {
         name: value for name, value in log.config.items() if name != "wandb_version" and not name.startswith("_wandb")
     }
