@@ -49,6 +49,7 @@ METRICS_NOTES = """## Notes
 - `glasslog_store_growth_bytes` has no sample until the log is a day old.
   `glasslog_disk_full_timestamp_seconds` also has none while the log does not grow.
 - `glasslog_sent_bytes` and `glasslog_received_bytes` count from the start of the process.
+- `glasslog_author_bytes_total` restarts at 0 in each process and epoch, and charges a sponsor for its publishers.
 - `glasslog_commit_seconds` measures synced disk writes, and `glasslog_outbox_depth` what waits for them.
 - `glasslog_rss_anonymous_bytes` excludes the store's memory-mapped pages.
 """

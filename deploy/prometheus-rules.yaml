@@ -70,6 +70,38 @@ groups:
         annotations:
           summary: "Submissions are not being finalized at {{ $labels.instance }}"
           next: "Run glasslog node status."
+      - alert: GlasslogChangeWaiting
+        expr: glasslog_changes_waiting > 0
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "An approved reconfiguration has not taken effect at {{ $labels.instance }}"
+          next: "glasslog node status names the validators that it waits for: call their institutes before it expires."
+      - alert: GlasslogSubmissionStuck
+        expr: glasslog_oldest_submission_seconds > 600
+        labels: {severity: page}
+        annotations:
+          summary: "A submission has waited for {{ $value | humanizeDuration }} at {{ $labels.instance }}"
+          next: "Run glasslog node status --why. A withdrawal would wait behind it."
+      - alert: GlasslogSubmissionRejected
+        expr: time() - glasslog_rejected_timestamp_seconds < 86400
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} can no longer log entries that it has acknowledged"
+          next: "Tell its clients to check their submissions. This alert clears after a day."
+      - alert: GlasslogExportFrozen
+        expr: time() - glasslog_export_timestamp_seconds > 1800
+        labels: {severity: page}
+        annotations:
+          summary: "The mirror {{ $labels.mirror }} of {{ $labels.instance }} was last exported {{ $value | humanizeDuration }} ago"
+          next: "Run journalctl -u glasslog-export, and check its timer: the mirror's readers see no new withdrawal. If you gave up the mirror, delete the folder data.exports."
+      - alert: GlasslogAuthorFlood
+        expr: rate(glasslog_author_bytes_total[5m]) * 86400 > 10e9 and ignoring(author) glasslog_ready == 1  # not while it catches up
+        for: 15m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.author }} writes {{ $value | humanize }}B a day to {{ $labels.instance }}"
+          next: "Call that member, and follow the runbook on a looping pipeline."
       - alert: GlasslogStuckBehind
         expr: glasslog_lag_heights > 0 and delta(glasslog_finalized_height[10m]) == 0
         for: 10m

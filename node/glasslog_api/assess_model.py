@@ -12,6 +12,7 @@ from glasslog.claims.assessment import model_assessment as assessing
 from glasslog.claims.assessment.compliance_profiles import PROFILES
 from glasslog.claims.rules.rule_engine import Outcome
 from glasslog.ledger.timestamps import Date
+from glasslog.reconfiguration.former_authors import note_former_authors
 from glasslog_api.arguments import OnProgress, StrPath, optional_path, translate_errors
 from glasslog_api.audit_log import date_findings, resolve_settings
 from glasslog_api.listed_weights import ListedWeights
@@ -157,7 +158,9 @@ def assess(  # noqa: PLR0913 - keyword arguments, one for each option of the com
             publisher = select_publisher(claims, report, root, publisher)
             required = PROFILES.get(profile or "", ())
             assessment = assessing.assess(claims, report, root, required, publisher=publisher, files=weights.files)
-            return _make_result(assessment, write_proofs(view, assessment.indices, folder), used, listed, view)
+            authors = filter(None, [assessment.lineage.publisher])
+            notes = note_former_authors(claims.epoch_history, assessment.size, authors)
+            return _make_result(assessment, write_proofs(view, assessment.indices, folder), used, listed, view, notes)
 
 
 def _make_result(
@@ -166,12 +169,15 @@ def _make_result(
     policy: PolicyUsed,
     listed: ListedWeights | None,
     view: LogView,
+    notes: Sequence[str],
 ) -> AssessResult:
     value: dict[str, Any] = assessment.to_value()
     value["proofs"] = [{"index": index, **proof.to_value()} for index, proof in sorted(proofs.items())]
     value["trust_policy"] = policy.to_value()
     value["part_of"] = None if listed is None else listed.to_value()
     value |= view.describe_limits()
+    if notes:
+        value["notes"] = list(notes)
     failures = tuple(
         {"rule": result.rule.name, "severity": result.rule.severity.value, **found.to_value()}
         for result in assessment.judgement.results

@@ -243,3 +243,15 @@ def test_a_journal_without_the_newer_table_and_counters_still_opens(sponsor, fol
     with Client(publisher=folder) as client:
         client.submit_packed(replace(next(pack([encode_statement(C)])), key="own-key"), wait=True)
     assert credited(sponsor, A, B, C)
+
+
+def test_wait_ends_if_the_sponsor_rejects_what_it_took_and_a_later_wait_logs_it_once(sponsor, folder):
+    sponsor.on_post = lambda statements: sponsor.pretend(statements, "rejected")
+    key = submit(folder, A, wait=False).submission
+    sponsor.on_post = lambda _: problem(413, "RELAY-05")
+    with Client(publisher=folder, patience=0) as client:
+        with pytest.raises(ClientError, match="PUBLISHER-06"):
+            client.follow(key)
+        sponsor.on_post = sponsor.relay
+        assert client.follow(key).state == "published"
+    assert sponsor.audit()[1] == [statement_id(A)]

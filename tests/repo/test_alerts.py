@@ -34,6 +34,18 @@ CASES: dict[str, tuple[dict[str, str], int]] = {
     ),
     "GlasslogStoreLimit": ({"glasslog_store_bytes{NODE}": "8e11x19 9e11x99"}, 20),
     "GlasslogStandstill": ({"glasslog_standstill_seconds{NODE}": "60x19 61x99"}, 20),
+    "GlasslogChangeWaiting": ({"glasslog_changes_waiting{NODE}": "0x4 1x9 0x4 1x99"}, 50),
+    "GlasslogSubmissionStuck": ({"glasslog_oldest_submission_seconds{NODE}": "1x19 1+60x99"}, 30),
+    "GlasslogSubmissionRejected": ({"glasslog_rejected_timestamp_seconds{NODE}": "-86400x19 1200x99"}, 20),
+    "GlasslogExportFrozen": ({'glasslog_export_timestamp_seconds{NODE,mirror="m"}': "0+60x19 1140x99"}, 50),
+    "GlasslogAuthorFlood": (  # at first the node only catches up
+        {
+            'glasslog_author_bytes_total{NODE,author="b"}': "0+6e7x119",
+            'glasslog_author_bytes_total{NODE,author="c"}': "0+6e6x119",
+            "glasslog_ready{NODE}": "0x19 1x99",
+        },
+        35,
+    ),
     "GlasslogStuckBehind": (
         {"glasslog_lag_heights{NODE}": "5x119", "glasslog_finalized_height{NODE}": "0+1x19 20x99"},
         40,

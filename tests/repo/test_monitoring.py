@@ -36,7 +36,7 @@ def list_shown() -> list[str]:
 def list_metrics() -> set[str]:
     """The names that a node answers with, counters and histograms as they are asked for."""
     metrics = Metrics()
-    metrics.show(lambda: replace(NODE, disk_free_bytes=1, disk_full_ms=1))
+    metrics.show(lambda: replace(NODE, disk_free_bytes=1, disk_full_ms=1, rejected_ms=1))
     kinds = re.findall(r"^# TYPE (\S+) (\S+)$", metrics.text().decode(), re.MULTILINE)
     return {f"{name}_bucket" if kind == "histogram" else name for name, kind in kinds}
 

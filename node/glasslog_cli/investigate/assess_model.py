@@ -90,6 +90,7 @@ def describe(details: AssessDetails, search: str, *, verbose: bool = False) -> l
     else:
         lines += [*summarise(assessment), *_describe_documented(assessment)]
         lines += [describe_policy_briefly(details.policy), describe_limits(assessment)]
+    lines += details.value.get("notes", ())
     lines += details.value.get("indexed", ())
     report = judgement.report
     return lines if report.next_step is None else [*lines, report.sentence, f"Next: {report.next_step}"]

@@ -27,8 +27,8 @@ class Step:
 
 
 def list_drills() -> list[Path]:
-    """Return the runbooks that the campaign runs. Tests in tests/node/operations run the one on closing."""
-    return sorted(page for page in DRILLS.glob("*.md") if page.name != "closing.md")
+    """Return the runbooks that the campaign runs. tests/node/operations and the manual's tests run the others."""
+    return sorted(page for page in DRILLS.glob("*.md") if page.name not in ("closing.md", "looping-pipeline.md"))
 
 
 def read_script(drill: Path) -> str:

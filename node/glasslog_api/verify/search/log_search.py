@@ -13,6 +13,7 @@ from glasslog.claims.index.logged_pins import LoggedPin
 from glasslog.claims.index.logged_releases import LoggedRelease, list_releases
 from glasslog.predicates.pin import Pin
 from glasslog.reconfiguration.epoch_history import epoch_at
+from glasslog.reconfiguration.former_authors import note_former_authors
 from glasslog_api.verify.rules.publishers import list_authors, list_examiners
 from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_api.verify.search.evidence import Attested, Evidence, Wanted
@@ -121,6 +122,9 @@ class LogSearch(ABC):
         caution = [head.caution] if head is not None and head.caution else []
         notes = [*self._notes, *lookup.witnessed.verdict_notes, *caution]
         notes += [f"{sentence[0].upper()}{sentence[1:]}." for sentence in lookup.omitted]
+        signed = [candidate.attestation for candidate in candidates]
+        names = [each.author if each.credit is None else each.credit.name for each in signed]
+        notes += note_former_authors(lookup.epochs, lookup.size, names)
         return Evidence(
             claims=found.claims.with_examiners(list_examiners(found.claims, demands.trust)),
             candidates=candidates,
