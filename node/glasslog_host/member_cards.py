@@ -30,8 +30,10 @@ from glasslog.crypto.identity import verify_ed25519
 from glasslog.encoding.codec import is_name
 from glasslog.errors import ProtocolError
 from glasslog.ledger.entry import Member
-from glasslog.reconfiguration.bootstrap import Card, check_card, founding_bytes, list_founders
-from glasslog_host.errors import OperatingError, refuse
+from glasslog.reconfiguration.approvals import Approval, Decision, Stopped, approval_bytes
+from glasslog.reconfiguration.bootstrap import Card, check_card, founding_bytes, founding_change, list_founders
+from glasslog.rule_versions import FIRST, Rules
+from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.files.file_io import read_small
 from glasslog_host.files.genesis_file import GENESIS_FILE_BYTES_MAX, NetworkGenesis, parse_genesis
 from glasslog_host.node_address import split_address
@@ -39,18 +41,25 @@ from glasslog_host.text_files import pasted_lines
 
 _CARD, _SIGNATURE, _GENESIS, _KEY = "glasslog-card/", "glasslog-signature/", "glasslog-genesis/", "glasslog-key/"
 _VERSION = "v1"
+_WITH_RULES = "v2"  # of a signature that names a rules version
 _ANY_FILE_BYTES_MAX = 2 * GENESIS_FILE_BYTES_MAX  # as for a change file
 _URL = re.compile(r"https?://[!\"$-~]+")  # excludes #, which starts a comment in a trust policy
 _AGAIN = "ask the sender to send the file again, as an attachment"
+OTHER_GENESIS = "create and sign a different genesis, with another network name or a new card"
 
 
 @dataclass(frozen=True, slots=True)
 class Signature:
-    """A founder's signature over a genesis hash."""
+    """A founder's signature on a genesis, for a network that begins with the rules version ``rules``.
+
+    For a later version than the first, it is the approval of the founding reconfiguration, which names the genesis
+    (Y19). There is no second signature, so nobody can remove the approval from the file and use it later.
+    """
 
     name: str
     genesis_hash: bytes
     signature: bytes
+    rules: int = FIRST.version
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,6 +130,8 @@ def check_addresses(address: str | None, public: str | None) -> None:
 def print_signature(signed: Signature) -> str:
     """Return the text of a founder's signature."""
     head = f"{_SIGNATURE}{_VERSION} {signed.name} {signed.genesis_hash.hex()}"
+    if signed.rules != FIRST.version:
+        head = f"{_SIGNATURE}{_WITH_RULES} {signed.name} {signed.genesis_hash.hex()} rules {signed.rules}"
     return f"{head}\nsignature {base64.b64encode(signed.signature).decode()}\n"
 
 
@@ -131,9 +142,9 @@ def parse_signature(text: str) -> Signature:
         OperatingError: FOUND-01.
     """
     head, line, *_ = [*text.split("\n"), ""]
-    _, name, genesis_hash, *_ = [*head.split(" "), "", ""]
+    _, name, genesis_hash, _, rules, *_ = [*head.split(" "), "", "", "", ""]
     try:
-        signed = Signature(name, bytes.fromhex(genesis_hash), _decode(line, "signature "))
+        signed = Signature(name, bytes.fromhex(genesis_hash), _decode(line, "signature "), int(rules or FIRST.version))
     except ValueError:
         signed = None
     if signed is None or not is_name(name) or print_signature(signed) != text:
@@ -141,26 +152,55 @@ def parse_signature(text: str) -> Signature:
     return signed
 
 
-def check_signatures(genesis: NetworkGenesis, signatures: Sequence[Signature]) -> None:
-    """Check that every founder has signed this genesis.
+def check_signatures(genesis: NetworkGenesis, signatures: Sequence[Signature]) -> Decision | None:
+    """Check that every founder has signed this genesis. Return their decision to begin with later rules, if any.
 
     Raises:
-        OperatingError: FOUND-06 a signature is invalid, FOUND-05 some are missing; the founders are named.
+        OperatingError: FOUND-06 a signature is invalid, FOUND-05 some are missing, FOUND-13 they name different rules
+            versions, RULES-01 an unknown one; the founders are named.
     """
-    message, missing = founding_bytes(genesis.hash), list[str]()
+    missing, chosen = list[str](), list[Signature]()
     for founder in list_founders(genesis.membership):
         own = [signed for signed in signatures if signed.name == founder.name]
         here = [signed for signed in own if signed.genesis_hash == genesis.hash]
-        if any(not _is_signed_by(founder, message, signed) for signed in here):
+        if any(not _is_signed_by(founder, genesis, signed) for signed in here):
             refuse("FOUND-06", f"the signature of {founder.name} was not made by its governance key")
         if not here:
             other = f" (it signed another genesis, {own[0].genesis_hash.hex()[:16]}…)" if own else ""
             missing.append(founder.name + other)
+        # An approval cannot be revoked, so it takes precedence over the same founder's signature for version 1.
+        chosen += {signed.rules: signed for signed in here if signed.rules != FIRST.version}.values() or here[:1]
     if missing:
         refuse("FOUND-05", f"not all founders have signed {genesis.hash.hex()[:16]}…: missing {', '.join(missing)}")
+    rules = _require_same_rules(chosen)
+    if rules == FIRST.version:
+        return None
+    approvals = tuple(Approval(signed.name, Stopped.SWITCHED_OFF, signed.signature) for signed in chosen)
+    return Decision(founding_change(genesis.membership, rules), approvals)
 
 
-def _is_signed_by(founder: Member, message: bytes, signed: Signature) -> bool:
+def _require_same_rules(signatures: Sequence[Signature]) -> int:
+    """Return the rules version that all founders chose. A stray approval could later halt the network (Y19)."""
+    names = dict[int, list[str]]()
+    for signed in signatures:
+        names.setdefault(signed.rules, []).append(signed.name)
+    if len(names) == 1:
+        return signatures[0].rules
+    choices = "; ".join(f"version {rules} by {', '.join(names[rules])}" for rules in sorted(names))
+    fact = f"the founders signed for different rules ({choices}), and an approval of later rules cannot be revoked"
+    step = f"all founders {OTHER_GENESIS}"
+    if names.keys() == {FIRST.version, max(names)}:
+        again = f"sign again with `--rules {max(names)}`"
+        step = f"if no node was set up with this genesis, have {', '.join(names[FIRST.version])} {again}; or {step}"
+    return refuse("FOUND-13", fact, step)
+
+
+def _is_signed_by(founder: Member, genesis: NetworkGenesis, signed: Signature) -> bool:
+    message = founding_bytes(genesis.hash)
+    if signed.rules != FIRST.version:
+        with as_operating():
+            change = founding_change(genesis.membership, Rules.of(signed.rules).version)
+        message = approval_bytes(change, Stopped.SWITCHED_OFF)
     return founder.governance_key is not None and verify_ed25519(founder.governance_key, message, signed.signature)
 
 
@@ -210,7 +250,7 @@ def _read(path: Path) -> Card | Signature | NetworkGenesis:
     try:
         if text.startswith(_GENESIS):
             return parse_genesis(text)
-        if text.startswith((f"{_CARD}{_VERSION} ", f"{_SIGNATURE}{_VERSION} ")):
+        if text.startswith((f"{_CARD}{_VERSION} ", f"{_SIGNATURE}{_VERSION} ", f"{_SIGNATURE}{_WITH_RULES} ")):
             return parse_card(text) if text.startswith(_CARD) else parse_signature(text)
     except (ProtocolError, OperatingError) as error:
         if text.startswith(_GENESIS):  # the file may be intact but have an invalid membership

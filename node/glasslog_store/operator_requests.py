@@ -2,11 +2,12 @@
 
     data.closing    this validator is to close its epoch; contains the closing token (Y10)
     data.change     this reconfiguration is to be applied once the node reaches its tip (Y9)
+    data.founding   the founders decided to end epoch 1 at the genesis, to begin with later rules (Y19)
     data.approved/  the reconfigurations that consensus may choose from, one file each (RC2)
     data.line       this validator's last cosignature in an epoch, for the transition proof (Y11)
 
 The files are next to the store, so they survive a crash and the store's loss. Requests from an ended epoch are deleted
-before the node sends anything in the next.
+before the node sends anything in the next. Only the founders' decision stays, so that other members can copy it.
 """
 
 from __future__ import annotations
@@ -23,9 +24,11 @@ from glasslog.consensus.messages import ApprovedChange, Cosignature
 from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.consensus.wire import decode_message, encode_message
 from glasslog.errors import ProtocolError
-from glasslog.ledger.membership import read_members
+from glasslog.ledger.membership import Membership, read_members
 from glasslog.limits import MESSAGE_BYTES_MAX
-from glasslog.reconfiguration.approvals import Decision
+from glasslog.reconfiguration.approvals import Decision, check_approvals, decode_decision
+from glasslog.reconfiguration.bootstrap import founding_change
+from glasslog.reconfiguration.validation import decide_members
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import cannot_write, make_private_folder, read_small, sync_folder, write_private
 from glasslog_host.files.reconfiguration_file import load_change, write_change
@@ -41,6 +44,7 @@ class OperatorRequests:
         self._closing = store.with_name(store.name + ".closing")
         self._change = store.with_name(store.name + ".change")
         self._approved = store.with_name(store.name + ".approved")
+        self._founding = store.with_name(store.name + ".founding")
         self._line = store.with_name(store.name + ".line")
 
     def is_closing(self, epoch: int) -> bool:
@@ -112,6 +116,34 @@ class OperatorRequests:
         decision = Decision(change.decided(), change.approvals)
         own = token if closes == change.present.epoch else None
         return ApplyChange(decision, change.following.leaves(), change.run, own)
+
+    def keep_founding(self, decision: Decision | None) -> None:
+        """Store the founders' decision for a new node, in place of any from an abandoned genesis.
+
+        Raises:
+            OperatingError: FILE-08.
+        """
+        if decision is None:
+            _delete(self._founding)
+        else:
+            write_private(self._founding, decision.encode(), replace=True)
+
+    def founding(self, present: Membership) -> ApplyChange | None:
+        """Return the consensus event that applies the founders' decision, if there is one and epoch 1 has not ended.
+
+        Raises:
+            OperatingError: FILE-01; FOUND-14, it is invalid. The node must not start then, because it would vote.
+        """
+        if present.epoch > 1 or not self._founding.exists():
+            return None
+        try:
+            stored = decode_decision(read_small(self._founding, MESSAGE_BYTES_MAX))
+            change = founding_change(present, stored.change.version)
+            check_approvals(change, stored.approvals, present)
+        except ProtocolError as error:
+            raise OperatingError("FOUND-14", f"{self._founding} is not valid for this genesis: {error.fact}") from error
+        following = decide_members(present, (), (), change.version)
+        return ApplyChange(Decision(change, stored.approvals), following.leaves(), (), None)
 
     def keep_approved(self, approved: ApprovedChange) -> None:
         """Store an approved reconfiguration until its epoch has ended.

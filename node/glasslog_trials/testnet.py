@@ -19,6 +19,7 @@ from glasslog.encoding.codec import is_name
 from glasslog.ledger.entry import Role
 from glasslog.limits import HEIGHT_BYTES_MAX, HEIGHT_ENTRIES_MAX, VALIDATORS_MIN
 from glasslog.reconfiguration.bootstrap import Card, list_founders
+from glasslog.rule_versions import FIRST
 from glasslog.scitt.receipt_keys import format_keyring
 from glasslog_api.publishers.creation import create_publisher
 from glasslog_host.errors import OperatingError
@@ -111,7 +112,7 @@ class _Plan:
     http_port: int
 
 
-def new_testnet(
+def new_testnet(  # noqa: PLR0913 - the options of a command
     folder: Path,
     *,
     validators: int,
@@ -121,12 +122,13 @@ def new_testnet(
     base_port: int | None = None,
     explorer: bool = False,
     publishers: int = 0,
+    rules: int = FIRST.version,
 ) -> Testnet:
     """Create a testnet in ``folder``, which must be empty or not exist.
 
     With ``explorer``, the nodes list each other as copies, and maintain and attest a search index. That costs time and
     adds log entries, so benchmarks leave it off. With ``publishers``, the first two validators relay, and the first is
-    their sponsor once it runs.
+    their sponsor once it runs. The network begins with the rules version ``rules``.
 
     Raises:
         OperatingError: TESTNET-01 if a count is out of range; TESTNET-02 if the folder is not empty; TESTNET-03 if
@@ -151,7 +153,7 @@ def new_testnet(
     cards = {plan.name: _create_member(folder, plan, labs, time_ms) for plan in plans}
     genesis = make_genesis(network, [*cards.values()])
     signatures = [
-        sign_genesis(genesis, cards, _governance_folder(folder, founder.name))
+        sign_genesis(genesis, cards, _governance_folder(folder, founder.name), rules)
         for founder in list_founders(genesis.membership)
     ]
     for plan in plans:

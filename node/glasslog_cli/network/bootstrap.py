@@ -13,6 +13,7 @@ import typer
 from glasslog.ledger.entry import Role
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX
 from glasslog.reconfiguration.bootstrap import list_founders
+from glasslog.rule_versions import FIRST, NEWEST
 from glasslog.text.plurals import count_of
 from glasslog_cli.network.review_change import WaiverFlag, count_validators
 from glasslog_cli.options import ConfigOption, JsonFlag
@@ -56,6 +57,10 @@ _FILES = (
 _LOG = "To join a running network: the URL of one of its nodes or mirrors, a mirror's folder, or a backup."
 _POLICY = "With --log: the network's trust policy."
 _PEER = "With --log: the address of a member's node. Repeatable."
+_RULES = (
+    "The rules version with which the network begins. Under version 3, members change without halting the log. All "
+    "founders must give the same, before any node is set up, and cannot revoke it."
+)
 _RESTORED = "The keys come from a backup and were used before. The node then consults its peers before it votes."
 
 
@@ -139,6 +144,7 @@ def sign_as_founder(
     output: Annotated[
         Path | None, typer.Option("--output", "-o", help="The signature file to write. Default: NAME.signature.")
     ] = None,
+    rules: Annotated[int, typer.Option(min=FIRST.version, max=NEWEST.version, help=_RULES)] = FIRST.version,
     json: JsonFlag = False,
 ) -> None:
     """Sign a genesis as a founder, on the machine with your governance key.
@@ -146,14 +152,16 @@ def sign_as_founder(
     The genesis must contain your own card unchanged.
     """
     given, genesis = _read_genesis(files)
-    with open_governance(governance) as place:
-        signed = sign_genesis(genesis, given.cards, place)
+    with as_operating(), open_governance(governance) as place:
+        signed = sign_genesis(genesis, given.cards, place, rules)
     target = output or Path(f"{signed.name}.signature")
     write_output(target, print_signature(signed).encode("ascii"))
     if json:
-        print_json({"name": signed.name, "genesis": genesis.hash.hex(), "signature": str(target)})
+        print_json({"name": signed.name, "genesis": genesis.hash.hex(), "signature": str(target), "rules": rules})
         return
     print_lines(describe_network(genesis))
+    if rules != FIRST.version:
+        print_line(f"The network begins with rules version {rules}, so every founder must sign with --rules {rules}")
     print_line(f"{target}: the signature of {signed.name} on the genesis {genesis.hash.hex()}")
     print_line("Next: send the signature to the other members, and get theirs")
 

@@ -17,6 +17,7 @@ from rich.console import Console
 from rich.live import Live
 from rich.table import Table
 
+from glasslog.rule_versions import FIRST, NEWEST
 from glasslog_cli.node.publishers import admit_request
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_json, print_line
@@ -31,6 +32,7 @@ from glasslog_trials.testnet_runner import LOG_FILE, RELAY, Fleet, open_fleet
 REFRESH_SECONDS = 0.5
 WIDE_COLUMNS = 104
 _LEFT_OUT = {"role", "view"}  # columns dropped on a narrower terminal
+_RULES = "The rules version with which the network begins. Under version 3, members change without halting the log."
 _COLUMNS = ("node", "role", "in", "state", "height", "leaves", "published", "view", "peers", "waiting")
 
 
@@ -46,6 +48,7 @@ def new(
     base_port: Annotated[
         int | None, typer.Option(help="The first port; each node uses two. Default: any free ports.")
     ] = None,
+    rules: Annotated[int, typer.Option(min=FIRST.version, max=NEWEST.version, help=_RULES)] = FIRST.version,
     json: JsonFlag = False,
 ) -> None:
     """Create a testnet's keys, genesis, trust policy and configurations. For trials only: you hold every key.
@@ -55,7 +58,7 @@ def new(
     now = time.time_ns() // 1_000_000
     testnet = new_testnet(
         folder, validators=validators, labs=labs, time_ms=now, network=network, base_port=base_port, explorer=True,
-        publishers=publishers,
+        publishers=publishers, rules=rules,
     )  # fmt: skip
     made = testnet.list_publishers()
     if json:

@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING
 
 from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.reconfiguration.approvals import Approval, ChangeTerms, Stopped, approval_bytes
+from glasslog.reconfiguration.messages import Change
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import HAS_MODES, cannot_write, hold_lock, write_private
 from glasslog_host.keys.governance_key import Governance
@@ -71,13 +72,31 @@ def approve_change(file: ChangeFile, place: Governance, stopped: Stopped) -> Cha
             the record; or as ``find_governance_key``.
     """
     change, key = file.decided(), find_governance_key(file, place)
-    record, digest = f"approved-{change.genesis_hash.hex()[:8]}-epoch-{change.ends}", change.digest.hex()
+    return replace(file, approvals=(sign_approval(change, key, place, stopped),))
+
+
+def sign_approval(change: Change, key: SecretKey | TokenKey, place: Governance, stopped: Stopped) -> Approval:
+    """Record and sign this key's only approval of an epoch's end. Raises as ``approve_change``."""
+    record, digest = _name_record(change, key, place), change.digest.hex()
     if isinstance(place, Path):
         _record_approval(_find_home(place) / record, digest)
     else:
-        _record_in_token(place, f"{record}-{signing_key(key).public.hex()[:8]}", digest)
-    signature = signing_key(key).sign(approval_bytes(change, stopped))
-    return replace(file, approvals=(Approval(key.owner, stopped, signature),))
+        _record_in_token(place, record, digest)
+    return Approval(key.owner, stopped, signing_key(key).sign(approval_bytes(change, stopped)))
+
+
+def has_approved(change: Change, key: SecretKey | TokenKey, place: Governance) -> bool:
+    """Return whether the key's records show that it has approved this reconfiguration."""
+    record, digest = _name_record(change, key, place), change.digest.hex()
+    if not isinstance(place, Path) and digest.encode("ascii") in place.read_records(record):
+        return True
+    folder = _find_home(place) if isinstance(place, Path) else place.approvals
+    return folder is not None and (folder / record).exists() and read_private_file(folder / record).strip() == digest
+
+
+def _name_record(change: Change, key: SecretKey | TokenKey, place: Governance) -> str:
+    record = f"approved-{change.genesis_hash.hex()[:8]}-epoch-{change.ends}"
+    return record if isinstance(place, Path) else f"{record}-{signing_key(key).public.hex()[:8]}"
 
 
 def _find_home(folder: Path) -> Path:

@@ -17,13 +17,16 @@ from typing import TYPE_CHECKING
 from glasslog.encoding.codec import is_name
 from glasslog.ledger.entry import Member, MembershipLeaf, Role, decode_leaf, encode_leaf
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, CLOCK_SKEW_MS_MAX
-from glasslog.reconfiguration.bootstrap import NO_EPOCH, Card, founding_bytes
+from glasslog.reconfiguration.approvals import Stopped
+from glasslog.reconfiguration.bootstrap import NO_EPOCH, Card, founding_bytes, founding_change
 from glasslog.reconfiguration.messages import NO_NETWORK, Candidate, candidate_bytes
 from glasslog.reconfiguration.validation import check_governed, list_new_keys
+from glasslog.rule_versions import FIRST, KNOWN
 from glasslog.trust.policy import make_policy, write_addresses
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import destroy, make_private_folder, write_atomically, write_private
 from glasslog_host.files.genesis_file import NetworkGenesis, found_network, print_genesis
+from glasslog_host.keys.governance_approval import has_approved, sign_approval
 from glasslog_host.keys.governance_key import Governance
 from glasslog_host.keys.key_files import (
     Purpose,
@@ -35,9 +38,10 @@ from glasslog_host.keys.key_files import (
     read_private_file,
 )
 from glasslog_host.keys.membership_requests import KEYS_OF_ROLE, MEMBER_KEYS, read_owner, signing_key
-from glasslog_host.member_cards import Signature, check_addresses, check_signatures
+from glasslog_host.member_cards import OTHER_GENESIS, Signature, check_addresses, check_signatures
 from glasslog_host.node_address import split_address
 from glasslog_node.config import InvalidConfigError, NodeConfig, parse_config
+from glasslog_store.operator_requests import OperatorRequests
 from glasslog_store.rollback_guard import NEW_KEYS, adopt_guard, create_guard, default_guard_path, read_guard
 
 if TYPE_CHECKING:
@@ -200,12 +204,16 @@ def _describe_difference(card: Member, found: Member) -> str:
     return next((fact for differs, fact in facts if differs), "different keys")
 
 
-def sign_genesis(genesis: NetworkGenesis, cards: Mapping[str, Card], governance: Governance) -> Signature:
+def sign_genesis(
+    genesis: NetworkGenesis, cards: Mapping[str, Card], governance: Governance, rules: int = FIRST.version
+) -> Signature:
     """Sign the genesis as a founder, after checking it against the founder's own card and any others given.
+
+    With later ``rules`` than the first, this approves the founding reconfiguration (Y19).
 
     Raises:
         OperatingError: FOUND-04 a card does not match, FOUND-07 the founder's card is missing, FOUND-10 the wrong key;
-            KEY-nn, FILE-01 or PKCS11-nn, the key cannot be read.
+            KEY-nn, FILE-01 or PKCS11-nn, the key cannot be read; FOUND-13 or CHANGE-09, it has approved something else.
     """
     found = _find_founder_key(genesis, cards, governance)
     name, key = found.owner, signing_key(found)
@@ -214,7 +222,14 @@ def sign_genesis(genesis: NetworkGenesis, cards: Mapping[str, Card], governance:
     check_cards(genesis, cards)
     if key.public != cards[name].member.governance_key:
         refuse("FOUND-10", f"the key in {governance} is not the one on the card of {name}")
-    return Signature(name, genesis.hash, key.sign(founding_bytes(genesis.hash)))
+    for other in {known.version for known in KNOWN} - {FIRST.version, rules}:
+        if has_approved(founding_change(genesis.membership, other), found, governance):
+            fact = f"{name} has already signed this genesis for rules version {other}, which cannot be revoked"
+            refuse("FOUND-13", fact, f"sign with `--rules {other}`; or all founders {OTHER_GENESIS}")
+    if rules == FIRST.version:
+        return Signature(name, genesis.hash, key.sign(founding_bytes(genesis.hash)))
+    approval = sign_approval(founding_change(genesis.membership, rules), found, governance, Stopped.SWITCHED_OFF)
+    return Signature(name, genesis.hash, approval.signature, rules)
 
 
 def _find_founder_key(genesis: NetworkGenesis, cards: Mapping[str, Card], place: Governance) -> SecretKey | TokenKey:
@@ -271,11 +286,12 @@ def create_node(
 
     Raises:
         OperatingError: FOUND-05 or -06 a founder has not signed, FOUND-04 or -07 the cards do not match the genesis,
-            FOUND-11 the rollback guard is missing, FILE-10 a configuration exists, KEY-nn the keys are wrong.
+            FOUND-11 the rollback guard is missing, FILE-10 a configuration exists, KEY-nn the keys are wrong,
+            FOUND-13 the founders chose different rules.
     """
     from glasslog_node.startup import check_keys  # slow to import: it loads the node's runtime
 
-    check_signatures(genesis, signatures)
+    founding = check_signatures(genesis, signatures)
     check_cards(genesis, cards)
     missing = [member.name for member in genesis.membership.members if member.name not in cards]
     if missing:
@@ -299,6 +315,9 @@ def create_node(
         refuse(
             "FOUND-11", f"the rollback guard {mark} is missing; `glasslog network member new` creates it with the keys"
         )
+    guard = read_guard(mark, genesis.hash)
+    if guard is not None and not guard.generation:  # a node that has run before learns any decision from its peers
+        OperatorRequests(config.data).keep_founding(founding)
     _write_shared(folder / settings.shared, genesis, cards)
     _write_own(folder, text, cards, settings)
 

@@ -403,6 +403,9 @@ class HealthMonitor:
         """Report a missing quorum, naming the validators that are unreachable, recovering or halted."""
         replica = self._replica
         missing, lost, halted = self._validators_with(None), self._lost(), self._validators_with(Participation.CLOSED)
+        if self._is_founding():
+            yield from self._founders(missing)
+            return
         if not replica.transition.appends and replica.halted is None:
             yield self._ending(len(halted) + (replica.transition.closing is not None))
             return
@@ -428,6 +431,26 @@ class HealthMonitor:
         elif trio.current_time() - self._began_at < _STARTING_SECONDS:
             step = "wait, this node has just started"
         yield Cause("QUORUM-01", "; ".join(facts + incompatible), step, state)
+
+    def _is_founding(self) -> bool:
+        """Return whether the founders ended epoch 1 at the genesis, and no quorum has begun epoch 2 yet (Y19)."""
+        replica = self._replica
+        if replica.halted is not None or replica.recovery is not None or replica.publication.published_size:
+            return False
+        if replica.transition.closing is not None or replica.transition.is_draining:
+            return False
+        place = replica.membership.epoch, replica.branches.state.height
+        return place == (2, 1) or (place == (1, 0) and not replica.transition.is_open)
+
+    def _founders(self, missing: Sequence[Member]) -> Iterator[Cause]:
+        live, need = len(self._validators) - len(missing), self._replica.membership.quorum
+        if live >= need:
+            fact = "the validators have not signed the log's first checkpoint yet"
+            step = "wait; if this lasts, ask every founder to run `glasslog node status`"
+        else:
+            facts = [f"{live} of {need} validators needed are reachable", f"missing: {_names(missing)}"]
+            fact, step = "; ".join(facts + self._list_incompatibilities(missing)), self._suggest_for_missing(missing)
+        yield Cause("QUORUM-01", fact, step, State.FOUNDING)
 
     def _suggest_for_missing(self, missing: Sequence[Member]) -> str:
         """Return the next step for absent validators. A timeout does not show which side is at fault."""

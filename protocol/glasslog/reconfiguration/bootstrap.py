@@ -13,8 +13,8 @@ from glasslog.encoding.codec import ArrayReader
 from glasslog.errors import AdmissionError, DecodeError
 from glasslog.ledger.entry import Member
 from glasslog.ledger.membership import Membership
-from glasslog.reconfiguration.messages import NO_NETWORK, TIME_MAX, Candidate, read_candidate
-from glasslog.reconfiguration.validation import check_candidate
+from glasslog.reconfiguration.messages import NO_NETWORK, TIME_MAX, Candidate, Change, read_candidate
+from glasslog.reconfiguration.validation import check_candidate, decide_members
 
 CARD_DOMAIN = "glasslog/card/v1"
 FOUNDING_DOMAIN = "glasslog/founding/v1"
@@ -82,3 +82,9 @@ def list_founders(members: Membership) -> tuple[Member, ...]:
 def founding_bytes(genesis_hash: bytes) -> bytes:
     """Return the message that a founder's governance key signs to approve the genesis."""
     return codec.encode([FOUNDING_DOMAIN, genesis_hash])
+
+
+def founding_change(founders: Membership, version: int) -> Change:
+    """Return the reconfiguration that ends epoch 1 at the genesis, and changes only the rules version (Y19)."""
+    hashes = founders.membership_hash, decide_members(founders, (), (), version).membership_hash
+    return Change(founders.genesis_hash, founders.epoch, *hashes, version, tip=founders.genesis_hash)
