@@ -1,7 +1,7 @@
 """Track the files that jobs write into a spool, so that each line is queued once, even if a file grows.
 
 A job keeps writing to its open file after that file has moved to ``done``. So a record says how much of the file was
-queued. The record is missing after a crash, and in spools of releases up to 0.6.0. The queued part is then recognised
+queued. The record can lag after a crash, and releases up to 0.6.0 wrote none. The queued part is then recognised
 by the digests of its batches, which name the spool's files.
 """
 
@@ -46,8 +46,11 @@ class Imports:
     def _may_have_grown(self, path: Path) -> bool:
         if path.name.startswith(".") or path.suffix.lower() not in SUFFIXES:
             return False
+        record = read_record(self._records / path.name)
+        if not record and path.suffix.lower() == ".json":
+            return False  # an earlier release imported only a complete value from such a file
         try:
-            return path.stat().st_size != read_record(self._records / path.name).get("bytes")
+            return path.stat().st_size != record.get("bytes")
         except FileNotFoundError:
             return False
 
@@ -88,14 +91,14 @@ class Imports:
 
     def finish(self, path: Path, content: Content) -> None:
         """Record that a file's content is queued, and keep the file in ``done``."""
-        name = path.name
-        if path.parent != self._done:
-            if (self._done / name).exists():  # an earlier job may still write to that file
-                name = f"{time.time_ns()}-{name[-_NAME_KEPT:]}"
-            move(path, self._done, name)
+        name, is_new = path.name, path.parent != self._done
+        if is_new and (self._done / name).exists():  # an earlier job may still write to that file
+            name = f"{time.time_ns()}-{name[-_NAME_KEPT:]}"
         record = {"bytes": content.size, "count": len(content.items), "sha256": _digest(content.items)}
         with writing(self._records):
             write_durably(self._records / name, encode_record(record))
+        if is_new:
+            move(path, self._done, name)
 
 
 def _digest(items: Sequence[bytes]) -> str:

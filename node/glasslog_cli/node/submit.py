@@ -203,6 +203,7 @@ def _preview(file: str, node: Path | str | None, waivers: frozenset[str], *, as_
 
 def _read_all(file: str, rules: Rules, waivers: frozenset[str]) -> list[tuple[Path, list[bytes]]]:
     """Return the items of a file, or those that each file of a spool has yet to send."""
+    from glasslog_lab._spool_files import read_content
     from glasslog_lab._spool_imports import Imports
     from glasslog_lab._spool_refusals import list_refusals
     from glasslog_lab.spool import Spool, is_ours
@@ -215,9 +216,9 @@ def _read_all(file: str, rules: Rules, waivers: frozenset[str]) -> list[tuple[Pa
     names, imports = Spool(folder).names(), Imports(folder)
     queued = [refusal.path for refusal in list_refusals(folder) if refusal.is_mistaken or refusal.is_waived(waivers)]
     queued += filter(is_ours, (folder / name for name in names))
-    files = [(path, list_items(*_read(str(path)), rules)) for path in queued]
+    files = [(path, read_content(path, rules).items) for path in queued if Spool(path.parent).read(path.name)]
     for path in imports.list_pending(names):
-        groups = imports.split_pending(path, list_items(*_read(str(path)), rules))
+        groups = imports.split_pending(path, read_content(path, rules).items)
         files.append((path, [item for group in groups for item in group]))
     return files
 

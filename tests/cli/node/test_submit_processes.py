@@ -201,3 +201,25 @@ def test_a_spool_of_0_6_0_continues_with_nothing_lost_or_doubled(node, tmp_path,
         node.send(spool, "--wait")
     assert list((spool / "refused").iterdir()) == []
     node.assert_logged_once(lines)
+
+
+@pytest.mark.extended
+def test_the_preview_follows_the_rules_of_the_named_node(node, tmp_path):
+    log = init_log(tmp_path)
+    later = ["--node", log.config]
+
+    def run(*words):
+        outcome = run_cli(*words, cwd=tmp_path, env=log.variables)
+        assert outcome.returncode == 0, outcome
+        return outcome.stdout
+
+    proposed = run("network", "change", "propose", "--rules", 3, "--close", "-o", "change", *later)
+    approval = ["--fingerprint", re.findall("Fingerprint: (.*)", proposed)[0], "--governance", log.governance]
+    run("network", "change", "approve", "change", *approval, "--validator", "closed", "--nothing-above", "-o", "yes")
+    run("network", "change", "apply", "change", "yes", *later)
+    (spool := tmp_path / "spool").mkdir()
+    (spool / "unnamed.json").write_text(make_lines("urn:model", 1, "uri")[0])
+    for source in (spool / "unnamed.json", spool):
+        assert "STMT-10" in node.send(source, "--dry-run", status=2).stderr
+        run("log", "submit", source, "--dry-run", *later)
+    run("log", "submit", spool, *later)

@@ -8,8 +8,10 @@ from random import Random
 import pytest
 import trio
 
+from cli.test_cli import Shell
 from glasslog.sealing.commitments import encode_item
 from glasslog_host.errors import RequestError
+from glasslog_lab.spool import Spool, pack
 from glasslog_node.submission.queue_review import review_queue
 from glasslog_node.submission.request_body_parser import CBOR, batch_of
 from glasslog_node.submission.service import AuthorLimits, NonAuthor
@@ -198,3 +200,41 @@ def test_envelopes_after_a_rejected_one_are_rejected_too_and_can_be_relayed_agai
     lab.reconfigure(LIMITS)
     assert with_desk(lab.office, send_again) == ([200] * 3, 3)
     assert len(lab.office.statements()) == logged + 2
+
+
+def send_spool(lab, spool, *options):
+    """Run `log submit` on a spool, and return its exit status and the codes of its problems."""
+    outcomes = []
+
+    async def work(api):
+        outcomes.append(await Shell(api, spool.parent)("log", "submit", spool, "--as-is", "--json", *options))
+
+    with_api(lab.office, work)
+    return outcomes[0].returncode, [problem["code"] for problem in outcomes[0].json["problems"]]
+
+
+@pytest.mark.parametrize("options", [(), ("--wait",)])
+def test_the_sender_of_a_spool_is_told_of_a_rejection_until_it_is_logged(lab, tmp_path, options):
+    spool, (batch,) = Spool(tmp_path / "spool"), pack([statement(0), statement(1, LARGE)])
+    spool.put(batch)
+    assert send_spool(lab, spool.folder) == (0, [])
+    lab.reconfigure(CUT)
+    lab.settle()
+    for _ in range(2):
+        assert send_spool(lab, spool.folder, *options) == (1, ["SUBMIT-12"])
+    lab.reconfigure(LIMITS)
+    spool.refused_path(batch).rename(spool.folder / f"{batch.key}.cbor")
+    assert send_spool(lab, spool.folder) == (0, [])
+    lab.settle()
+    assert (send_spool(lab, spool.folder, *options), len(lab.office.statements())) == ((0, []), 2)
+
+
+def test_a_spool_keeps_what_exceeds_the_daily_limit_and_sends_the_rest(lab, tmp_path, monkeypatch):
+    monkeypatch.setattr("glasslog_cli.publish.destination._SPOOL_PATIENCE_SECONDS", 0)  # midnight may be near
+    spool, (large,), (small,) = Spool(tmp_path / "spool"), pack([statement(0, LARGE)]), pack([statement(1)])
+    spool.put(large)
+    spool.put(small)
+    lab.reconfigure(replace(LIMITS, bytes_per_day=LARGE // 2))
+    assert (send_spool(lab, spool.folder), spool.names()) == ((1, ["SUBMIT-13"]), [f"{large.key}.cbor"])
+    lab.reconfigure(LIMITS)
+    assert (send_spool(lab, spool.folder), spool.names()) == ((0, []), [])
