@@ -47,9 +47,9 @@ class Journal:
         self.violations.append(f"{promise.name} at {self._step}: {fact}")
         self.note(f"VIOLATION of '{promise}': {fact}")
 
-    def wait(self, condition: Callable[[], object]) -> bool:
+    def wait(self, condition: Callable[[], object], extra_seconds: float = 0) -> bool:
         """Return whether the condition became true in time."""
-        deadline = time.monotonic() + self.patience
+        deadline = time.monotonic() + self.patience + extra_seconds
         while not condition():
             if time.monotonic() > deadline:
                 return False

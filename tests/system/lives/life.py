@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import re
 import traceback
-from contextlib import ExitStack, chdir
+from contextlib import ExitStack, chdir, redirect_stdout
+from io import StringIO
 from pathlib import Path
 from random import Random
 
@@ -21,6 +22,7 @@ from system.lives.senders import Batch, Pipeline, Senders
 
 RELEASE = "model@1"
 AS_LAB = "--node", f"{LAB}/config.toml", "--policy", "policy"
+CLOSING_EVERY = 5  # these seeds adopt rules version 3 as an older network does
 READING_SHARE = 0.4  # so that a reader often misses several epochs
 _SIZE_AND_ROOT = re.compile(rb"\n\d+\n[A-Za-z0-9+/]{43}=\n")
 
@@ -30,7 +32,7 @@ def run_life(folder: Path, seed: int, changes: int, patience: float = PATIENCE) 
     journal = Journal(folder / "transcript.txt", patience)
     try:
         with ExitStack() as stack:
-            network = _found(stack, journal, folder / "net", by_closing=True)
+            network = _found(stack, journal, folder / "net", by_closing=seed % CLOSING_EVERY == 0)
             _live(stack, journal, network, seed, changes)
     except Exception as error:  # noqa: BLE001 - it belongs in the report, with the earlier violations
         journal.note(traceback.format_exc())
@@ -46,7 +48,8 @@ def _found(stack: ExitStack, journal: Journal, folder: Path, *, by_closing: bool
         network.start(name)
     if by_closing:
         network.wait_for_epoch(1)
-        network.change_by_closing("1.change", "--rules", "3")
+        with redirect_stdout(StringIO()):
+            network.change_by_closing("1.change", "--rules", "3")
     return network
 
 

@@ -23,6 +23,7 @@ from system.lives.senders import Pipeline, Senders
 
 SMALL_QUOTA, LARGE_QUOTA = "2,4096", "1000,1048576"
 WORDS_ABOVE_SMALL_QUOTA = 600
+CLOCK_WAIT_SECONDS = 60  # for each missed epoch, if a returning validator knows none of its peers' keys
 
 
 class Operators:
@@ -153,7 +154,7 @@ class Operators:
 
     # --- observations -----------------------------------------------------------------------------
 
-    def await_ready(self, *names: str, size: int = 0) -> None:
+    def await_ready(self, *names: str, size: int = 0, extra_seconds: float = 0) -> None:
         for name in names:
 
             def is_ready(name: str = name) -> bool:
@@ -161,7 +162,8 @@ class Operators:
                 is_current = status.get("epoch") == self.epoch and status["published"] >= size
                 return is_current and status["ready"] and status["voting"] is not False
 
-            assert self.journal.wait(is_ready), f"{name} is not ready in epoch {self.epoch}: {self._explain(name)}"
+            is_in_time = self.journal.wait(is_ready, extra_seconds)
+            assert is_in_time, f"{name} is not ready in epoch {self.epoch}: {self._explain(name)}"
 
     def await_proofs(self, name: str) -> list[bytes]:
         """Return a node's transition proofs, once it serves all of them."""
@@ -252,12 +254,15 @@ class Operators:
 
     def _rejoin(self, name: str, epoch: int) -> None:
         """Start a node whose store is in this epoch. It gets the change files only where the runbook asks for them."""
+        extra_seconds = 0
         if all(self._keys_since[peer] > epoch for peer in self.online_validators):
             self.journal.figures["returns with change files"] += 1
             for missed in range(epoch, self.epoch):
                 self._change(name, "apply", *self._change_files[missed])
+            if is_validator(name):
+                extra_seconds = CLOCK_WAIT_SECONDS * (self.epoch - epoch)
         self.network.start(name)
-        self.await_ready(name)
+        self.await_ready(name, extra_seconds=extra_seconds)
 
     def _rescue(self, name: str, error: AssertionError) -> None:
         """Report a node that cannot return, and restore it from another, so that the life can find more."""
