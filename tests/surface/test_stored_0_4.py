@@ -32,6 +32,7 @@ from surface.outputs_0_4 import (
 from surface.stored import SINCE_0_4, unpack_single_operator
 
 AUDIT = split_lines(VERDICTS)[0]
+AUDIT_WITH_FIRST_POLICY = "audit --log mirror --policy first.policy"
 
 
 @pytest.fixture(scope="module", params=SINCE_0_4)
@@ -52,6 +53,9 @@ def verdicts(release: str) -> dict[str, Any]:
 @pytest.mark.parametrize("command", split_lines(VERDICTS))
 def test_verdict_is_the_released_one(folder: Path, verdicts: dict[str, Any], command: str) -> None:
     released, today = verdicts[command], describe_verdict(folder, command)
+    if command == AUDIT_WITH_FIRST_POLICY:  # it now follows the transition, and gives the current policy's verdict
+        policy = {path: value for path, value in released.items() if path.startswith("trust_policy")}
+        released = verdicts[AUDIT] | policy
     assert {path: today.get(path, "absent") for path in released} == released
 
 

@@ -187,7 +187,8 @@ class TrustedLog:
         listed = self.epochs[0].policy.earlier if self.epochs else ()
         for place, earlier in enumerate(listed):
             if earlier.number > ended and earlier.members == validators.members:  # known to be retired
-                policy = replace(self.epochs[0].policy, earlier=listed[place:])
+                before = [each for each in given.policy.earlier if each.final_size < earlier.final_size]
+                policy = replace(self.epochs[0].policy, earlier=(*before, *listed[place:]))
                 epochs = (replace(self.epochs[0], policy=policy), *self.epochs[1:])
                 return replace(self, epochs=epochs).with_witnesses(self.witnesses)
         is_genesis = bool(given.membership_hash)  # which says nothing about witnesses
