@@ -15,9 +15,10 @@ from glasslog.ledger.entry import Genesis
 from glasslog.predicates.base import Subject
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, list_signing
 from glasslog.trust.policy import Policy, make_policy, select_validators
-from glasslog_explorer.page import Copy, find_network, make_page
+from glasslog_explorer.page import make_page
 from glasslog_explorer.search_index import IndexState, attest_index
 from glasslog_host.errors import refuse
+from glasslog_host.files.page_settings import Copy, find_network
 
 PAGE = "index.html"
 POLICY = "policy"

@@ -16,7 +16,7 @@ from playwright.sync_api import Browser
 
 from explorer.browser import Host, Reader, host, launch, read
 from explorer.sites import host_mirror, lengthen, list_places, tell, write_site
-from glasslog_explorer.page import Copy
+from glasslog_host.files.page_settings import Copy
 
 
 class View(NamedTuple):

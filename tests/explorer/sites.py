@@ -9,8 +9,9 @@ from pathlib import Path
 from explorer.browser import Host, host
 from explorer.mirrors import write_mirror
 from glasslog_explorer.mirror_site_builder import choose_epoch, make_site_files
-from glasslog_explorer.page import Copy, make_page
+from glasslog_explorer.page import make_page
 from glasslog_explorer.search_index import IndexState, attest_index, update_index
+from glasslog_host.files.page_settings import Copy
 from glasslog_reader._mirror.verified_copy import VerifiedCopy
 from glasslog_reader._sources.static_tiles import TilesFolder
 from support.audit_ledger import OTHER_LAB, World

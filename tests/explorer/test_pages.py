@@ -15,7 +15,7 @@ from explorer.sites import DATASET, MODEL, list_places, tell, write_site
 from glasslog.encoding.statement import STATEMENT_TYPE, Statement
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import TENSORS, Organisation
-from glasslog_explorer.page import Copy
+from glasslog_host.files.page_settings import Copy
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Step, Story, root, withdrawal_of
 from support.web_server import Reply, serve

@@ -14,8 +14,9 @@ import pytest
 from explorer.attested_log import COPIES, LISTED, list_files, make_indexed_world, state
 from explorer.mirrors import write_mirror
 from glasslog.trust.policy import write_addresses
-from glasslog_explorer.page import find_network, make_page
+from glasslog_explorer.page import make_page
 from glasslog_explorer.search_index import IndexState
+from glasslog_host.files.page_settings import find_network
 from glasslog_host.files.static_log_files import LogFolder
 from glasslog_reader._mirror.explorer_site import SiteOptions
 from glasslog_reader._mirror.sync import sync_mirror

@@ -20,8 +20,8 @@ from glasslog.ledger.entry import StatementEntry, decode_leaf
 from glasslog.ledger.membership import read_genesis
 from glasslog.search_index.attested_index_lists import IndexHead, read_attested_tail
 from glasslog_explorer.mirror_site_builder import attest_site
-from glasslog_explorer.page import find_network
 from glasslog_explorer.search_index import IndexState, check_index
+from glasslog_host.files.page_settings import find_network
 from glasslog_node.api.app import public_app
 from glasslog_node.config import NodeConfig, parse_config
 from glasslog_node.operations.explorer_site import ExplorerIndexUpdater, IndexIntervals, Site, open_site, site_routes

@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 
 from glasslog.ledger.entry import Role
-from glasslog_explorer.page import BUILT, Copy, Network, find_network, make_page, parse_copies, read_copies
+from glasslog_explorer.page import BUILT, make_page, parse_copies, read_copies
 from glasslog_host.errors import OperatingError
+from glasslog_host.files.page_settings import Copy, Network, find_network
 from glasslog_node.operations.bootstrap import MemberDetails, _list_copies, create_member
 
 GENESIS = bytes(range(32))

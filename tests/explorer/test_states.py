@@ -15,7 +15,7 @@ from playwright.sync_api import Browser, expect
 from explorer.browser import Host, Reader, host, read
 from explorer.sites import MODEL, list_places, tell, write_page, write_site
 from glasslog.crypto.checkpoint import Checkpoint
-from glasslog_explorer.page import Copy
+from glasslog_host.files.page_settings import Copy
 from support.audit_ledger import LAB, World, flip
 from support.claims_ledger import Story
 from support.light_logs import another_network

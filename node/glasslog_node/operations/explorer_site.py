@@ -28,10 +28,11 @@ from glasslog.reconfiguration.epoch_history import EpochMembership
 from glasslog.search_index.attested_index_lists import TailRoot
 from glasslog.search_index.shards import SMALL, Range
 from glasslog_explorer.mirror_site_builder import PAGE, POLICY, SiteFiles, attest_site, choose_epoch, make_site_files
-from glasslog_explorer.page import COPIES_MAX, Copy, normalize_address, read_copies
+from glasslog_explorer.page import read_copies
 from glasslog_explorer.search_index import IndexState, classify_index_path
 from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.files.file_io import cannot_read, describe_os_error
+from glasslog_host.files.page_settings import COPIES_MAX, Copy, normalize_address
 from glasslog_node.api.public_routes import CHANGING, IMMUTABLE, OCTETS, compress, file_response, prefers_gzip
 from glasslog_node.config import NodeConfig
 from glasslog_node.submission.request_body_parser import batch_of

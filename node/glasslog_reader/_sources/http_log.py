@@ -12,6 +12,7 @@ from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX
 from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError
+from glasslog_host.files.page_settings import PAGE_BYTES_MAX, find_network
 from glasslog_host.http.http_client import ConnectionPool
 from glasslog_host.http.http_messages import Condense, HttpResponse, NoResponseError, blame_proxy
 from glasslog_host.http.http_prefetch import CONNECTIONS_MAX, File, Prefetcher
@@ -154,8 +155,6 @@ class LogAddress(TlogSource):
     @cached_property
     def _other_copies(self) -> list[str]:
         """The addresses in the trust policy and in this copy's explorer. They are only named, and never contacted."""
-        from glasslog_explorer.page import PAGE_BYTES_MAX, find_network
-
         known = [] if self._policy is None else [url for _, url in self._policy.logs if url]
         with suppress(NoResponseError):
             page = self._pool.ask(_EXPLORER, size_max=PAGE_BYTES_MAX, headers=_HEADERS, ends=self._ends)

@@ -5,7 +5,8 @@ from dataclasses import replace
 import pytest
 
 from glasslog.trust.policy import write_addresses
-from glasslog_explorer.page import Copy, make_page
+from glasslog_explorer.page import make_page
+from glasslog_host.files.page_settings import Copy
 from support.audit_ledger import LAB, World
 from support.command_line import run_cli
 from support.released_log import ReleasedLog, verify

@@ -4,7 +4,8 @@ The code of mirrors uses the explorer only through these names.
 """
 
 from glasslog_explorer.mirror_site_builder import PAGE, POLICY
-from glasslog_explorer.page import Copy, read_copies
+from glasslog_explorer.page import read_copies
+from glasslog_host.files.page_settings import Copy
 from glasslog_reader._mirror.explorer_site.check import CheckedSite, check_site
 from glasslog_reader._mirror.explorer_site.update import Site, SiteOptions, choose_copies, update_site
 

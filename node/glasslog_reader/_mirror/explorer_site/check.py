@@ -29,9 +29,10 @@ from glasslog_explorer.mirror_site_builder import (
     format_page_policy,
     read_page_policy,
 )
-from glasslog_explorer.page import PAGE_BYTES_MAX, Copy, Network, find_network, identify_release
+from glasslog_explorer.page import identify_release
 from glasslog_explorer.search_index import IndexCheck, Progress, check_index
 from glasslog_host.errors import refuse
+from glasslog_host.files.page_settings import PAGE_BYTES_MAX, Copy, Network, find_network
 from glasslog_host.text_files import plain_lines
 from glasslog_reader._checkpoint_files import read_checkpoint
 from glasslog_reader._log_view import LogView

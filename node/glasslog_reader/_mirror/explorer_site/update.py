@@ -17,9 +17,9 @@ from glasslog_explorer.mirror_site_builder import (
     make_site_files,
     read_page_policy,
 )
-from glasslog_explorer.page import PAGE_BYTES_MAX, Copy, find_network
 from glasslog_explorer.search_index import Progress, update_index
 from glasslog_host.errors import StoreError
+from glasslog_host.files.page_settings import PAGE_BYTES_MAX, Copy, find_network
 from glasslog_host.files.static_log_files import LogFolder
 from glasslog_reader._mirror.verified_copy import VerifiedCopy
 from glasslog_reader._sources.static_tiles import TilesFolder
