@@ -46,7 +46,15 @@ from glasslog.consensus.effects import (
     find_transition_cosign,
 )
 from glasslog.consensus.equivocation_evidence import FORK_CAVEAT, Fault, decode_evidence
-from glasslog.consensus.messages import LINK_VERSION, Announcement, ApprovedChange, BlockBody, Cosignature, Message
+from glasslog.consensus.messages import (
+    LINK_VERSION,
+    Announcement,
+    ApprovedChange,
+    BlockBody,
+    Cosignature,
+    Message,
+    RecoveryReply,
+)
 from glasslog.consensus.replica import Replica
 from glasslog.consensus.wire import decode_message
 from glasslog.crypto.checkpoint import Checkpoint, CosignerKeys
@@ -147,6 +155,7 @@ class Runtime:
         self.transport = transport
         self.metrics = metrics
         self.halt: Halt | None = None
+        self.lacks_epoch_keys = False  # it has later keys instead, and must stay lost in this epoch (epochs.md, Y20)
         self.operator_requests: Sequence[OperatorRequest] = ()  # pending operator requests
         self.last_line: CosignatureMade | None = None  # its own, for the epoch transition (epochs.md, Y11)
         self.save_cosignature: Callable[[CosignatureMade], None] = lambda _line: None  # stores it for the next epoch
@@ -392,6 +401,8 @@ class Runtime:
         except ProtocolError as error:
             limiter.charge_invalid(peer, data)
             self.outbox.put([PeerMisbehaved(peer, error.code, error.fact)])
+            return []
+        if self.lacks_epoch_keys and isinstance(message, RecoveryReply):
             return []
         return [PeerMessage(peer, message)]
 

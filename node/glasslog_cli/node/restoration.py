@@ -215,7 +215,7 @@ def _compare(
 
 
 def _require_usable_keys(log: Store, copy: str, target: Target, network: NetworkGenesis) -> None:
-    """Refuse a copy from before the member's key rotation if the old keys are gone, because no node could start."""
+    """Refuse a copy for whose epoch the member has neither its keys nor later ones, because no node could start."""
     settings = target.settings
     if not any(settings.keys.glob("epoch-*")):
         return

@@ -9,7 +9,7 @@ import logging
 import random
 import secrets
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from hashlib import sha256
@@ -127,7 +127,7 @@ class _Peer:
 class Libp2pTransport(Transport):
     """``Transport`` over libp2p."""
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - most are optional settings
         self,
         name: str,
         seed: bytes,
@@ -138,10 +138,12 @@ class Libp2pTransport(Transport):
         waits: Timeouts = DEFAULT_TIMEOUTS,
         events_max: int = EVENTS_MAX,
         keep_retired: Callable[[bytes], None] = lambda _: None,
+        later_seeds: Sequence[bytes] = (),
     ) -> None:
         """Create the transport. ``seed`` is the network key's Ed25519 seed; ``members`` may include this node.
 
         ``keep_retired`` is called in a thread, since it may block, with each old member key that is no longer accepted.
+        ``later_seeds`` are this node's network keys for later epochs.
 
         Raises:
             OperatingError: NET-02, libp2p is missing or has the wrong version.
@@ -151,6 +153,7 @@ class Libp2pTransport(Transport):
 
         self.name = name
         self._seed = seed
+        self._later_seeds = later_seeds
         self._listen = listen
         self._waits = waits
         self._keep_retired = keep_retired
@@ -186,7 +189,7 @@ class Libp2pTransport(Transport):
         logging.getLogger("libp2p").setLevel(
             logging.CRITICAL
         )  # it logs every peer fault as an error, and we log those already
-        self._host = host = MemberHost(self._seed, self._accepts, self._waits)
+        self._host = host = MemberHost(self._seed, self._accepts, self._waits, self._later_seeds)
         self._gossip = gossip = Gossip(
             host,
             f"glasslog/{self._hello.genesis_hash.hex()[:32]}/blocks",

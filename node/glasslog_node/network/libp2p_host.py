@@ -11,6 +11,7 @@ import errno
 import logging
 from collections import Counter, OrderedDict
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
@@ -28,7 +29,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_node.network.dialling import UnreachableError, connect_first, resolve_name
 from glasslog_node.network.link import LINK_PROTOCOLS
 from glasslog_node.network.listeners import BACKLOG, bind_tcp
-from glasslog_node.network.noise import Handshaker, NoiseWire, RefusedError, identity
+from glasslog_node.network.noise import Handshaker, NoiseWire, NotAdmittedError, RefusedError, identity
 from glasslog_node.network.yamux import StreamEnded, YamuxConnection, YamuxStream
 
 if TYPE_CHECKING:
@@ -182,11 +183,14 @@ class LibraryStream:
 class MemberHost:
     """A libp2p host: the connections with members, and the handlers of their streams."""
 
-    def __init__(self, seed: bytes, admits: Callable[[ID], bool], waits: Timeouts) -> None:
+    def __init__(
+        self, seed: bytes, admits: Callable[[ID], bool], waits: Timeouts, later_seeds: Sequence[bytes] = ()
+    ) -> None:
         self.key_pair = identity(seed)
         self.peer_id = ID.from_pubkey(self.key_pair.public_key)
         self._waits = waits
         self._handshaker = Handshaker(self.key_pair, admits)
+        self._later_handshakers = [Handshaker(identity(later), admits) for later in later_seeds if later != seed]
         self._handshakes: OrderedDict[int, trio.CancelScope] = OrderedDict()
         self._handshake_number = 0
         self._accepted = Counter[ID]()
@@ -255,9 +259,25 @@ class MemberHost:
     ) -> None:
         """Connect to a member and serve the connection until it closes.
 
+        If the member rejects this node's key, the node offers its keys for later epochs (epochs.md, Y20).
+
         Raises:
             RefusedError: the peer is unreachable, too slow, or not the expected member.
         """
+        *others, last = self._handshaker, *self._later_handshakers
+        for handshaker in others:
+            with suppress(NotAdmittedError):
+                await self._dial_as(handshaker, endpoint, expected, serve)
+                return
+        await self._dial_as(last, endpoint, expected, serve)
+
+    async def _dial_as(
+        self,
+        handshaker: Handshaker,
+        endpoint: Endpoint,
+        expected: ID,
+        serve: Callable[[MemberConnection], Awaitable[None]],
+    ) -> None:
         refusals = list[RefusedError]()
         try:
             addresses = await resolve_name(endpoint.host, self._waits.resolve)
@@ -266,7 +286,7 @@ class MemberHost:
                 addresses.remove(address)
                 async with stream:
                     try:
-                        connection = await self._authenticate(stream, endpoint, expected)
+                        connection = await self._authenticate(handshaker, stream, endpoint, expected)
                     except RefusedError as error:
                         refusals.append(error)
                     else:
@@ -274,13 +294,15 @@ class MemberHost:
                         return
         except UnreachableError as error:
             refusals.append(RefusedError(f"cannot reach {endpoint}: {error}"))
-        raise refusals[0]
+        raise next((error for error in refusals if isinstance(error, NotAdmittedError)), refusals[0])
 
-    async def _authenticate(self, stream: trio.SocketStream, endpoint: Endpoint, expected: ID) -> MemberConnection:
+    async def _authenticate(
+        self, handshaker: Handshaker, stream: trio.SocketStream, endpoint: Endpoint, expected: ID
+    ) -> MemberConnection:
         try:
             self._prepare(stream)
             with trio.fail_after(self._waits.handshake):
-                peer_id, wire = await self._handshaker.run(stream, expected)
+                peer_id, wire = await handshaker.run(stream, expected)
         except (OSError, trio.TooSlowError, trio.BrokenResourceError) as error:
             raise RefusedError(f"handshake with {endpoint} failed: {_text(error)}") from error
         return MemberConnection(self, peer_id, wire, str(endpoint), dialled=True)

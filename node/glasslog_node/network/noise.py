@@ -29,7 +29,7 @@ from libp2p.stream_muxer.yamux.yamux import Yamux
 
 from glasslog_node.network.socket_io import read_into, write_all, write_some
 from glasslog_node.network.token_bucket import TokenBucket
-from glasslog_node.network.transport import UNKNOWN_KEY
+from glasslog_node.network.transport import NOT_ADMITTED, UNKNOWN_KEY
 from glasslog_node.network.yamux import FRAMES_PER_SECOND
 
 if TYPE_CHECKING:
@@ -37,7 +37,6 @@ if TYPE_CHECKING:
     from libp2p.crypto.keys import KeyPair
 
 _OTHER_KEY = f"{UNKNOWN_KEY}: it may have rotated its keys, or the address is another node's"
-_NOT_ADMITTED = "ended the handshake after authentication: it may not know this node's network key"
 MESSAGE_BYTES_MAX = 65_535
 PLAINTEXT_BYTES_MAX = MESSAGE_BYTES_MAX - 16
 BUFFER_BYTES = 192 << 10  # per connection; at least one message of the largest size
@@ -53,6 +52,10 @@ class _Cipher(Protocol):
 
 class RefusedError(Exception):
     """A peer was unreachable, unauthorised or incompatible; the message gives the reason."""
+
+
+class NotAdmittedError(RefusedError):
+    """The expected peer answered, but did not accept this node's key."""
 
 
 def peer_id_of(public_key: bytes) -> ID:
@@ -113,8 +116,9 @@ class Handshaker:
         except RefusedError:
             raise
         except Exception as error:
-            is_rejected = session is not None and expected is not None  # a responder just closes on an unknown key
-            raise RefusedError(_NOT_ADMITTED if is_rejected else _describe_failure(error)) from error
+            if session is not None and expected is not None:  # a responder just closes on an unknown key
+                raise NotAdmittedError(NOT_ADMITTED) from error
+            raise RefusedError(_describe_failure(error)) from error
         return peer, wire
 
 

@@ -20,6 +20,7 @@ import trio
 from glasslog.consensus.messages import LINK_VERSION
 
 PUBLIC_KEY_BYTES = 32
+NOT_ADMITTED = "ended the handshake after authentication: it may not know this node's network key"
 UNKNOWN_KEY = "handshake refused: its network key is not the expected one"  # the start of a peer's last error
 
 

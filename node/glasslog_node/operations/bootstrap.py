@@ -22,7 +22,7 @@ from glasslog.reconfiguration.bootstrap import NO_EPOCH, Card, founding_bytes, f
 from glasslog.reconfiguration.messages import NO_NETWORK, Candidate, candidate_bytes
 from glasslog.reconfiguration.validation import check_governed, list_new_keys
 from glasslog.rule_versions import FIRST, KNOWN
-from glasslog.trust.policy import make_policy, write_addresses
+from glasslog.trust.policy import Policy, make_policy, select_validators, write_addresses
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import destroy, make_private_folder, write_atomically, write_private
 from glasslog_host.files.genesis_file import NetworkGenesis, found_network, print_genesis
@@ -319,13 +319,13 @@ def create_node(
     if guard is not None and not guard.generation:  # a node that has run before learns any decision from its peers
         OperatorRequests(config.data).keep_founding(founding)
     _write_shared(folder / settings.shared, genesis, cards)
-    _write_own(folder, text, cards, settings)
+    _write_own(folder, text, _list_public(cards), settings)
 
 
-def _write_own(folder: Path, config: str, cards: Mapping[str, Card], settings: NodeSettings) -> None:
+def _write_own(folder: Path, config: str, public: Mapping[str, str], settings: NodeSettings) -> None:
     """Write a node's list of copies and its token, and last its configuration, which marks the folder as set up."""
     if settings.explorer and not (copies := folder / settings.shared / "copies").exists():
-        write_atomically(copies, _list_copies(cards))
+        write_atomically(copies, _list_copies(public))
     if not (folder / "token").exists():
         write_private(folder / "token", (secrets.token_hex(32) + "\n").encode("ascii"))
     write_atomically(folder / "config.toml", config.encode(), replace=False)
@@ -382,10 +382,13 @@ class NewcomerNode:
             refuse("FOUND-12", f"a node has already used the keys in {self.folder} with this log")
 
     def write(self, genesis: NetworkGenesis, policy: bytes) -> None:
-        """Write the genesis, trust policy, token and configuration. Raises as ``write_atomically``."""
+        """Write the genesis, trust policy, copies, token and configuration. Raises as ``write_atomically``."""
         write_atomically(self.folder / "policy", policy)
         write_atomically(self.folder / "genesis", print_genesis(genesis).encode("ascii"))
-        _write_own(self.folder, self.text, self.cards, self.settings)
+        validators = select_validators(Policy.parse(policy))
+        named = zip(validators.bft().members, validators.logs, strict=True)
+        public = {member.name: url for member, (_, url) in named if url}
+        _write_own(self.folder, self.text, public | _list_public(self.cards), self.settings)
 
 
 @dataclass(frozen=True, slots=True)
@@ -433,16 +436,19 @@ def _write_shared(folder: Path, genesis: NetworkGenesis, cards: Mapping[str, Car
     if policy_path.exists() and path.exists() and path.read_bytes() == text:
         return
     policy = make_policy(genesis.genesis.origin, genesis.genesis.network, genesis.membership)
-    public = {name: card.public for name, card in cards.items() if card.public is not None}
-    write_atomically(policy_path, write_addresses(policy, public).format())
+    write_atomically(policy_path, write_addresses(policy, _list_public(cards)).format())
     write_atomically(path, text)
 
 
-def _list_copies(cards: Mapping[str, Card]) -> bytes:
-    """Return the explorer's list of log copies, built from the cards and identical for every member."""
+def _list_public(cards: Mapping[str, Card]) -> dict[str, str]:
+    return {name: card.public for name, card in cards.items() if card.public is not None}
+
+
+def _list_copies(public: Mapping[str, str]) -> bytes:
+    """Return the explorer's list of log copies, from members' public addresses."""
     from glasslog_node.operations.explorer_site import format_copies  # lazy: it loads the node's HTTP server
 
-    return format_copies({name: card.public for name, card in cards.items() if card.public is not None})
+    return format_copies(public)
 
 
 def _write_config(name: str, cards: Mapping[str, Card], settings: NodeSettings) -> str:

@@ -22,8 +22,8 @@ from glasslog.ledger.entry import Member
 from glasslog.ledger.independence import name_jurisdiction
 from glasslog_host.install_command_hints import read_version
 from glasslog_host.shell_commands import format_command
-from glasslog_node.network.dialling import DNS_ADVICE, UNRESOLVED
-from glasslog_node.network.transport import UNKNOWN_KEY, PeerState
+from glasslog_node.network.transport import PeerState
+from glasslog_node.operations.connection_advice import suggest_for_missing
 from glasslog_node.operations.lone_validator import explain_state_loss
 from glasslog_node.operations.status import (
     Accusation,
@@ -347,6 +347,11 @@ class HealthMonitor:
         replica, recovery = self._replica, self._replica.recovery
         if recovery is None:
             return
+        if self._runtime.lacks_epoch_keys:
+            fact = f"state was lost, and this node no longer has its keys of epoch {replica.membership.epoch}"
+            step = "wait until it has fetched the next epoch; if there is none, put those keys back and restart"
+            yield Cause("VOTE-11", fact, step, State.RECOVERING)
+            return
         if recovery.goal is None:
             missing = recovery.needed - len(recovery.replies)
             fact = f"state was lost: recovery needs replies from {missing} more validators"
@@ -414,7 +419,7 @@ class HealthMonitor:
             yield from self._drains()
             return
         state = State.WAITING if replica.branches.state.height else State.FOUNDING
-        if len(lost) > replica.membership.faults:
+        if len(lost) > replica.membership.faults and not self._runtime.lacks_epoch_keys:
             fact = f"{_names(lost)} lost their state, and {need} of {len(self._validators)} validators must vote"
             yield Cause("QUORUM-03", fact, find_next_step("QUORUM-03"), state)
             return
@@ -453,18 +458,7 @@ class HealthMonitor:
         yield Cause("QUORUM-01", fact, step, State.FOUNDING)
 
     def _suggest_for_missing(self, missing: Sequence[Member]) -> str:
-        """Return the next step for absent validators. A timeout does not show which side is at fault."""
-        links = self._runtime.transport.peers()
-        errors = [error for member in missing if member.name in links and (error := links[member.name].last_error)]
-        if any(error.startswith(UNKNOWN_KEY) for error in errors):
-            return "check their addresses; if they rotated their keys, add the new ones to network.keys and restart"
-        if any(UNRESOLVED in error for error in errors):
-            return DNS_ADVICE
-        if all(error.endswith("connection refused") for error in errors):
-            return "start them"
-        if any(link.connected for link in links.values()):
-            return "check that they are running and reachable from this machine: `glasslog node status` has the errors"
-        return "check this machine's network and firewall, since it reaches no peer; then check that they are running"
+        return suggest_for_missing(missing, self._runtime.transport.peers())
 
     def _list_draining(self) -> list[Member]:
         """Return the validators, this one included, that were asked to close this epoch and still vote in it."""

@@ -28,6 +28,7 @@ from glasslog_host.shell_commands import format_command
 from glasslog_node.api.app import open_listener
 from glasslog_node.api.token_store import load_tokens
 from glasslog_node.config import NodeConfig
+from glasslog_node.later_keys import explain_missing_keys, has_replaced_keys, list_later_seeds
 from glasslog_node.network import libp2p_imports
 from glasslog_node.network.dialling import DNS_ADVICE, UNRESOLVED, UnreachableError, connect_first, resolve_name
 from glasslog_node.network.link import DEFAULT_TIMEOUTS, Timeouts
@@ -39,13 +40,13 @@ from glasslog_node.scitt.receipt_keys import read_signers
 from glasslog_node.startup import check_keys, find_member, list_peer_keys, read_seed
 from glasslog_store.archive_reader import Archive
 from glasslog_store.lmdb_environment import LOW_BYTES, check_room, free_bytes
-from glasslog_store.store import Store
+from glasslog_store.store import Store, find_state_loss
 
 _ARCHIVE_SECONDS = 10.0  # time spent verifying tiles; the rest are only checked to exist
 _PROBE_SECONDS = 10.0
 _TIME_ERROR = 5  # adjtimex's result if the clock is not synchronized
 _RENEWED = "if its keys or yours were rotated, restore a backup made after that with `glasslog node restore`"
-_INCONCLUSIVE_CODES = ("CLOCK-05", "NET-05")  # inconclusive rather than failed: these need running nodes
+_INCONCLUSIVE_CODES = ("CLOCK-05", "NET-05", "NET-07")  # inconclusive rather than failed: these depend on other nodes
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +78,7 @@ async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] |
         yield CheckResult("genesis", f"{config.name} ({role}) in {network.genesis.network}, {network.hash.hex()[:16]}…")
         for finding in _check_waived(path, config, network, epochs[-1]):
             yield finding
-        yield (keys := _run_check("keys", partial(_check_keys, config, member, network)))
+        yield (keys := _run_check("keys", partial(_check_keys, config, member, network, epochs[-1])))
         for finding in _list_key_digests(config, member) if keys.code is None else ():
             yield finding
     yield _run_check("governance key", partial(_check_governance_key, path, config))
@@ -91,7 +92,7 @@ async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] |
         yield finding
     yield _run_check("clock", partial(_check_clock, status))
     if member is not None:
-        for finding in await _check_peers(config, member, list_peer_keys(config, epochs), status):
+        for finding in (*await _check_peers(config, member, epochs, status), *_list_unconfigured(config, epochs[-1])):
             yield finding
 
 
@@ -119,8 +120,12 @@ def _check_waived(path: Path, config: NodeConfig, network: NetworkGenesis, epoch
         yield _as_finding("store", error)
 
 
-def _check_keys(config: NodeConfig, member: Member, network: NetworkGenesis) -> str:
+def _check_keys(config: NodeConfig, member: Member, network: NetworkGenesis, epoch: Epoch) -> str:
     check_keys(config, member, network)
+    if has_replaced_keys(member, epoch.members):
+        if find_state_loss(config.data, network.leaves) is None:
+            raise explain_missing_keys(config, epoch.members.epoch)
+        return f"they are newer than epoch {epoch.members.epoch}, so the node must catch up before it signs"
     return f"they match the log's keys for {config.name}"
 
 
@@ -236,11 +241,21 @@ def _is_clock_synchronized() -> bool:
 # --- peers ------------------------------------------------------------------------------------------
 
 
+def _list_unconfigured(config: NodeConfig, epoch: Epoch) -> Iterator[CheckResult]:
+    """Yield the validators that this node cannot dial, such as one that joined after it was set up."""
+    for name in (validator.name for validator in epoch.members.validators):
+        if name != config.name and name not in config.network.peers:
+            fact = "network.peers has no address for this validator, so they connect only if it dials this node"
+            step = f'ask it for its address, add "{name}" = "HOST:PORT" to [network.peers], and restart the node'
+            yield CheckResult(name, fact, "NET-07", step)
+
+
 async def _check_peers(
-    config: NodeConfig, member: Member, keys: Mapping[str, Sequence[bytes]], status: Mapping[str, Any] | None
+    config: NodeConfig, member: Member, epochs: Sequence[Epoch], status: Mapping[str, Any] | None
 ) -> list[CheckResult]:
     """Check all peers concurrently, because each unreachable one takes seconds."""
-    results = dict[str, CheckResult]()
+    results, keys = dict[str, CheckResult](), list_peer_keys(config, epochs)
+    later = list_later_seeds(config, epochs[-1].members.epoch)
     try:
         seed = read_seed(config, Purpose.NETWORK, member.network_key)
     except OperatingError as error:
@@ -255,7 +270,7 @@ async def _check_peers(
         elif status is not None:
             results[name] = await _probe(name, address, status)
         else:
-            results[name] = await _greet(seed, name, keys[name][0], Endpoint(*split_address(address)))
+            results[name] = await _greet(seed, later, name, keys[name][0], Endpoint(*split_address(address)))
 
     async with trio.open_nursery() as nursery:
         for name, address in config.network.peers.items():
@@ -290,7 +305,12 @@ def _report_unreachable(name: str, fact: str) -> CheckResult:
 
 
 async def _greet(
-    seed: bytes, name: str, key: bytes, endpoint: Endpoint, waits: Timeouts = DEFAULT_TIMEOUTS
+    seed: bytes,
+    later_seeds: Sequence[bytes],
+    name: str,
+    key: bytes,
+    endpoint: Endpoint,
+    waits: Timeouts = DEFAULT_TIMEOUTS,
 ) -> CheckResult:
     """Complete a handshake with a peer and disconnect, which shows that each side accepts the other's key."""
     libp2p_imports.install()
@@ -303,7 +323,7 @@ async def _greet(
         """Disconnect without opening a link."""
 
     try:
-        await MemberHost(seed, lambda _: True, waits).dial(endpoint, peer_id_of(key), leave)
+        await MemberHost(seed, lambda _: True, waits, later_seeds).dial(endpoint, peer_id_of(key), leave)
     except RefusedError as error:
         if str(error).startswith("cannot reach"):
             return _report_unreachable(name, str(error))

@@ -45,6 +45,7 @@ from glasslog_node.operations.bootstrap import (
     sign_genesis,
 )
 from glasslog_store import Store
+from glasslog_store.operator_requests import OperatorRequests
 from glasslog_store.rollback_guard import NEW_KEYS, create_guard
 from glasslog_trials import testnet as testnets
 from support.command_line import run_command
@@ -351,3 +352,43 @@ def test_check_names_what_is_wrong_and_changes_nothing(node: testnets.TestnetNod
     assert "if its keys or yours were rotated" in str(found[name]["next"])
     assert [found[peer]["code"] for peer, _ in silent] == ["NET-05", "NET-05"]
     assert sorted(node.folder.rglob("*")) == before
+
+
+def test_check_names_a_validator_without_an_address(node: testnets.TestnetNode) -> None:
+    name, address = next(iter(node.config.network.peers.items()))
+    node.config_path.write_text(node.config_path.read_text().replace(f'"{name}" = "{address}"', ""))
+    status, found = check(node)
+    assert (status, found[name]["code"]) == (75, "NET-07")
+
+
+# --- beginning with later rules (Y19) -------------------------------------------------------------------
+
+
+def test_network_begins_with_later_rules_only_if_all_founders_approve(tmp_path: Path) -> None:
+    made = Institutes(tmp_path)
+    first, *others = (signed.name for signed in made.signatures)
+
+    def sign(name: str, rules: int) -> tuple[int, str, str]:
+        key = f"--governance {name}.governance"
+        return run_command(f"network genesis sign genesis {name}.card {key} --rules {rules} -o {name}.{rules}")
+
+    def init() -> tuple[int, str, str]:
+        return run_command(f"node init lab.example {' '.join(path.name for path in made.files)}")
+
+    with chdir(tmp_path):
+        assert sign(first, 3)[0] == 0
+        status, _, error = init()
+        assert (status, error[:8]) == (2, "FOUND-13")
+        assert all(part in " ".join(error.split()) for part in (*others, "--rules 3", "different genesis"))
+        assert [sign(first, rules)[2][:8] for rules in (1, 2)] == ["FOUND-13", "FOUND-13"]
+        assert {sign(name, 3)[0] for name in (first, *others)} == {0}
+        assert init()[0] == 0
+    requests = OperatorRequests(tmp_path / "lab.example/data")
+    stored = requests.founding(made.genesis.membership)
+    assert stored is not None
+    assert (stored.decision.change.version, stored.decision.change.tip) == (3, made.genesis.hash)
+    with pytest.raises(OperatingError, match=r"^FOUND-14 "):
+        requests.founding(make_genesis("other.example", [*made.cards.values()]).membership)
+    stripped = [replace(signed, rules=1) for signed in read_bootstrap_files(tmp_path.glob("*.3")).signatures]
+    with pytest.raises(OperatingError, match=r"^FOUND-06 "):
+        check_signatures(made.genesis, stripped)

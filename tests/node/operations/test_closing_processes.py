@@ -84,7 +84,7 @@ def test_interrupted_closing_and_a_dead_address_are_reported(network):
     assert re.findall(r"nothing answers at ([\d.]+:\d+)", checked.stdout) == [dead]
 
 
-def test_late_validator_approves_the_same_change_and_an_outdated_backup_is_refused(network):
+def test_late_validator_approves_the_same_change_and_a_backup_needs_its_keys_or_later_ones(network):
     first, second, third, late = network.validators
     assert run_cli("node", "backup", "before", "--node", first.config_path).returncode == 0
     change(first, "propose", "--self", "-o", "keys")
@@ -100,6 +100,9 @@ def test_late_validator_approves_the_same_change_and_an_outdated_backup_is_refus
 
     change(first, "status", "--wait", "--destroy-old-keys")
     spare = shutil.copytree(first.folder, network.folder / "spare", ignore=shutil.ignore_patterns("data*", "*.sock"))
+    assert run_cli("node", "restore", "before", "--node", spare / "config.toml").returncode == 0
+    shutil.rmtree(spare / "data")
+    (spare / "keys/epoch-2").rename(spare / "keys/epoch-1")  # no key is now for a later epoch than the backup's
     refused = run_cli("node", "restore", "before", "--node", spare / "config.toml")
     assert (refused.returncode, refused.stderr[:6], (spare / "data").exists()) == (2, "KEY-09", False)
     restored = run_cli("node", "restore", f"http://{second.config.http.bind}", "--node", spare / "config.toml")
