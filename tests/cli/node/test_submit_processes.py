@@ -203,7 +203,6 @@ def test_a_spool_of_0_6_0_continues_with_nothing_lost_or_doubled(node, tmp_path,
     node.assert_logged_once(lines)
 
 
-@pytest.mark.extended
 def test_the_preview_follows_the_rules_of_the_named_node(node, tmp_path):
     log = init_log(tmp_path)
     later = ["--node", log.config]
