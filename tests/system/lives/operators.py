@@ -17,7 +17,7 @@ from glasslog_node.config import load_config
 from glasslog_trials.testnet import JURISDICTIONS
 from support.consortium import Consortium
 from support.ports import free_ports
-from system.lives.journal import Journal, Promise, describe
+from system.lives.journal import Journal, Promise
 from system.lives.plan import FOUNDERS, LAB, is_validator
 from system.lives.senders import Pipeline, Senders
 
@@ -40,7 +40,6 @@ class Operators:
         self._jurisdictions = list(JURISDICTIONS[len(FOUNDERS) :])
         self._change_files: dict[int, list[str]] = {}  # by the epoch that they ended
         self._keys_since = dict.fromkeys(self._members, 1)
-        self._keys_kept_since: dict[str, int] = {}
         self._offline_since: dict[str, int] = {}
         self._backups: dict[str, list[int]] = defaultdict(list)
 
@@ -97,7 +96,6 @@ class Operators:
             if self._random.random() < 0.5:
                 self.await_proofs(name)
                 self._change(name, "status", "--wait", "--destroy-old-keys")
-                self._keys_kept_since[name] = self.epoch
 
     def rotate_while_offline(self, name: str) -> None:
         request = self._request_keys(name)
@@ -142,12 +140,10 @@ class Operators:
         self._destroy_disk(name)
         epoch = self._random.choice(self._backups[name])
         try:
-            done = self.journal.run("node", "restore", f"{name}.backup-{epoch}", "--node", f"{name}/config.toml")
-            if "KEY-09" in done.stderr and epoch < self._keys_kept_since.get(name, 0):
-                self.journal.figures["backups refused because their keys were destroyed"] += 1
-                self._restore_from_peer(name)  # as that error asks
+            if self._knows_no_peer(epoch) and self._random.random() < 0.5:
+                self._restore_from_peer(name)  # the runbooks offer this or the change files
                 return
-            assert done.returncode == 0, describe(done)
+            self._node(name, "restore", f"{name}.backup-{epoch}")
             self._rejoin(name, epoch)
         except AssertionError as error:
             self._rescue(name, error)
@@ -252,10 +248,14 @@ class Operators:
             if batch.member == name and batch.state == "acknowledged" and not all(batch.count_in(logged)):
                 batch.was_on_destroyed_disk = True
 
+    def _knows_no_peer(self, epoch: int) -> bool:
+        """Return whether all running validators have network keys that a store of this epoch lacks."""
+        return all(self._keys_since[peer] > epoch for peer in self.online_validators)
+
     def _rejoin(self, name: str, epoch: int) -> None:
         """Start a node whose store is in this epoch. It gets the change files only where the runbook asks for them."""
         extra_seconds = 0
-        if all(self._keys_since[peer] > epoch for peer in self.online_validators):
+        if self._knows_no_peer(epoch):
             self.journal.figures["returns with change files"] += 1
             for missed in range(epoch, self.epoch):
                 self._change(name, "apply", *self._change_files[missed])
