@@ -81,7 +81,8 @@ class CheckpointCheck(Listener):
     def _find_signing(self, genesis: Genesis, founded: Membership) -> tuple[Policy | None, int]:
         """Return the policy and epoch of the validators who sign this size; the policy is None if they are unknown.
 
-        At an epoch boundary both sets sign, so the one that matches more signature lines is chosen.
+        At an epoch boundary both sets sign, so the one that matches more signature lines is chosen. If all signers
+        are in both sets, the smaller quorum is enough.
         """
         assert self._note is not None
         assert self.checkpoint is not None
@@ -94,6 +95,7 @@ class CheckpointCheck(Listener):
             (make_policy(genesis.origin, genesis.network, epoch_info.members), epoch_info.epoch)
             for epoch_info in signing
         ]
+        policies.sort(key=lambda candidate: candidate[0].bft().quorum)
         ids = {(line.name, line.key_id) for line in self._note.lines}
         return max(
             policies, key=lambda candidate: len(ids & {(key.name, key.key_id) for key in candidate[0].bft().keys})

@@ -348,3 +348,12 @@ def test_only_the_reconfiguration_itself_may_be_finalized_after_the_tip(rules, i
     made.keep(made.certify(repeated.view, VoteKind.FINALIZE, repeated.digest))
     made.membership = current
     assert [finding.rule for finding in audit(made.source()).findings.kept] == codes
+
+
+def test_opening_checkpoint_needs_only_the_smaller_quorum_after_a_removal() -> None:
+    made = World(governs=True)
+    made.change([NEWCOMER])
+    made.change(drop=["institute-1.example"])
+    made.publish(signers=range(made.membership.quorum))
+    report = audit(made.source(), made.policy)
+    assert (report.verdict, report.findings.kept) == (Verdict.INTACT, [])

@@ -121,7 +121,11 @@ class Light(Reader):
 
 class Auditor(Reader):
     def read(self, member: str) -> None:
-        self.result = self.run("audit", "--log", self.log, "--state", self.state, "--processes", 1, "--json").json
+        done = self.run(
+            "audit", "--log", self.log, "--state", self.state, "--processes", 1, "--json", exits=(0, 1, 2, 3)
+        )
+        assert done.returncode == 0, f"exit {done.returncode}: {done.stderr or done.json.get('sentence')}"
+        self.result = done.json
 
     def check_withdrawal(self, index: int) -> None:
         assert self.result["size"] > index, f"it audited only {self.result['size']} leaves"
