@@ -92,7 +92,7 @@ async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] |
         yield finding
     yield _run_check("clock", partial(_check_clock, status))
     if member is not None:
-        for finding in (*await _check_peers(config, member, epochs, status), *_list_unconfigured(config, epochs[-1])):
+        for finding in (*await _check_peers(config, member, epochs, status), *_list_unconfigured(config, epochs)):
             yield finding
 
 
@@ -241,9 +241,9 @@ def _is_clock_synchronized() -> bool:
 # --- peers ------------------------------------------------------------------------------------------
 
 
-def _list_unconfigured(config: NodeConfig, epoch: Epoch) -> Iterator[CheckResult]:
+def _list_unconfigured(config: NodeConfig, epochs: Sequence[Epoch]) -> Iterator[CheckResult]:
     """Yield the validators that this node cannot dial, such as one that joined after it was set up."""
-    for name in (validator.name for validator in epoch.members.validators):
+    for name in (validator.name for validator in epochs[-1].members.validators):
         if name != config.name and name not in config.network.peers:
             fact = "network.peers has no address for this validator, so they connect only if it dials this node"
             step = f'ask it for its address, add "{name}" = "HOST:PORT" to [network.peers], and restart the node'

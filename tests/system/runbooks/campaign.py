@@ -1,7 +1,7 @@
 """Runs every runbook of ``specs/guides/runbooks/`` as it stands, on the machines of a real network under load.
 
 What has to hold after each: the node votes, every validator's own entries are published, every acknowledged entry is
-on every replica once, and no key is convicted.
+on every replica once, and no key is convicted. Under rules version 3, two key rotations precede each runbook.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from pathlib import Path
 
 import trio
 
+from glasslog.rule_versions import FIRST, NEWEST
 from glasslog_store.store import Store
 from glasslog_trials.testnet import Testnet, load_testnet, new_testnet
 from support.paths import ROOT
@@ -25,7 +26,7 @@ from system.chaos.rig import Load, Node, check_exactly_once, log_of, settle, unt
 from system.chaos.test_clocks import DAY, running, unpack_release
 from system.chaos.world import MixedFleet, copy_sources, faketime, set_clock
 from system.runbooks.machine import COMMITS, NEW, OLD
-from system.runbooks.plots import DAYS_AWAY, PLOTS, follow_alone
+from system.runbooks.plots import DAYS_AWAY, PLOTS, follow_alone, make_history
 from system.runbooks.runbook import list_drills
 from system.runbooks.stage import Stage
 
@@ -41,14 +42,21 @@ SAID = {
     "upgrade": "systemctl restart glasslog",
     "wrong-clock": "CLOCK-01 this machine's clock is ",
 }
+SAID_AFTER_HISTORY = SAID | {
+    "away": "policy: the policy of epoch 5",
+    "stolen-keys": "Destroyed /srv/glasslog/keys/epoch-3/network.key",
+}
 
 
-def prepare(folder: Path, days_ago: int) -> Testnet:
+def prepare(folder: Path, days_ago: int, rules: int) -> Testnet:
     """A network whose validators have all that is their own in their own folders, as on machines of their own."""
-    testnet = new_testnet(folder / "net", validators=4, labs=1, time_ms=int(time.time() - days_ago * DAY) * 1000)
+    testnet = new_testnet(
+        folder / "net", validators=4, labs=1, time_ms=int(time.time() - days_ago * DAY) * 1000, rules=rules
+    )
     for node in testnet.validators:
         for name in ("genesis", "policy"):
             shutil.copy2(testnet.folder / name, node.folder)
+        (node.folder / "copies").touch()
         node.config_path.write_text(node.config_path.read_text().replace('"../genesis"', '"genesis"'))
     for node in testnet.nodes if days_ago else testnet.validators[:1]:
         set_clock(node, -days_ago * DAY)
@@ -64,23 +72,30 @@ async def submit_through(node: Node, load: Load) -> None:
     load.acknowledged |= own.acknowledged
 
 
-async def run_drill(drill: Path, folder: Path, releases: dict[str, Path]) -> Mapping[str, object]:
+async def run_drill(drill: Path, folder: Path, releases: dict[str, Path], rules: int) -> Mapping[str, object]:
     """Run one drill; return its figures.
 
     Raises:
         AssertionError: a command failed, or afterwards something does not hold.
     """
-    testnet = prepare(folder, DAYS_AWAY if drill.stem == "away" else 0)
+    testnet = prepare(folder, DAYS_AWAY if drill.stem == "away" else 0, rules)
     fleet, load, node = MixedFleet(testnet, releases[NEW]), Load(testnet.labs[0], batch=10), testnet.validators[0]
     stage = Stage(folder, fleet, load, releases, OLD if drill.stem == "upgrade" else NEW)
-    if drill.stem == "upgrade":
+    has_history = rules != FIRST.version
+    said = (SAID_AFTER_HISTORY if has_history else SAID)[drill.stem]
+    if drill.stem == "upgrade" and not has_history:  # the old release cannot found a network with later rules
         fleet._sources_of = {node.name: releases[OLD]}
     async with running(fleet):
         await until_declared(testnet)
+        if has_history:
+            await make_history(stage, drill)
+            if drill.stem == "upgrade":
+                await stage.run(stage.machines[0], "systemctl restart glasslog")  # with the old release
+                stage.transcript.unlink()
         async with load.running():
             await wait_for_growth(fleet, testnet.nodes)
             figures = await PLOTS.get(drill.stem, follow_alone)(stage, drill)
-            assert SAID[drill.stem] in stage.transcript.read_text() + log_of(node), "the drill did nothing"
+            assert said in stage.transcript.read_text() + log_of(node), "the drill did nothing"
             await wait_for_growth(fleet, testnet.nodes)
         for one in testnet.validators:
             await submit_through(one, load)
@@ -105,7 +120,7 @@ async def run_drill(drill: Path, folder: Path, releases: dict[str, Path]) -> Map
     return figures
 
 
-def run_all(folder: Path, only: str | None) -> dict[str, object]:
+def run_all(folder: Path, only: str | None, rules: int) -> dict[str, object]:
     """Run the drills one after another; return the report."""
     begun, failures, rows = time.monotonic(), list[str](), [["drill", "seconds", "outcome"]]
     figures = dict[str, object]()
@@ -123,7 +138,7 @@ def run_all(folder: Path, only: str | None) -> dict[str, object]:
         sys.stderr.write(f"drills: {drill.stem}\n")
         at, outcome = time.monotonic(), "held"
         try:
-            found = trio.run(run_drill, drill, folder / drill.stem, releases)
+            found = trio.run(run_drill, drill, folder / drill.stem, releases, rules)
             figures |= {f"{drill.stem}: {name}": value for name, value in found.items()}
         except Exception as error:  # noqa: BLE001 - whatever it is, it is this drill's, and the next one is run
             failures.append(f"{drill.stem}: {_tell(error)}")
@@ -146,11 +161,18 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="system.runbooks.campaign", description=__doc__)
     parser.add_argument("--minutes", type=float, help="taken and ignored: a drill takes as long as it takes")
     parser.add_argument("--only", help="one drill, by its file's name without .md")
+    parser.add_argument(
+        "--rules",
+        type=int,
+        choices=(FIRST.version, NEWEST.version),
+        default=NEWEST.version,
+        help="the rules version with which each network begins",
+    )
     parser.add_argument("--keep", action="store_true", help="keep each drill's transcript and folders, also if it held")
     parser.add_argument("--json", type=Path, required=True)
     arguments = parser.parse_args()
     folder = Path(tempfile.mkdtemp(prefix="glasslog-drills-"))
-    report = run_all(folder, arguments.only)
+    report = run_all(folder, arguments.only, arguments.rules)
     write_report(arguments.json, report)
     if not report["passed"]:
         sys.stderr.write(f"drills: failed, see {arguments.json}\n")

@@ -16,20 +16,22 @@ import trio
 
 from glasslog.crypto.merkle import hash_leaves, root
 from glasslog.light.errors import LightError
+from glasslog.rule_versions import ONLINE_CHANGES_FROM
 from glasslog_host.free_ports import find_free_ports
 from glasslog_node.config import load_config
 from glasslog_reader.light import LightClient
 from glasslog_store.lmdb_environment import DATA_FILE
 from glasslog_store.store import Store
-from system.chaos.rig import Node, status_of, stop, until, wait_for_growth
+from system.chaos.rig import Node, log_of, status_of, stop, until, wait_for_growth
 from system.chaos.test_clocks import DAY
 from system.chaos.world import MixedFleet, set_clock
 from system.runbooks.machine import NEW, OLD, Machine
-from system.runbooks.runbook import read_script, read_steps
+from system.runbooks.runbook import STRICT, read_script, read_steps
 from system.runbooks.stage import Cast, Stage
 
 DAYS_AWAY, ENTRIES_MEANWHILE = 30, 100_000
 REHEARSE, RECOVER = "Rehearse", "Recover"
+ROTATE, ROTATE_BY_CLOSING, CLEAN_UP = "Rotate the keys", "Rotate by a closing", "Clean up"
 
 Figures = Mapping[str, object]
 
@@ -37,6 +39,30 @@ Figures = Mapping[str, object]
 async def follow_alone(stage: Stage, drill: Path) -> Figures:
     """A page for one machine: all of it in one shell."""
     await stage.run(stage.machines[0], read_script(drill))
+    return {}
+
+
+async def make_history(stage: Stage, drill: Path) -> None:
+    """Back up the first validator. Then let it and the last one rotate their keys, and destroy the old ones."""
+    first, *_, last = stage.machines
+    await stage.run(first, "glasslog node backup /srv/backup/old --node config.toml")
+    stage.old_backup = Path("/srv/backup/old")
+    for machine in (first, last):
+        await _renew_keys(stage, drill.with_stem("stolen-keys"), stage.machines, machine)
+        destroy = "glasslog network change status --destroy-old-keys"
+        await stage.run(machine, f"{STRICT}\n{destroy}\nrm /srv/exchange/*")
+    shutil.copy2(first.home / "policy", stage.reader.home)
+    stage.transcript.rename(stage.transcript.with_name("history"))  # a drill is judged by its own transcript
+
+
+async def lose_disk(stage: Stage, drill: Path) -> Figures:
+    """If the network has a history, only the backup from before the key rotations survives."""
+    machine = stage.machines[0]
+    await stage.follow(drill, "Prepare", {"": [machine]})
+    if stage.old_backup is not None:
+        await stage.run(machine, f"rm -r /srv/backup/glasslog && mv {stage.old_backup} /srv/backup/glasslog")
+    for heading in (REHEARSE, RECOVER):
+        await stage.follow(drill, heading, {"": [machine]})
     return {}
 
 
@@ -59,6 +85,8 @@ async def lose_two_disks(stage: Stage, drill: Path) -> Figures:
     await stage.follow(drill, REHEARSE, cast)
     stage.load.slow_down()
     held = [_read_checkpoint(reader / "checkpoint"), *map(_read_published, remains)]
+    if stage.old_backup is not None:
+        await stage.run(first, f"glasslog node restore {stage.old_backup} --node config.toml")
 
     begun = time.monotonic()
     await stage.follow(drill, RECOVER, cast)
@@ -115,8 +143,11 @@ async def steal_keys(stage: Stage, drill: Path) -> Figures:
 
         await until("the second process is refused as a twin", is_refused)
         begun = time.monotonic()
-        await stage.follow(drill, RECOVER, cast)
+        rotation = await _choose_rotation(stage, robbed)
+        for heading in (RECOVER, rotation, CLEAN_UP):
+            await stage.follow(drill, heading, cast)
         seconds = time.monotonic() - begun
+    assert ("closed the epoch" in log_of(other.node)) == (rotation == ROTATE_BY_CLOSING)
     assert "Multiselect" not in stage.transcript.read_text(), "`node check` lets a library talk"
     assert "NET-06" in stage.transcript.read_text().partition("check --node /srv/thief/config.toml")[2]
     assert not old & _read_keys(robbed.node), "an old key lies on the node"
@@ -140,6 +171,11 @@ async def steal_keys(stage: Stage, drill: Path) -> Figures:
         await until("every member has turned the old keys away", is_turned_away)
     await robbed.start()
     return {"seconds to recover": round(seconds)}
+
+
+async def _choose_rotation(stage: Stage, robbed: Machine) -> str:
+    rules = (await status_of(stage.fleet, robbed.node))["rules"]
+    return ROTATE if rules >= ONLINE_CHANGES_FROM else ROTATE_BY_CLOSING
 
 
 def _cast_theft(stage: Stage, institutes: list[Machine], robbed: Machine) -> Cast:
@@ -187,7 +223,7 @@ async def stay_away(stage: Stage, drill: Path) -> Figures:
         await stage.load.wait_for(-(-ENTRIES_MEANWHILE // DAYS_AWAY))
         stage.load.slow_down()
         if day == DAYS_AWAY // 2:
-            await _renew_keys(stage, drill.with_stem("stolen-keys"), others)
+            await _renew_keys(stage, drill.with_stem("stolen-keys"), others, others[-1])
         for node in stage.testnet.nodes:
             if node.name != away.name:
                 set_clock(node, (day - DAYS_AWAY) * DAY)
@@ -199,26 +235,25 @@ async def stay_away(stage: Stage, drill: Path) -> Figures:
     await until("a month's entries are in the log", is_all_in)
     now = await status_of(stage.fleet, witness)
     assert (now["final_time_ms"] - left["final_time_ms"]) // (1000 * DAY) == DAYS_AWAY
-    assert now["epoch"] == 2
+    assert now["epoch"] == left["epoch"] + 1
 
     start, *rest = read_steps(drill, RECOVER)
     begun = time.monotonic()
     await stage.take(drill, start, cast)
     await stage.take(drill, rest[0], cast)
     seconds, back = time.monotonic() - begun, await status_of(stage.fleet, away.node)
-    assert (back["epoch"], back["voting"]) == (2, True), "`status --wait` ended before the node votes"
+    assert (back["epoch"], back["voting"]) == (now["epoch"], True), "`status --wait` ended before the node votes"
     for step in rest[1:]:
         await stage.take(drill, step, cast)
     missed = {"heights missed": now["height"] - left["height"], "leaves missed": now["size"] - left["size"]}
     return {**missed, "seconds until it is ready": round(seconds)}
 
 
-async def _renew_keys(stage: Stage, drill: Path, institutes: list[Machine]) -> None:
-    """The change of that other drill, by three of four: from asking for new keys to applying it."""
-    cast = _cast_theft(stage, institutes, institutes[-1])
-    for step in read_steps(drill, RECOVER):
-        if "/srv/exchange" in step.commands:
-            await stage.take(drill, step, cast)
+async def _renew_keys(stage: Stage, drill: Path, institutes: list[Machine], rotating: Machine) -> None:
+    """The change of that other drill: from asking for new keys to updating the trust policy."""
+    cast = _cast_theft(stage, institutes, rotating)
+    await stage.take(drill, read_steps(drill, RECOVER)[-1], cast)
+    await stage.follow(drill, await _choose_rotation(stage, rotating), cast)
 
 
 # --- an upgrade, and back -------------------------------------------------------------------------------
@@ -237,6 +272,7 @@ async def switch_releases(stage: Stage, drill: Path) -> Figures:
 
 PLOTS: Mapping[str, Callable[[Stage, Path], Awaitable[Figures]]] = {
     "away": stay_away,
+    "lost-disk": lose_disk,
     "stolen-keys": steal_keys,
     "two-disks": lose_two_disks,
     "upgrade": switch_releases,
