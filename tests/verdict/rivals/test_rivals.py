@@ -63,7 +63,8 @@ def test_every_reader_accepts_an_unopposed_model(author, beacon, tmp_path):
     mirror = Mirror(story, tmp_path / "log", has_index=False)
     for reader in (*ASSESS, *VERIFY):
         verdict = mirror.read(reader, Question(story, "alpha")).verdict
-        assert (verdict["status"], verdict["objections"]) == (0, set()), reader
+        status = 3 if beacon and reader == "assess --indexed" else 0  # a search cannot rule out an early root
+        assert (verdict["status"], verdict["objections"]) == (status, set()), reader
 
 
 @pytest.mark.extended

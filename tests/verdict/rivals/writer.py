@@ -239,6 +239,7 @@ class StoryLog(DisputeLog):
         block = self.world.make_block([_seal_filler(number)], author=_BYSTANDER)
         for time in count(self.world.state.time + 1):
             trial = self.snapshot()
+            trial.certificates, trial.proposals, trial.tips = {}, dict(trial.proposals), dict(trial.tips)
             trial.add_height([block], time=time)
             if draw_segments(trial.state.root, run, range(total), len(wanted)) == wanted:
                 break

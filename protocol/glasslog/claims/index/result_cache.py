@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter, OrderedDict
+from collections import Counter, OrderedDict, defaultdict
 from collections.abc import Callable, Hashable
 from typing import NamedTuple, TypeVar, cast
 
@@ -10,7 +10,7 @@ from glasslog.claims.index.claim_store import WHOLE_LOG, StoreQuery
 
 _T = TypeVar("_T")
 COSTLY_READS = 16  # a cheaper result is computed again
-_RECENT_MAX = 64
+_RECENT_MAX = 64  # of each kind, so that many results of one kind do not displace those of another
 _REPEATS_MAX = 4  # then a result is kept for good, because interleaved floods would defeat a cache of any fixed size
 _COUNTED_MAX = 1 << 18
 _QUERIES_MAX = 256  # of one result; every check that uses the result would have to save them all
@@ -45,7 +45,7 @@ class ResultCache:
         self.queries: set[StoreQuery] = set()
         self.overflows: set[Overflow] = set()
         self.sources: set[tuple[str, str]] = set()
-        self._recent = OrderedDict[Hashable, _Cached]()
+        self._recent = defaultdict[Hashable, OrderedDict[Hashable, _Cached]](OrderedDict)
         self._lasting = dict[Hashable, _Cached]()
         self._computed = Counter[int]()
 
@@ -54,11 +54,11 @@ class ResultCache:
         for table in (self._recent, self._lasting, self._computed):
             table.clear()
 
-    def get(self, key: Hashable, compute: Callable[..., _T], *arguments: object) -> _T:
-        """Return the result with this key, computing it if necessary."""
-        if key in self._recent:
-            self._recent.move_to_end(key)
-        if (cached := self._recent.get(key) or self._lasting.get(key)) is not None:
+    def get(self, key: tuple[Hashable, ...], compute: Callable[..., _T], *arguments: object) -> _T:
+        """Return the result with this key, computing it if necessary. A key begins with the kind of result."""
+        if key in (recent := self._recent[key[0]]):
+            recent.move_to_end(key)
+        if (cached := recent.get(key) or self._lasting.get(key)) is not None:
             self.reads += cached.reads
             self.queries |= cached.queries
             self.overflows |= cached.overflows
@@ -76,13 +76,13 @@ class ResultCache:
             self.sources |= sources
         if (reads := self.reads - earlier_reads) >= COSTLY_READS:
             kept = queries if len(queries) <= _QUERIES_MAX else {WHOLE_LOG}
-            self._keep(key, _Cached(value, reads, kept, overflows, sources))
+            self._keep(self._recent[key[0]], key, _Cached(value, reads, kept, overflows, sources))
         return value
 
-    def _keep(self, key: Hashable, cached: _Cached) -> None:
+    def _keep(self, recent: OrderedDict[Hashable, _Cached], key: Hashable, cached: _Cached) -> None:
         if len(self._computed) >= _COUNTED_MAX:
             self._computed.clear()
         self._computed[hash(key)] += 1
-        (self._lasting if self._computed[hash(key)] > _REPEATS_MAX else self._recent)[key] = cached
-        if len(self._recent) > _RECENT_MAX:
-            self._recent.popitem(last=False)
+        (self._lasting if self._computed[hash(key)] > _REPEATS_MAX else recent)[key] = cached
+        if len(recent) > _RECENT_MAX:
+            recent.popitem(last=False)

@@ -288,10 +288,10 @@ def beacon_early(case: Case, replay: Claim[Replay]) -> Iterator[RuleInstance]:
     """Check that the log root used as a replay's randomness beacon is newer than the segments that it counts."""
     for weighed in case.weigh_replay(replay)[:1]:  # anybody can attest the run again, with other segments
         at, size = (replay.index, weighed.run.index), weighed.beacon_size
-        if size is None:
+        if size is None and case.claims.store.searches_index:  # an audit may find that it is too early
+            yield undetermined("the search index cannot find the log root that is the beacon", *at)
+        elif size is None:
             fact = "the replay's beacon is not a root of this log"
-            if case.claims.store.searches_index:
-                fact = "the search index cannot find the log root that is the beacon"
             # The examiner chose the beacon, so a model's assessment only notes this.
             yield undetermined(fact, *at) if case.scope is None else out_of_scope(fact, *at)
         elif weighed.fault is None:

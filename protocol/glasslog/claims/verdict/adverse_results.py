@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 from glasslog.claims.disputes.examiners import Weight
 from glasslog.claims.disputes.replay_weighing import WeighedReplay
 from glasslog.claims.disputes.result_weighing import WeighedResults, weigh_results
-from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.logged_pins import LoggedPin
 from glasslog.claims.index.typed_attestation import Claim
-from glasslog.claims.lineage.declared_bases import name_entry
+from glasslog.claims.lineage.declared_bases import LoggedWork, name_entry
 from glasslog.claims.lineage.pinned_sources import PinnedSource
 from glasslog.claims.verdict.objections import Code, Objection, describe_work
 from glasslog.predicates.base import Predicate
@@ -45,8 +45,14 @@ def check_tests(
     """
     bases = frozenset(LoggedPin(pin).root for source in card_bases for pin in source.pins)
     for digest in dict.fromkeys(filter(None, digests)):
-        results = weigh_results(claims, name_entry(claims, digest, work), bases)
+        results = _weigh_once(claims, name_entry(claims, digest, work), bases)
         yield from _list_objections(claims, work, digest, results)
+
+
+@cached
+def _weigh_once(claims: Claims, work: LoggedWork, bases: frozenset[bytes | None]) -> WeighedResults:
+    """All releases of the same weights have the same results."""
+    return weigh_results(claims, work, bases)
 
 
 def _list_objections(
