@@ -197,8 +197,9 @@ class Follower(LightClient):
 
 
 def _list_log_keys(trusted: TrustedLog) -> set[bytes]:
-    listed = [each for epoch in trusted.epochs for each in (epoch.policy.bft(), *epoch.policy.earlier)]
-    return {member.log for each in listed for member in each.members}
+    listed = [epoch.policy.bft().members for epoch in trusted.epochs]
+    listed += [earlier.members for epoch in trusted.epochs for earlier in epoch.policy.earlier]
+    return {member.log for members in listed for member in members}
 
 
 def _feed(scan: LeafScan, log: _SignedLeaves) -> None:
