@@ -106,5 +106,6 @@ def test_founders_list_begins_with_what_a_page_can_ask_and_says_what_it_cannot(t
         name: create_member(tmp_path / name, tmp_path, MemberDetails(name, Role.OBSERVER, "DE", None, public), 1)[0]
         for name, public in publics.items()
     }
-    assert parse_copies(_list_copies(cards), "copies") == (Copy("a", "https://a.example/"),)
-    assert b"# The address of b is http" in _list_copies(cards)
+    listed = _list_copies({name: card.public for name, card in cards.items() if card.public})
+    assert parse_copies(listed, "copies") == (Copy("a", "https://a.example/"),)
+    assert b"# The address of b is http" in listed

@@ -39,6 +39,7 @@ REMOVED = {
     "glasslog.consensus.block_fetcher": {"HINTS_PER_AUTHOR_MAX", "RequestQueue", "SentBlocks"},
     "glasslog.consensus.proposal_builder": {"Penalties"},
     "glasslog.consensus.replica": {"HAVES_KEPT"},
+    "glasslog.policy": {"keep_log_line"},
 }
 # Prints each module's public names. It leaves out what a module merely imports, unless `__all__` exports it.
 LIST_NAMES = """

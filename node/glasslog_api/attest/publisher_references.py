@@ -24,7 +24,6 @@ from glasslog.predicates.withdrawal import Withdrawal, list_targets
 from glasslog.publishers.statements import RESTATED_FORMAT, sponsor_of
 from glasslog.search_index.search_keys import Role
 from glasslog_api.arguments import OnNote
-from glasslog_api.attest.attestation_lookup import LookupSources
 from glasslog_host.contexts import ADDRESS_PREFIXES, URL_PREFIXES, resolve_log, resolve_node, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.node_address import read_config
@@ -283,15 +282,15 @@ def add_author(reference: Resource, author: str, lookup: Lookup) -> Resource:
     return replace(reference, annotations={**(reference.annotations or {}), "author": author})
 
 
-def add_author_at(reference: Resource, index: int, places: LookupSources) -> Resource:
+def add_author_at(reference: Resource, index: int, log: str | None, policy: Path | None, on_note: OnNote) -> Resource:
     """Apply ``add_author`` to a reference that the user gave as a log index. An unreadable log gives a warning."""
-    log, policy = resolve_log(places.log or places.node), resolve_policy(places.policy)
-    if log is None:
+    source, trusted = resolve_log(log), resolve_policy(policy)
+    if source is None:
         return reference
     try:
-        with open_lookup(log.value, None if policy is None else policy.path) as lookup:
+        with open_lookup(source.value, None if trusted is None else trusted.path) as lookup:
             entry = lookup.entry(index) if index < lookup.size else None
             return reference if entry is None else add_author(reference, entry.author, lookup)
     except OperatingError as error:
-        places.on_note(f"Warning: the log was not searched for copies of entry {index}: {error.fact}.")
+        on_note(f"Warning: the log was not searched for copies of entry {index}: {error.fact}.")
         return reference

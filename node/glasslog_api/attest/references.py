@@ -180,7 +180,8 @@ class References:
             return reference
         from glasslog_api.attest.publisher_references import add_author_at
 
-        return add_author_at(reference, int(word), self.places)
+        places = self.places
+        return add_author_at(reference, int(word), places.log or places.node, places.policy, places.on_note)
 
     def _open(self, word: str, found: Sequence[Statement], record: type[object]) -> Sequence[_Cited]:
         """Take publishers' attestations out of their envelopes. Only another author's is cited by the envelope."""

@@ -221,7 +221,7 @@ def import_data(data: bytes, where: str, options: ImportOptions, name: str | Non
     imported = FORMATS[name](data, where, options)
     if name in _BOM_FORMATS and not imported.models and not imported.datasets:
         note = "it describes no model and no dataset, so only the document's digest is attested"
-        imported = replace(imported, notes=(*imported.notes, note))
+        imported = replace(imported, notes=(note, *imported.notes))
     return imported if name in _COMPARE_THEMSELVES else check_folder(imported, options.folder)
 
 

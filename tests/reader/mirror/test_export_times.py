@@ -8,7 +8,8 @@ from support.audit_ledger import World
 from support.command_line import run_cli
 
 
-def test_only_a_successful_export_advances_the_time_of_a_repeatedly_exported_mirror(tmp_path):
+def test_only_a_successful_export_advances_the_time_of_a_repeatedly_exported_mirror(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))  # `init` changes the current context
     assert run_cli("init", "acme.example", "--folder", tmp_path / "log").returncode == 0
     store, site = tmp_path / "log/data", tmp_path / "site"
     metrics = Metrics(lambda: read_export_times(store))
