@@ -179,10 +179,7 @@ def split_sealed(body: bytes, count_max: int = BATCH_STATEMENTS_MAX) -> list[byt
     while at < len(body):
         if len(items) == count_max:
             raise _too_many(len(items) + 1)
-        try:
-            _, end = read_item(body, at)
-        except DecodeError as error:
-            raise StatementRefusedError(len(items), error, status=400) from error
+        end = _item_end(body, at, len(items))
         items.append(body[at:end])
         at = end
         if items[-1][0] >> 5 != _MAP:
@@ -206,13 +203,18 @@ def split_items(body: bytes, count_max: int = BATCH_STATEMENTS_MAX) -> list[byte
         if len(items) + count > count_max:
             raise _too_many(len(items) + count)
         for _ in range(count):
-            try:
-                _, end = read_item(body, at)
-            except DecodeError as error:
-                raise StatementRefusedError(len(items), error, status=400) from error
+            end = _item_end(body, at, len(items))
             items.append(body[at:end])
             at = end
     return items
+
+
+def _item_end(body: bytes, at: int, position: int) -> int:
+    """Return the end offset of the CBOR item that starts at ``at``, and has this position in its batch."""
+    try:
+        return read_item(body, at)[1]
+    except DecodeError as error:
+        raise StatementRefusedError(position, error, status=400) from error
 
 
 def _array_head(body: bytes, at: int) -> tuple[int, int]:

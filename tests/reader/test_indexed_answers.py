@@ -82,10 +82,7 @@ def compare_assessments(audited, indexed):
     ("kind", "seed"),
     [*SAMPLE[::2], *(pytest.param(*log, marks=pytest.mark.extended) for log in (*SAMPLE[1::2], *REST[::4]))],
 )
-def test_the_index_gives_the_answers_of_an_audit(kind, seed, tmp_path, request):
-    if (kind, seed) == ("releases", 6):
-        reason = "a finding names its suspect by the digest of several files, whose author only an audit finds"
-        request.applymarker(pytest.mark.xfail(raises=AssertionError, reason=reason, strict=True))
+def test_the_index_gives_the_answers_of_an_audit(kind, seed, tmp_path):
     world = GENERATORS[kind](seed)
     claims = audit_world(world).with_publishers
     works = [work for each in (Pin, Model) for work in claims.every(each) if work.digest(TENSORS)]

@@ -46,7 +46,7 @@ _ARCHIVE_SECONDS = 10.0  # time spent verifying tiles; the rest are only checked
 _PROBE_SECONDS = 10.0
 _TIME_ERROR = 5  # adjtimex's result if the clock is not synchronized
 _RENEWED = "if its keys or yours were rotated, restore a backup made after that with `glasslog node restore`"
-_INCONCLUSIVE_CODES = ("CLOCK-05", "NET-05", "NET-07")  # inconclusive rather than failed: these depend on other nodes
+_INCONCLUSIVE_CODES = ("CLOCK-05", "NET-05")  # inconclusive rather than failed: these need running nodes
 
 
 @dataclass(frozen=True, slots=True)
@@ -242,12 +242,12 @@ def _is_clock_synchronized() -> bool:
 
 
 def _list_unconfigured(config: NodeConfig, epochs: Sequence[Epoch]) -> Iterator[CheckResult]:
-    """Yield the validators that this node cannot dial, such as one that joined after it was set up."""
+    """Yield the validators that this node cannot dial. That is no failure, because a validator may only dial out."""
     for name in (validator.name for validator in epochs[-1].members.validators):
         if name != config.name and name not in config.network.peers:
             fact = "network.peers has no address for this validator, so they connect only if it dials this node"
-            step = f'ask it for its address, add "{name}" = "HOST:PORT" to [network.peers], and restart the node'
-            yield CheckResult(name, fact, "NET-07", step)
+            step = f'to dial it, add "{name}" = "HOST:PORT" to [network.peers], and restart the node'
+            yield CheckResult(name, f"{fact}; {step}")
 
 
 async def _check_peers(

@@ -357,8 +357,8 @@ def test_check_names_what_is_wrong_and_changes_nothing(node: testnets.TestnetNod
 def test_check_names_a_validator_without_an_address(node: testnets.TestnetNode) -> None:
     name, address = next(iter(node.config.network.peers.items()))
     node.config_path.write_text(node.config_path.read_text().replace(f'"{name}" = "{address}"', ""))
-    status, found = check(node)
-    assert (status, found[name]["code"]) == (75, "NET-07")
+    _, found = check(node)
+    assert (found[name]["well"], "has no address" in found[name]["fact"]) == (True, True)
 
 
 # --- beginning with later rules (Y19) -------------------------------------------------------------------

@@ -31,7 +31,7 @@ _UNCOUNTED = {
     Weight.REPLACED: "the same examiner's later result replaces it",
     Weight.OUTVOTED: "more validators than can be dishonest have replayed the same segments exactly",
     Weight.COMMON_BASE: "both declare a base that the test did not exclude",
-    Weight.UNORDERED: "the log does not show which of the two came first",
+    Weight.UNORDERED: "the log does not show that either came from the other",
     Weight.UNCITED: "the lineage does not cite that attestation",
 }
 
