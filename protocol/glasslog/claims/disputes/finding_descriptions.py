@@ -15,6 +15,7 @@ from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.examiner_checks import list_watermark_tests
 from glasslog.claims.index.root_commitments import only_dates
 from glasslog.claims.index.typed_attestation import Claim, digest_of
+from glasslog.claims.index.weights_attribution import is_searchable
 from glasslog.claims.lineage.declared_bases import find_work
 from glasslog.claims.lineage.lineage import Lineage, Node
 from glasslog.claims.lineage.lineage_parts import PartKind
@@ -252,7 +253,8 @@ def _find_first_works(claims: Claims, algorithm: str, digest: bytes) -> Mapping[
         *claims.of(Dataset, algorithm, digest),
     ]
     for entry in works:
-        firsts.setdefault(entry.author, entry)
+        if is_searchable(digest, entry):
+            firsts.setdefault(entry.author, entry)
     return {author: entry for author, entry in firsts.items() if not only_dates(claims, entry, digest)}
 
 

@@ -11,7 +11,7 @@ from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.examiner_checks import WORK_DIGESTS, AnyFinding, list_findings
 from glasslog.claims.index.root_commitments import group_commitments
 from glasslog.claims.index.typed_attestation import Claim, digest_of
-from glasslog.claims.index.weights_attribution import list_producing_runs
+from glasslog.claims.index.weights_attribution import is_searchable, list_producing_runs
 from glasslog.claims.lineage.declared_bases import LoggedWork, find_work, list_sources
 from glasslog.detection.finding_text import name_resource
 from glasslog.detection.grading import grade_logged
@@ -79,7 +79,10 @@ class WeighedFinding:
         """Return the earliest commitment to a work's root, or its own author's if both works have the same root."""
         commitments = group_commitments(self._claims, work.digest)
         is_shared = self.suspect.digest == self.reference.digest
-        return next((each[0] for author, each in commitments.items() if author == work.author or not is_shared), None)
+        for author, entries in commitments.items():
+            if author == work.author or (not is_shared and is_searchable(work.digest, entries[0])):
+                return entries[0]
+        return None
 
     def age(self, work: LoggedWork) -> int:
         """Return the log index by which a work existed. The finding itself shows that, so no later entry changes it."""

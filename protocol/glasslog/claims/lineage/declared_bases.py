@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.root_commitments import group_commitments, only_dates
 from glasslog.claims.index.typed_attestation import Claim
+from glasslog.claims.index.weights_attribution import is_searchable
 from glasslog.claims.lineage.lineage_parts import Link, Part, list_links
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
@@ -81,7 +82,7 @@ def find_work(claims: Claims, digest: bytes, author: str | None = None, called: 
     """Return the work with a root, as this author logged it, or else the first author who claims it."""
     unclaimed = list[LoggedWork]()
     for each, entries in group_commitments(claims, digest).items():
-        if author in (None, each):
+        if each == author or (author is None and is_searchable(digest, entries[0])):
             # An author can attest a dataset with the root of its model, which must not hide that model's runs.
             entry = next((entry for entry in entries if not isinstance(entry.predicate, Pin | Dataset)), entries[0])
             if (work := name_entry(claims, digest, entry)).author is not None:
