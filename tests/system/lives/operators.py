@@ -245,8 +245,11 @@ class Operators:
                 path.unlink()
         logged = self.network.count_logged(self.online_validators[0])
         for batch in (*self._senders.batches, *self._pipeline.batches):
-            if batch.member == name and batch.state == "acknowledged" and not all(batch.count_in(logged)):
-                batch.was_on_destroyed_disk = True
+            if batch.member == name and batch.state == "acknowledged":
+                if all(batch.count_in(logged)):
+                    batch.state = "published"  # the restored node cannot report this, because it has lost the key
+                else:
+                    batch.was_on_destroyed_disk = True
 
     def _knows_no_peer(self, epoch: int) -> bool:
         """Return whether all running validators have network keys that a store of this epoch lacks."""
