@@ -15,9 +15,19 @@ from functools import cached_property
 from hashlib import sha256
 from pathlib import Path
 
+from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import hold_lock, write_durably
-from glasslog_host.submission_reader import BATCH_STATEMENTS_MAX, SUFFIXES
-from glasslog_lab._spool_files import SUBMISSION_NAME, Content, encode_record, list_folder, move, read_record, writing
+from glasslog_host.submission_reader import BATCH_STATEMENTS_MAX, SUFFIXES, split_items
+from glasslog_lab._spool_files import (
+    SUBMISSION_NAME,
+    Content,
+    encode_record,
+    list_folder,
+    move,
+    read_file,
+    read_record,
+    writing,
+)
 
 _OWN_NAME = re.compile(rf"{SUBMISSION_NAME.pattern}|[0-9a-f]{{64}}\.(?:taken|published)\.json")
 _NAME_KEPT = 50  # characters; with a prefix, the name must still fit in 255 bytes
@@ -66,19 +76,34 @@ class Imports:
         """Yield the items to queue, in groups that must not share a batch.
 
         A new file may begin with batches that the spool already has. They keep their keys, and so are logged once.
+        If an imported file was edited or truncated, its batches no longer match, so its items are compared one by one.
         """
         is_new = path.parent != self._done
-        start = 0 if is_new else self._count_recorded(path, items)
+        recorded = 0 if is_new else self._count_recorded(path, items)
+        start = recorded or 0
         while count := self._count_known(items[start : start + BATCH_STATEMENTS_MAX]):
             if is_new:
                 yield items[start : start + count]
             start += count
-        yield items[start:]
+        yield self._omit_queued(items[start:]) if recorded is None else items[start:]
 
-    def _count_recorded(self, path: Path, items: Sequence[bytes]) -> int:
+    def _count_recorded(self, path: Path, items: Sequence[bytes]) -> int | None:
+        """Return how many items were queued, or None if the file no longer begins with them."""
         record = read_record(self._records / path.name)
         count = record.get("count")
-        return count if isinstance(count, int) and record.get("sha256") == _digest(items[:count]) else 0
+        if not isinstance(count, int):
+            return 0
+        return count if record.get("sha256") == _digest(items[:count]) else None
+
+    def _omit_queued(self, items: Sequence[bytes]) -> list[bytes]:
+        """Return the items that no queued or accepted batch contains."""
+        missing = set(items)
+        for folder in (self._folder, self._done):  # in the order in which files move
+            for name in list_folder(folder):
+                if name.endswith(".cbor") and SUBMISSION_NAME.fullmatch(name):
+                    with suppress(FileNotFoundError, OperatingError):  # it has just moved, or is damaged
+                        missing.difference_update(split_items(read_file(folder / name)))
+        return [item for item in items if item in missing]
 
     def _count_known(self, items: Sequence[bytes]) -> int:
         """Return the length of the longest known batch with which the items begin."""

@@ -406,3 +406,31 @@ def test_what_the_node_has_forgotten_is_reported_and_not_sent_again_unasked(tmp_
         assert len(restored.ledger) == 1
         shutil.move(tmp_path / "done" / f"{lost.submission}.cbor", tmp_path)
         assert (client.send_spool(wait=wait).problems, len(restored.ledger)) == ((), 2)
+
+
+def write_lines(path: Path, statements: list[Statement]) -> None:
+    path.write_text("".join(to_json(statement) + "\n" for statement in statements))
+
+
+@pytest.mark.parametrize("kept", [[0, 1], [1, 2], [0, 3, 2], [2, 1, 0, 3]])
+def test_editing_an_imported_file_logs_only_its_new_lines(tmp_path: Path, kept: list[int]) -> None:
+    node = FakeNode()
+    write_lines(tmp_path / "job.jsonl", [make(number) for number in range(3)])
+    with node.client(tmp_path) as client:
+        client.send_spool()
+        write_lines(tmp_path / "done" / "job.jsonl", [make(number, 7 * (number == 3)) for number in kept])
+        assert client.send_spool(wait=True).problems == ()
+    logged = b"".join(node.ledger)
+    counts = [logged.count(encode_statement(make(number, 7 * (number == 3)))) for number in range(4)]
+    assert counts == [1, 1, 1, int(3 in kept)]
+
+
+def test_removing_a_refused_line_from_an_imported_file_logs_the_others_once(tmp_path: Path) -> None:
+    node, good = FakeNode(), [make(number) for number in range(2, BATCH_STATEMENTS_MAX + 5)]
+    write_lines(tmp_path / "job.jsonl", [make_misspelt(1), *good])
+    with node.client(tmp_path) as client:
+        assert [problem.code for problem in client.send_spool().problems] == ["GATE-04"]
+        write_lines(tmp_path / "done" / "job.jsonl", good)
+        client.send_spool()
+    logged = b"".join(node.ledger)
+    assert {logged.count(encode_statement(statement)) for statement in good} == {1}
