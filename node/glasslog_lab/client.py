@@ -453,6 +453,9 @@ class Client:
         except ClientError as error:
             if self.spool is not None and error.is_for_good:
                 self.spool.refuse(item, error)
+            elif self.spool is not None and error.code == DAILY_LIMIT:
+                for path in find_submission(self.spool.folder, item.key)[:1]:
+                    _advise_on_queued(error, path)
             raise
         receipt = Receipt(item.key, item.ids, "taken", node=self._node.name, publisher=self._publisher)
         if self.spool is not None:
@@ -536,6 +539,12 @@ def _describe_forgotten(spool: Spool, key: str) -> OperatingError:
     finish = f"if it lacks all, move the batch from {done} to {spool.folder}; otherwise delete {done / key}.taken.json"
     error.reword(lambda fact: fact, lambda step: f"{step}: {finish}")
     return error
+
+
+def _advise_on_queued(error: ClientError, path: Path) -> None:
+    """Add to the node's advice, which would otherwise lead the sender to log a queued batch twice."""
+    warning = f"{path} stays queued, so delete that file if you submit its attestations in another way"
+    error.reword(lambda fact: fact, lambda step: f"{step}; {warning}")
 
 
 def _read_waivers(waive: Waive) -> frozenset[str]:

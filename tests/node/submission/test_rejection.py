@@ -238,3 +238,16 @@ def test_a_spool_keeps_what_exceeds_the_daily_limit_and_sends_the_rest(lab, tmp_
     assert (send_spool(lab, spool.folder), spool.names()) == ((1, ["SUBMIT-13"]), [f"{large.key}.cbor"])
     lab.reconfigure(LIMITS)
     assert (send_spool(lab, spool.folder), spool.names()) == ((0, []), [])
+
+
+def test_the_daily_limit_names_the_batch_that_stays_queued(lab, tmp_path, monkeypatch):
+    monkeypatch.setattr("glasslog_cli.publish.destination._SPOOL_PATIENCE_SECONDS", 0)  # midnight may be near
+    spool, (batch,) = Spool(tmp_path / "spool"), pack([statement(0)])
+    spool.put(batch)
+    lab.reconfigure(replace(LIMITS, bytes_per_day=0))
+
+    async def work(api):
+        outcome = await Shell(api, tmp_path)("log", "submit", spool.folder, "--as-is", "--json")
+        assert f"{batch.key}.cbor stays queued" in outcome.json["problems"][0]["next"]
+
+    with_api(lab.office, work)
