@@ -30,6 +30,7 @@ from glasslog_host.submission_reader import (
 FILE_BYTES_MAX = 256 << 20
 SUBMISSION_SUFFIXES = (".cbor", ".sealed", ".cose")
 SUBMISSION_NAME = re.compile(r"([0-9a-f]{64})(?:\.as-is)?\.(?:cbor|sealed|cose)")
+_OWN_FOLDERS = ("done", "refused", "waivers")
 
 
 class Content(NamedTuple):
@@ -85,6 +86,24 @@ def list_folder(folder: Path) -> list[str]:
         return []
     except OSError as error:
         raise OperatingError("SPOOL-02", f"{folder} cannot be read: {describe_os_error(error)}") from error
+
+
+def list_unsent_subfolders(spool: Path) -> list[Path]:
+    """Return one file from each subfolder that seems to hold attestations. A sender does not read subfolders."""
+    names = [name for name in list_folder(spool) if not name.startswith(".") and name not in _OWN_FOLDERS]
+    return [found for name in names if (found := _find_attestations(spool / name)) is not None]
+
+
+def _find_attestations(folder: Path) -> Path | None:
+    """Return a file below a folder that has the suffix of attestations, unless it is in a nested spool's own folder."""
+    if folder.is_symlink():
+        return None  # reported as a file that cannot be read
+    for parent, folders, files in os.walk(folder):
+        folders[:] = sorted(name for name in folders if not name.startswith(".") and name not in _OWN_FOLDERS)
+        for name in sorted(files):
+            if not name.startswith(".") and Path(name).suffix.lower() in SUFFIXES:
+                return Path(parent, name)
+    return None
 
 
 def move(path: Path, folder: Path, name: str | None = None) -> None:

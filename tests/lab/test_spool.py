@@ -24,6 +24,7 @@ from glasslog.encoding.statement import Statement, encode_statement, to_json
 from glasslog_host.errors import OperatingError
 from glasslog_lab.client import Client, ClientError, Receipt
 from glasslog_lab.spool import BATCH_BYTES_MAX, BATCH_STATEMENTS_MAX, Spool, pack, read_submissions, write_whole
+from support.command_line import run_cli
 from support.example_counts import few
 
 
@@ -434,3 +435,12 @@ def test_removing_a_refused_line_from_an_imported_file_logs_the_others_once(tmp_
         client.send_spool()
     logged = b"".join(node.ledger)
     assert {logged.count(encode_statement(statement)) for statement in good} == {1}
+
+
+def test_attestations_in_a_subfolder_get_a_warning(tmp_path):
+    for name in ("rank0/deep", ".hidden", "done", "."):
+        (tmp_path / name).mkdir(parents=True, exist_ok=True)
+        write_lines(tmp_path / name / "job.jsonl", [make(1)])
+    done = run_cli("log", "submit", tmp_path, "--dry-run")
+    (warning,) = [line for line in done.stderr.splitlines() if line.startswith("Warning")]
+    assert str(tmp_path / "rank0" / "deep" / "job.jsonl") in warning

@@ -55,6 +55,8 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     """Submit attestations (in-toto statements) to your node, from a file or a spool folder."""
     with as_operating():
         waivers = read_waivers(waive)
+    if Path(file).is_dir():
+        _warn_of_subfolders(Path(file))
     if show_public:
         _print_dry_run(_preview(file, config or url, waivers, as_is=as_is), author, json=json)
         return
@@ -89,6 +91,14 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         runs = ", ".join(_format_run(run["index"], run["count"]) for run in answer["runs"])
         print_line(f"published by the checkpoint of size {answer['checkpoint']}; log index {runs}")
         print_line(f"Next: {format_command('log', 'prove', f'{submission}/0', '-o', 'bundle', node=config or url)}")
+
+
+def _warn_of_subfolders(spool: Path) -> None:
+    """Only warn, because a job may keep an archive there, or write files there before it moves them into the spool."""
+    from glasslog_lab._spool_files import list_unsent_subfolders
+
+    for path in list_unsent_subfolders(spool):
+        print_error(f"Warning: {path} is not sent, because it is in a subfolder. Move it into {spool} to send it.")
 
 
 def _send(node: NodeClient, body: bytes, media_type: str, key: str | None, query: str, *, wait: bool) -> dict[str, Any]:
