@@ -18,7 +18,7 @@ from glasslog.crypto.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.errors import ProtocolError
 from glasslog.ledger.timestamps import format_timestamp
 from glasslog.report import ReportDocument, ReportInputs
-from glasslog.trust.policy import Policy, select_validators
+from glasslog.trust.policy import Policy
 from glasslog.trust.witness_protocol import check_witnesses, drop_witness_lines
 from glasslog_api.fork_detection import require_distinct
 from glasslog_api.logged_model import find_model
@@ -136,8 +136,8 @@ def choose_copy(target: str, against: Sequence[str], order: ReportInputs) -> tup
     if not sizes:
         return target, list(against)
 
-    validators = select_validators(policy)
     with _open_published(target, policy) as own, ExitStack() as stack:
+        validators = own.follow(order).policy
         report = audit(own, validators)
         complete_size = 0 if report.is_partial else own.size
         sides = [stack.enter_context(open_side(other)) for other in against]
@@ -147,7 +147,7 @@ def choose_copy(target: str, against: Sequence[str], order: ReportInputs) -> tup
     for other in sorted(sizes, key=lambda other: -sizes[other]):
         # If a longer copy cannot be read, the report says how much of the log it did not examine.
         with suppress(OperatingError, ProtocolError), _open_published(other, policy) as log:
-            if log.size > complete_size and audit(log, validators).verdict is Verdict.INTACT:
+            if log.size > complete_size and audit(log, log.follow(order).policy).verdict is Verdict.INTACT:
                 return other, [target if each == other else each for each in against]
     return target, list(against)
 

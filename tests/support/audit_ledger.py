@@ -532,6 +532,12 @@ class MemorySource:
         found = self.tiles.get((level, index))
         return found if found is None or len(found) <= width * 32 else found[: width * 32]
 
+    def entries(self, index: int, width: int) -> bytes | None:
+        return join_entries(self.leaves[index * 256 : index * 256 + width])
+
+    def hand_over(self, _epoch: int) -> bytes | None:
+        return None
+
     def approved(self, epoch: int) -> bytes | None:
         return self.changes.get(epoch)
 

@@ -249,9 +249,9 @@ def _read_spool(word: str, spool: Path | None) -> Statement | None:
 
 def _read_logged(word: str, log: str, places: LookupSources) -> Statement:
     from glasslog.bundle.encoding import PUBLISHER_HEAD
-    from glasslog.trust.policy import select_validators
     from glasslog_api.proof_bundles import make_from_log
     from glasslog_lab._verified_attestations import read_logged, read_trust_policy
+    from glasslog_reader._witnessing.witnessed_bundles import load_policy_for_bundles
 
     required = None if places.policy is None else read_trust_policy(places.policy, witnesses=True)
     try:
@@ -260,11 +260,11 @@ def _read_logged(word: str, log: str, places: LookupSources) -> Statement:
         if error.code != "PROVE-01" or not is_id(word) or (found := _find_relayed(word, log, places)) is None:
             raise
         return found
-    if required is None:
+    if places.policy is None:
         places.on_note(f"{word} was read from {log} without verification, because no --policy is given")
         statement = _open_bundle(bundle, word)
     else:
-        logged = read_logged(bundle, word, select_validators(required))
+        logged = read_logged(bundle, word, load_policy_for_bundles(places.policy, log, [bundle]))
         statement = _open_bundle(bundle, word) if bundle.startswith(PUBLISHER_HEAD) else logged.statement
     return _check_envelope(statement, word, log, places)
 

@@ -102,13 +102,12 @@ def _gather_inputs(
 ) -> tuple[list[Statement], list[LoggedStatement]]:
     """Return all input statements, and separately those that were read from a log or a bundle."""
     from glasslog.bundle.encoding import is_bundle
-    from glasslog.trust.policy import select_validators
     from glasslog_api.proof_bundles import make_from_log
     from glasslog_lab._verified_attestations import read_logged, read_trust_policy
+    from glasslog_reader._witnessing.witnessed_bundles import load_policy_for_bundles
 
     # Only a log can show that witnesses cosigned an entry.
     required = None if log is None else read_trust_policy(policy, witnesses=True)
-    trusted = None if required is None else select_validators(required)
     statements, logged = list[Statement](), cast("list[LoggedStatement]", [])
     for path in inputs:
         if log is not None:
@@ -119,7 +118,8 @@ def _gather_inputs(
         elif not is_bundle(data := read_small(path, FILE_BYTES_MAX)):
             statements += parse_statements(data, path)
             continue
-        logged.append(read_logged(data, str(path), trusted or read_trust_policy(policy)))
+        trusted = load_policy_for_bundles(policy, log, [data]) if log and policy else read_trust_policy(policy)
+        logged.append(read_logged(data, str(path), trusted))
         statements.append(logged[-1].statement)
     return statements, logged
 

@@ -1,8 +1,8 @@
 """Write and read report bundles: zip files with all the inputs needed to reproduce a report (G2, G4, G10).
 
 The files are uncompressed, have a fixed date, and come in this order: ``manifest.json``, ``policy``, ``reply``,
-``cosignatures``, the published log in C2SP tlog-tiles layout, the compared parts of other copies under ``against/N/``,
-and ``report.json``.
+``cosignatures``, the published log in C2SP tlog-tiles layout, its transition proofs if the policy needs them, the
+compared parts of other copies under ``against/N/``, and ``report.json``.
 Any other form is refused before reading, which rules out zip bombs and hidden or duplicate files.
 """
 
@@ -15,6 +15,7 @@ import zipfile
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
+from datetime import UTC, datetime
 from functools import cached_property, partial
 from hashlib import sha256
 from pathlib import Path
@@ -30,14 +31,18 @@ from glasslog.crypto.merkle import HASH_BYTES
 from glasslog.crypto.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.crypto.tiles import TILE_WIDTH, entries_path, join_entries, split_entries, tile_path, tile_width
 from glasslog.errors import ProtocolError
+from glasslog.light.epoch_transitions import EPOCHS_MAX, HANDOVER_BYTES_MAX, hand_over_path
 from glasslog.report.builder import ReportInputs, build_report
 from glasslog.report.document import ReportDocument, SigningKey
-from glasslog.trust.policy import POLICY_BYTES_MAX, select_validators
+from glasslog.trust.policy import POLICY_BYTES_MAX, Policy, select_validators
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import cannot_read
 from glasslog_reader._auditing.auditor import open_auditor, select_publisher
+from glasslog_reader._sources import Upstream
+from glasslog_reader._sources.entry_reader import SourceReader
 from glasslog_reader._sources.static_tiles import TlogSource
 from glasslog_reader._trusted_examiners import apply_trust
+from glasslog_reader.light._trust_root import FollowedPolicy, follow_source
 
 FORMAT = "glasslog-report-bundle/1"
 REPLY_BYTES_MAX = 1 << 20
@@ -49,7 +54,7 @@ LIST_MAX = 64  # items of a list in the manifest
 COPIES_MAX = 16  # each is compared with all others
 _DIRECTORY_BYTES_MAX = 64 << 20
 _MEMBER = re.compile(
-    r"manifest\.json|policy|reply|cosignatures|report\.json|(?:against/[0-9]{1,2}/)?"
+    r"manifest\.json|policy|reply|cosignatures|report\.json|handover/[0-9]{1,10}|(?:against/[0-9]{1,2}/)?"
     r"(?:checkpoint|tile/(?:entries|[0-5])(?:/x[0-9]{3}){0,4}/[0-9]{3}(?:\.p/[0-9]{1,3})?)"
 )
 # The exceptions that zipfile raises for a damaged file; RuntimeError for encryption or an unsupported version.
@@ -67,7 +72,7 @@ class ReportBundle:
     """
 
     order: ReportInputs
-    log: Source
+    log: PublishedLog
     others: tuple[Side, ...]
     report: bytes | None
     cosignatures: bytes | None
@@ -92,7 +97,7 @@ def name_copies(copies: Sequence[tuple[bytes | None, Source | None]]) -> tuple[S
 
 
 def examine(
-    log: Source,
+    log: PublishedLog,
     order: ReportInputs,
     others: Sequence[Side] = (),
     complete: Callable[[Claims, Report], ReportInputs] | None = None,
@@ -103,18 +108,19 @@ def examine(
     """
     with open_auditor() as auditor:
         claims = auditor.claims()
-        policy = select_validators(read_policy(order.policy, witnesses=True))
-        report = audit(log, policy, listener=claims)
+        followed = log.follow(order)
+        report = audit(log, followed.policy, listener=claims)
+        report.notices += followed.notices
         order = order if complete is None else complete(claims, report)
         claims = apply_trust(claims, order.trust, report)
         if others:
-            audit_against(report, log, others, policy)
+            audit_against(report, log, others, followed.policy)
         if order.model is not None:
             order = replace(order, publisher=select_publisher(claims, report, order.model, order.publisher))
-        return build_report(claims, report, order)
+        return build_report(claims, report, order, followed.policy)
 
 
-class PublishedLog:
+class _PublishedLeaves:
     """A view of a log source that has only its published leaves, without a node's archive (G2).
 
     If the checkpoint is unreadable, it has all the source's leaves.
@@ -173,7 +179,25 @@ class PublishedLog:
         return None
 
 
-class OtherCopy(PublishedLog):
+class PublishedLog(_PublishedLeaves):
+    """The copy that a report examines, with the transition proofs that it serves."""
+
+    def __init__(self, source: Upstream) -> None:
+        super().__init__(source)
+        self._upstream = source
+
+    def follow(self, order: ReportInputs) -> FollowedPolicy:
+        """Follow a report's trust policy to the validators that signed the checkpoint, as of the report's time (G2)."""
+        try:
+            finished = datetime.fromisoformat(order.finished)
+        except ValueError:  # a manifest can have any text, and then no proof counts as recent
+            finished = datetime.max.replace(tzinfo=UTC)
+        now = int(finished.replace(tzinfo=finished.tzinfo or UTC).timestamp())
+        validators = select_validators(read_policy(order.policy, witnesses=True))
+        return follow_source(self._upstream, validators, self._note, now)
+
+
+class OtherCopy(_PublishedLeaves):
     """Another copy of the log, for comparison.
 
     Reads may start at any index, since a report bundle has only parts of it.
@@ -197,7 +221,11 @@ def _stated_size(note: bytes | None, size: int) -> int:
 
 
 def write_bundle(
-    file: BinaryIO, order: ReportInputs, source: Source, others: Sequence[Side] = (), cosignatures: bytes | None = None
+    file: BinaryIO,
+    order: ReportInputs,
+    source: Upstream,
+    others: Sequence[Side] = (),
+    cosignatures: bytes | None = None,
 ) -> None:
     """Write a bundle with a report's inputs, the published log, and the parts of ``others`` that a comparison reads.
 
@@ -224,10 +252,19 @@ def write_bundle(
                 if tile is not None:
                     _put(out, tile_path(level, index, width), tile)
             level += 1
-        _write_others(out, order, log, others)
+        followed = log.follow(order)
+        if followed.notices:  # earlier releases refuse these files, so they are stored only if they were followed
+            _write_transitions(out, source)
+        _write_others(out, followed.policy, log, others)
 
 
-def _write_others(out: zipfile.ZipFile, order: ReportInputs, log: Source, others: Sequence[Side]) -> None:
+def _write_transitions(out: zipfile.ZipFile, source: Upstream) -> None:
+    for epoch in range(1, min(SourceReader(source).read_epoch(), EPOCHS_MAX) + 1):
+        if (proof := source.hand_over(epoch)) is not None and len(proof) <= HANDOVER_BYTES_MAX:
+            _put(out, hand_over_path(epoch), proof)
+
+
+def _write_others(out: zipfile.ZipFile, validators: Policy, log: Source, others: Sequence[Side]) -> None:
     """Add the other copies' checkpoints, and only those tiles and entries that the comparison reads."""
     read: list[Side] = []
     for number, side in enumerate(others, 1):
@@ -237,7 +274,7 @@ def _write_others(out: zipfile.ZipFile, order: ReportInputs, log: Source, others
         source = None if side.source is None else _RecordingLog(side.source, out, folder)
         read.append(Side(side.label, side.note, source))
     if read:
-        audit_against(Report(log.label), log, read, select_validators(read_policy(order.policy, witnesses=True)))
+        audit_against(Report(log.label), log, read, validators)
 
 
 class _RecordingLog(OtherCopy):

@@ -68,10 +68,13 @@ class FollowedPolicy:
             raise UnconfirmedError(error.code, fact, obstacle.next_step) from error
 
 
-def follow_source(source: Upstream, policy: Policy, note: bytes | None = None) -> FollowedPolicy:
+def follow_source(
+    source: Upstream, policy: Policy, note: bytes | None = None, now: int | None = None
+) -> FollowedPolicy:
     """Follow a trust policy to the validators that signed a checkpoint, by default the copy's own (U11).
 
     The policy stays as it is unless valid proofs lead to them. The caller still verifies the checkpoint.
+    ``now`` (seconds since 1970) replaces this machine's clock in judging the proofs' age, for a reproducible result.
     """
     validators, note = select_validators(policy), note or source.checkpoint() or b""
     with suppress(LightError):
@@ -88,7 +91,7 @@ def follow_source(source: Upstream, policy: Policy, note: bytes | None = None) -
     if len(reached) == 1 or not _has_quorum(signed, reached[-1].policy):
         return FollowedPolicy(policy)
     notice = f"transition proofs lead from your trust policy to the validators of epoch {reached[-1].number}"
-    caution = warn_of_retired_keys(ended, int(time()))
+    caution = warn_of_retired_keys(ended, int(time()) if now is None else now)
     return FollowedPolicy(advance_policy(policy, reached), (notice, caution) if caution else (notice,))
 
 

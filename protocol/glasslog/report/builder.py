@@ -83,6 +83,10 @@ KEY_VALIDITY = (
     "No revocation service outside the log was consulted, and none is known to exist.",
     "A signature proves that a key was used, not who controlled it.",
 )
+_FOLLOWED_KEYS = (
+    "Validators' keys are known from the examiner's trust policy, and from transition proofs, in which a quorum of each"
+    " epoch's validators signed the keys of the next."
+)
 _CLOCKS = (
     Clock("date of an attestation", "the time of the height that logged it, proposed by one validator, the leader."
           f" A date is labelled “within {DATE_WITHIN_SECONDS} s” if a quorum of validators had attested that they"
@@ -226,9 +230,10 @@ class ReportInputs:
     trust: tuple[str, ...] = ()
 
 
-def build_report(claims: Claims, report: Report, order: ReportInputs) -> ReportDocument:
+def build_report(claims: Claims, report: Report, order: ReportInputs, followed: Policy | None = None) -> ReportDocument:
     """Build the report. The log must have been audited under ``order.policy``, without a node's archive.
 
+    ``followed`` is that policy after the log's transition proofs, if the audit used them (U11).
     If the report is about one model, the rules run only on its lineage, as in ``assess``.
 
     Raises:
@@ -238,7 +243,9 @@ def build_report(claims: Claims, report: Report, order: ReportInputs) -> ReportD
     """
     assessment = None if order.model is None else assess(claims, report, order.model, publisher=order.publisher)
     judgement = check_claims(claims, report) if assessment is None else assessment.judgement
-    bft = select_validators(Policy.parse(order.policy)).bft()
+    given = select_validators(Policy.parse(order.policy))
+    followed = followed or given
+    bft = followed.bft()
     rules = tuple([_custody_rule(result) for result in judgement.results])
     examinations = weigh_all_examinations(claims) if assessment is None else assessment.examinations
     stated, stated_count = list_stated(judgement, order.model, examinations)
@@ -266,8 +273,8 @@ def build_report(claims: Claims, report: Report, order: ReportInputs) -> ReportD
         ),
         comparisons=tuple([_compared(comparison) for comparison in report.comparisons]),
         signed_both=tuple([_signed_both(culprit) for culprit in report.culprits]),
-        keys=_list_keys(claims, bft),
-        key_validity=KEY_VALIDITY,
+        keys=_list_keys(claims, given, followed),
+        key_validity=KEY_VALIDITY if followed.earlier == given.earlier else (_FOLLOWED_KEYS, *KEY_VALIDITY[1:]),
         ledger_rules=_ledger_rules(report),
         ledger_status=report.status,
         findings_count=report.findings.count,
@@ -428,21 +435,25 @@ def _list_unweighed(claims: Claims, assessment: Assessment | None) -> list[NotCh
     return [NotChecked(what, "they affect no verdict on the whole log; a report on one model checks its publisher's")]
 
 
-def _list_keys(claims: Claims, bft: Bft) -> tuple[ReliedKey, ...]:
-    """Return the keys that the audit relied on: the trust policy's, then the authors' from the log (G5)."""
+def _list_keys(claims: Claims, given: Policy, followed: Policy) -> tuple[ReliedKey, ...]:
+    """Return the keys that the audit relied on: the trust policy's, their successors', then the authors' (G5)."""
     notices: dict[bytes, list[Notice]] = {}
     for claim in claims.every(CompromiseNotice):
         about = digest_of(claim.predicate.key, "sha256")
         if about is not None and len(notices.setdefault(about, [])) < KEY_NOTICES_MAX:
             notices[about].append(_notice(claim))
     rows: list[tuple[str, str, str, bytes, str]] = []
-    for member in bft.members:
+    validators = dict.fromkeys(given.bft().members, "the trust policy")
+    crossed = [member for epoch in followed.earlier if epoch not in given.earlier for member in epoch.members]
+    for member in (*crossed, *followed.bft().members):
+        validators.setdefault(member, "a transition proof")
+    for member, known in validators.items():
         for use, key in (
             ("signs the log (Ed25519)", member.log),
             ("finalizes (Ed25519)", member.ed25519),
             ("finalizes (ML-DSA-44)", member.mldsa44),
         ):
-            rows.append((member.name, member.jurisdiction, use, key, "the trust policy"))
+            rows.append((member.name, member.jurisdiction, use, key, known))
     rows += _author_keys(claims.epoch_history)
     return tuple(
         [

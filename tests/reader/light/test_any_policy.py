@@ -4,8 +4,11 @@ import json
 import os
 import subprocess
 import sys
+import zipfile
+from collections import Counter
 from copy import copy
 from dataclasses import replace
+from hashlib import sha256
 
 import pytest
 
@@ -23,6 +26,7 @@ from support.witnessed_log import WitnessedReleases, cosign
 
 NAMES = [f"institute-{number}.example" for number in range(4)]
 ME = ("--me", LAB)
+REPORT = ("log", "report", "--question", "Is it intact?", "--policy-source", "by hand")
 
 
 @pytest.fixture
@@ -77,6 +81,7 @@ def run_readers(log, policy):
         "sync": ("log", "mirror", "sync", top / "mirror", "--site", "--log", log.site),
         "audit": ("audit", "--log", log.site, "--state", top / "audit.state"),
         "list": ("log", "list", "--log", log.site),
+        "report": (*REPORT, "--log", log.site),
         "bundle": ("verify", top / "entry.bundle", "--log", log.site),
         "compare": ("log", "compare", log.site, top / "entry.bundle"),
     }
@@ -93,6 +98,51 @@ def test_commands_follow_rotations_from_the_first_policy_and_from_an_updated_one
         assert statuses == dict.fromkeys(statuses, 0)
         assert (mirror / "checkpoint").read_bytes() == log.world.note
         assert run_cli("log", "mirror", "check", "--log", mirror, "--policy", policy).returncode == 0
+
+
+def write_report(log, site, policy, *options):
+    """Write a report with its bundle, check that it is reproduced, and return its JSON and the bundle's files."""
+    report, bundle = log.with_name("report.json"), log.with_name("report.zip")
+    outcome = run_cli(*REPORT, "--log", site, "--policy", policy, "-o", report, "--bundle", bundle, *options)
+    assert outcome.returncode == 0, outcome
+    replayed = run_cli("log", "report", "--replay", bundle, "--json")
+    assert (replayed.returncode, replayed.json["identical"]) == (0, True)
+    with zipfile.ZipFile(bundle) as files:
+        return json.loads(report.read_text()), files.namelist()
+
+
+def test_report_embeds_the_given_policy_and_the_proofs_that_lead_from_it(log, monkeypatch):
+    top = log.site.parent
+    assert run_cli("log", "mirror", "sync", top / "old", "--log", log.site, "--policy", log.policy).returncode == 0
+    rotate(log)
+    log.world.change([make_validator(number, governs=True) for number in (4, 5, 6)])
+    grow(log)
+    run_cli("log", "report", "--new-keys", top / "keys")
+    options = ("--against", log.site, "--sign-key", top / "keys")
+    report, files = write_report(log.site, top / "old", log.policy, *options)
+    assert report["log"]["size"] == log.world.state.size
+    assert report["policy"] == {
+        "digest": sha256(log.policy.read_bytes()).hexdigest(), "source": "by hand",
+        "validators": 7, "quorum": 5, "confirms": True,
+    }  # fmt: skip
+    assert {"handover/1", "handover/2"} <= {*files}
+    known = Counter(key["known_from"] for key in report["keys"] if key["use"].startswith("signs the log"))
+    assert known == {"the trust policy": 4, "a transition proof": 7}
+    assert run_cli("verify", top / "report.json").returncode == 0
+    updated = update(log)
+    monkeypatch.setattr("glasslog_reader.light._trust_root.time", lambda: 1 << 40)
+    assert run_cli("log", "report", "--replay", top / "report.zip", "--json").json["identical"]
+    assert "handover/1" not in write_report(log.site, log.site, updated)[1]
+
+
+def test_attestations_are_read_from_the_log_with_the_first_policy(log):
+    index = rotate(log)
+    for command in (
+        ("export", "cyclonedx", index),
+        ("withdrawal", "--about", index, "--reason", "safety", "--since", "2027-03-01"),
+    ):
+        outcome = run_cli("attest", *command, "--log", log.site, "--policy", log.policy)
+        assert outcome.returncode == 0, outcome
 
 
 @pytest.mark.parametrize("damage", ["missing", "repair", "self-signed"])
@@ -192,6 +242,7 @@ def test_witnesses_are_still_required_after_a_rotation(tmp_path):
     for note, status in ((cosign(log.world.note), 0), (cosign(log.world.note, a=1), 3)):
         for command in (("log", "witness", "check"), ("audit",)):
             assert run_cli(*command, "--log", log.serve(note), "--policy", log.required).returncode == status
+    write_report(tmp_path / "report", log.serve(cosign(log.world.note)), log.required)
 
 
 def test_verify_remembers_a_log_under_either_policy(tmp_path):
