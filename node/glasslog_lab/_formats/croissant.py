@@ -21,7 +21,8 @@ from glasslog_lab._file_names import is_name
 from glasslog_lab._formats.bom import drop_empty, hex_digests
 from glasslog_lab._formats.import_result import DatasetFacts, Digests, FileFact, Imported, Original, Reference
 from glasslog_lab._formats.licences import note_unknown, read_licences
-from glasslog_lab._formats.parsing import Cursor, find_cycle, is_digest
+from glasslog_lab._formats.omissions import Omissions
+from glasslog_lab._formats.parsing import Cursor, find_cycle, is_digest, keep_own_digests
 from glasslog_lab._strict_json import Json, load_json, refusal
 
 _CONFORMS_TO = "http://mlcommons.org/croissant/1.1"
@@ -198,13 +199,17 @@ def read_description(data: bytes, where: str) -> Description:
             raise node.refuse(f"is of type {', '.join(kinds)[:80] or 'none'}, neither a FileObject nor a FileSet")
     _check_places(top, [*files, *sets])
     licence, unknown = read_licences(_names(top, "license", _LICENCE_BY))
+    lost = Omissions()
+    own = keep_own_digests((text.partition(":")[::2] for text in _names(top, "identifier")), lost)
     facts = DatasetFacts(
         name=top.need("name").text(), version=_text(top, "version"), description=_text(top, "description"),
-        license=licence, uri=_text(top, "url"), digests=_read_own_digests(top), languages=_names(top, "inLanguage"),
-        derived_from=tuple(_read_entity(node) for node in top.each("wasDerivedFrom")),
+        license=licence, uri=_text(top, "url"), digests=own, languages=_names(top, "inLanguage"),
+        derived_from=tuple(_read_entity(node, lost) for node in top.each("wasDerivedFrom")),
         files=tuple(FileFact(name=f.path or f.name, digests=f.digests, size=f.size, uri=f.address) for f in files),
     )  # fmt: skip
-    return Description(facts, tuple(files), tuple(sets), (*notes, *note_unknown(unknown, "license")))
+    return Description(
+        facts, tuple(files), tuple(sets), (*notes, *note_unknown(unknown, "license"), *lost.list_notes())
+    )
 
 
 def import_croissant(data: bytes, where: str) -> Imported:
@@ -277,18 +282,13 @@ def _check_places(top: Cursor, resources: list[DescribedFile | DescribedSet]) ->
         raise top.refuse(f"the resource {circle[:80]!r} contains itself", "IMPORT-15")
 
 
-def _read_entity(node: Cursor) -> Reference:
+def _read_entity(node: Cursor, lost: Omissions) -> Reference:
     if isinstance(node.value, str):
         return Reference(uri=node.value)
     digest = node.get("glasslog:digest")
     known: Mapping[str, Json] = {} if digest is None else digest.fields()
-    digests = {name: value for name, value in known.items() if isinstance(value, str) and is_digest(name, value)}
+    digests = lost.select_digests(known.items(), is_digest)
     return Reference(name=_text(node, "name"), uri=_text(node, "@id") or _text(node, "url"), digests=digests)
-
-
-def _read_own_digests(top: Cursor) -> dict[str, str]:
-    pairs = (text.partition(":")[::2] for text in _names(top, "identifier"))
-    return {name: value for name, value in pairs if name.startswith("glasslog") and is_digest("sha256", value)}
 
 
 def _identifier(node: Cursor) -> str:

@@ -29,7 +29,7 @@ from glasslog_lab._formats.import_result import (
 )
 from glasslog_lab._formats.licences import note_unknown, read_licence, read_licences
 from glasslog_lab._formats.omissions import Omissions
-from glasslog_lab._formats.parsing import Cursor, find_cycle, format_decimal, is_digest, keep_valid_digests
+from glasslog_lab._formats.parsing import Cursor, find_cycle, format_decimal, keep_own_digests, keep_valid_digests
 from glasslog_lab._strict_json import load_json, refusal
 
 Version = Literal["1.6", "1.7"]
@@ -172,12 +172,12 @@ def import_bom(data: bytes, where: str) -> Imported:
     for component in components:
         kind = component.need("type").text()
         if kind == "machine-learning-model":
-            models.append(_read_model(component, by_reference, unknown))
+            models.append(_read_model(component, by_reference, unknown, lost))
             evaluations += _read_metrics(component, models[-1], lost)
             datasets += _read_described(component)
         elif kind == "data":
-            datasets.append(_read_data(component, unknown))
-    used = sum(1 + len(_read_files(item)) for item in components if item.text_of("type") in _IMPORTED_TYPES)
+            datasets.append(_read_data(component, unknown, lost))
+    used = sum(1 + len(_read_files(item, lost)) for item in components if item.text_of("type") in _IMPORTED_TYPES)
     lost.add(len(components) - used, len(components), "components", "not a model, a dataset or one of their files")
     return Imported(
         format="cyclonedx", evidence=(Original.of(data, _MEDIA_TYPE, where),), models=tuple(models),
@@ -225,29 +225,30 @@ def _check_ancestors(top: Cursor, components: list[Cursor]) -> None:
 
 
 def _identify(component: Cursor) -> str | None:
-    return component.text_of("purl") or max(_read_hashes(component).values(), key=len, default=None)
+    return component.text_of("purl") or max(_read_hashes(component, Omissions()).values(), key=len, default=None)
 
 
-def _read_model(component: Cursor, by_reference: dict[str, Cursor], unknown: list[str]) -> ModelFacts:
+def _read_model(component: Cursor, by_reference: dict[str, Cursor], unknown: list[str], lost: Omissions) -> ModelFacts:
     ancestors = list(component.list("pedigree", "ancestors"))
     relations = [value for item in ancestors if (value := _property(item, "base_model_relation")) is not None]
     return ModelFacts(
         name=component.need("name").text(), version=component.text_of("version"),
         description=component.text_of("description"), license=_read_license(component, unknown),
         architecture=component.text_of("modelCard", "modelParameters", "modelArchitecture"),
-        base_models=tuple(_read_reference(item) for item in ancestors),
+        base_models=tuple(_read_reference(item, lost) for item in ancestors),
         base_model_relation=relations[0] if relations and relations[0] != "base" else None,
         datasets=tuple(_read_used(item, by_reference) for item in _list_datasets(component)),
-        files=_read_files(component), digests=_read_digests(component),
+        files=_read_files(component, lost), digests=_read_digests(component, lost),
     )  # fmt: skip
 
 
-def _read_data(component: Cursor, unknown: list[str]) -> DatasetFacts:
+def _read_data(component: Cursor, unknown: list[str], lost: Omissions) -> DatasetFacts:
     addresses = (item.text_of("contents", "url") for item in component.list("data"))
     return DatasetFacts(
         name=component.need("name").text(), version=component.text_of("version"),
         description=component.text_of("description"), license=_read_license(component, unknown),
-        uri=next(filter(None, addresses), None), files=_read_files(component), digests=_read_digests(component),
+        uri=next(filter(None, addresses), None), files=_read_files(component, lost),
+        digests=_read_digests(component, lost),
     )  # fmt: skip
 
 
@@ -287,31 +288,35 @@ def _read_used(dataset: Cursor, by_reference: dict[str, Cursor]) -> Reference:
     return Reference(name=target.need("name").text() if target is not None else reference)
 
 
-def _read_reference(component: Cursor) -> Reference:
+def _read_reference(component: Cursor, lost: Omissions) -> Reference:
     addresses = (link.text_of("url") for link in component.list("externalReferences"))
     uri = component.text_of("purl") or next(filter(None, addresses), None)
-    return Reference(name=component.need("name").text(), uri=uri, digests=_read_hashes(component))
+    lost.select_digests(_list_own_digests(component), lambda *_: False, "only an ancestor's hashes are imported")
+    return Reference(name=component.need("name").text(), uri=uri, digests=_read_hashes(component, lost))
 
 
-def _read_files(component: Cursor) -> tuple[FileFact, ...]:
+def _read_files(component: Cursor, lost: Omissions) -> tuple[FileFact, ...]:
     found = list[FileFact]()
     for file in component.list("components"):
         if file.text_of("type") == "file":
             text = _property(file, "bytes") or ""
             size = int(text) if text.isascii() and text.isdecimal() and len(text) < 20 else None
-            found.append(FileFact(name=file.need("name").text(), digests=_read_hashes(file), size=size))
+            found.append(FileFact(name=file.need("name").text(), digests=_read_hashes(file, lost), size=size))
     return tuple(found)
 
 
-def _read_hashes(component: Cursor) -> Digests:
+def _read_hashes(component: Cursor, lost: Omissions) -> Digests:
     pairs = ((item.need("alg").text(), item.need("content").text()) for item in component.list("hashes"))
-    return keep_valid_digests(pairs, ALGORITHMS)
+    return keep_valid_digests(pairs, ALGORITHMS, lost)
 
 
-def _read_digests(component: Cursor) -> Digests:
+def _read_digests(component: Cursor, lost: Omissions) -> Digests:
     """Return a component's hashes and the glasslog digests in its properties."""
-    own = {name: value for name in (TENSORS, RECORDS, ORDER) if (value := _property(component, name)) is not None}
-    return {**_read_hashes(component), **{name: value for name, value in own.items() if is_digest("sha256", value)}}
+    return {**_read_hashes(component, lost), **keep_own_digests(_list_own_digests(component), lost)}
+
+
+def _list_own_digests(component: Cursor) -> list[tuple[str, str]]:
+    return [(name, value) for name in (TENSORS, RECORDS, ORDER) if (value := _property(component, name)) is not None]
 
 
 def _read_license(component: Cursor, unknown: list[str]) -> str | None:

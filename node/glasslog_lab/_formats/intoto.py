@@ -30,6 +30,7 @@ from glasslog_lab._formats.dsse import (
 )
 from glasslog_lab._formats.dsse_keys import VerifyingKey
 from glasslog_lab._formats.import_result import Checked, Digests, Imported, Original, Reference, RunFacts, Signing
+from glasslog_lab._formats.omissions import Omissions
 from glasslog_lab._formats.parsing import Cursor, is_digest, is_uri
 from glasslog_lab._strict_json import Json, load_json, refusal
 
@@ -80,10 +81,12 @@ def import_payload(
     is_old = cursor.need("_type").value != STATEMENT_TYPE
     is_entered = signing.checked is Checked.SIGNED and not is_old
     kept, notes = keep_loggable(payload, rules) if is_entered else ((), (_OLD if is_old else _NOT_ENTERED,))
+    lost = Omissions()
+    subjects = _read_subjects(cursor, lost)
     return Imported(
         format="intoto", checked=signing.checked, evidence=(evidence,), runs=() if run is None else (run,),
-        subjects=_read_subjects(cursor), statements=kept, signers=signing.signers, identities=signing.identities,
-        unchecked=(*signing.unchecked, "whether what it states is so"), notes=notes,
+        subjects=subjects, statements=kept, signers=signing.signers, identities=signing.identities,
+        unchecked=(*signing.unchecked, "whether what it states is so"), notes=(*notes, *lost.list_notes()),
     )  # fmt: skip
 
 
@@ -196,9 +199,9 @@ def _read_time(cursor: Cursor, *names: str) -> str | None:
     return text
 
 
-def _read_subjects(statement: Cursor) -> tuple[Reference, ...]:
+def _read_subjects(statement: Cursor, lost: Omissions | None = None) -> tuple[Reference, ...]:
     return tuple(
-        Reference(name=subject.text_of("name"), digests=_read_digests(subject.need("digest")))
+        Reference(name=subject.text_of("name"), digests=_read_digests(subject.need("digest"), lost))
         for subject in _read_list(statement, "subject")
     )
 
@@ -212,14 +215,12 @@ def _read_resource(cursor: Cursor) -> Reference:
     return Reference(name=name, uri=uri, digests={} if digest is None else _read_digests(digest))
 
 
-def _read_digests(cursor: Cursor) -> Digests:
-    """Return the valid digests of known algorithms, including glasslog's, and ignore the rest."""
+def _read_digests(cursor: Cursor, lost: Omissions | None = None) -> Digests:
+    """Return the valid digests of known algorithms, including glasslog's, and count the rest as ``lost``."""
     stated = {name: value.lower() for name, value in cursor.fields().items() if isinstance(value, str)}
-    return {
-        name: value
-        for name, value in stated.items()
-        if is_digest("sha256" if _OUR_DIGEST.fullmatch(name) else name, value)
-    }
+    return (lost or Omissions()).select_digests(
+        stated.items(), lambda name, value: is_digest("sha256" if _OUR_DIGEST.fullmatch(name) else name, value)
+    )
 
 
 def _read_list(cursor: Cursor, name: str) -> list[Cursor]:

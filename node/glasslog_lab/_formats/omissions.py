@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import TypeVar
 
 _T = TypeVar("_T")
+_UNUSABLE = "malformed, or of an unknown algorithm"
+_REPEATED = "another value follows for the same algorithm"
 
 
 class Omissions:
@@ -16,6 +18,7 @@ class Omissions:
         self._omitted = Counter[tuple[str, str]]()
         self._seen = Counter[tuple[str, str]]()
         self._shortened = dict[tuple[str, int], set[str]]()
+        self._digests = dict[tuple[str, str], str | None]()  # each distinct one, and why it is omitted
 
     def shorten(self, text: str, what: str, size: int = 255) -> str:
         """Return at most ``size`` characters of a text. ``what`` names such texts in the plural."""
@@ -34,6 +37,21 @@ class Omissions:
         self.add(len(items) - len(kept), len(items), what, why)
         return kept
 
+    def select_digests(
+        self, pairs: Iterable[tuple[str, object]], is_kept: Callable[[str, str], bool], why: str = _UNUSABLE
+    ) -> dict[str, str]:
+        """Return one item's digests that pass a test, by algorithm. A digest that is read twice counts once."""
+        kept = dict[str, str]()
+        for algorithm, value in pairs:
+            if isinstance(value, str) and is_kept(algorithm, value):
+                if (earlier := kept.get(algorithm, value)) != value:
+                    self._digests[algorithm, earlier] = _REPEATED
+                self._digests.setdefault((algorithm, value), None)
+                kept[algorithm] = value
+            else:
+                self._digests[algorithm, str(value)] = why
+        return kept
+
     def add(self, omitted: int, total: int, what: str, why: str) -> None:
         """Count items that are left out."""
         self._omitted[what, why] += omitted
@@ -50,4 +68,8 @@ class Omissions:
             f"shortened {len(texts):,} of the {what} to {size:,} characters"
             for (what, size), texts in self._shortened.items()
         )
-        return (*omitted, *shortened)
+        digests = (
+            f"omitted {count:,} of {len(self._digests):,} digests: {why}"
+            for why, count in Counter(filter(None, self._digests.values())).items()
+        )
+        return (*omitted, *digests, *shortened)

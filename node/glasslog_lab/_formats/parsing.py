@@ -19,6 +19,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import read_small
 from glasslog_lab._digest_algorithms import DIGEST_HEX
 from glasslog_lab._file_names import escapes_folder, is_name
+from glasslog_lab._formats.omissions import Omissions
 from glasslog_lab._locations import list_link_targets
 from glasslog_lab._strict_json import EXACT_MAX, Json, refusal
 
@@ -110,10 +111,19 @@ def is_digest(algorithm: str, text: object) -> bool:
     return isinstance(text, str) and len(text) == length and re.fullmatch("[0-9a-f]+", text) is not None
 
 
-def keep_valid_digests(pairs: Iterable[tuple[str, str]], algorithms: Mapping[str, str]) -> dict[str, str]:
+def keep_valid_digests(
+    pairs: Iterable[tuple[str, str]], algorithms: Mapping[str, str], lost: Omissions
+) -> dict[str, str]:
     """Return the valid digests among (algorithm, value) pairs; ``algorithms`` maps our names to the format's."""
     names = {theirs: ours for ours, theirs in algorithms.items()}
-    return {names[name]: text.lower() for name, text in pairs if is_digest(names.get(name, ""), text.lower())}
+    stated = ((names.get(name, f"unknown {name}"), text.lower()) for name, text in pairs)
+    return lost.select_digests(stated, is_digest)
+
+
+def keep_own_digests(pairs: Iterable[tuple[str, str]], lost: Omissions) -> dict[str, str]:
+    """Return the valid glasslog digests among (name, value) pairs, of which the others are not digests."""
+    own = (pair for pair in pairs if pair[0].startswith("glasslog"))
+    return lost.select_digests(own, lambda _, value: is_digest("sha256", value))
 
 
 def find_cycle(edges: Mapping[str, Iterable[str]]) -> str | None:

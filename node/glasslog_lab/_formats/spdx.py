@@ -32,7 +32,7 @@ from glasslog_lab._formats.import_result import (
 )
 from glasslog_lab._formats.licences import note_unknown, read_licences
 from glasslog_lab._formats.omissions import Omissions
-from glasslog_lab._formats.parsing import Cursor, find_cycle, format_decimal, is_digest, keep_valid_digests
+from glasslog_lab._formats.parsing import Cursor, find_cycle, format_decimal, keep_own_digests, keep_valid_digests
 from glasslog_lab._strict_json import load_json, refusal
 from glasslog_lab._weights.reading_versions import is_weights
 
@@ -251,9 +251,9 @@ def import_document(data: bytes, where: str) -> Imported:
         shown = context.value[:80] if isinstance(context.value, str) else "an inline context"
         fact = f"is JSON-LD that uses {shown}; only the SPDX 3.0 context is supported"
         raise refusal("IMPORT-05", where, fact, "give an SPDX 3.0 file, or use `glasslog vault originals add`")
-    graph = _Elements(top)
-    models, datasets, evaluations = list[ModelFacts](), list[DatasetFacts](), list[EvaluationFacts]()
     lost = Omissions()
+    graph = _Elements(top, lost)
+    models, datasets, evaluations = list[ModelFacts](), list[DatasetFacts](), list[EvaluationFacts]()
     for identifier, element in graph.elements.items():
         kind = element.need("type").text()
         if kind.endswith("Package"):
@@ -273,7 +273,8 @@ def import_document(data: bytes, where: str) -> Imported:
 class _Elements:
     """An SPDX document's elements by identifier, and its relationships by source element."""
 
-    def __init__(self, top: Cursor) -> None:
+    def __init__(self, top: Cursor, lost: Omissions) -> None:
+        self._lost = lost
         self.elements = _index(top)
         self.relations = _read_relations(self.elements)
         self.unknown_licences = list[str]()
@@ -292,7 +293,7 @@ class _Elements:
             architecture=kinds[0].text() if kinds else None,
             base_models=tuple(self._refer(target) for target in self._list_related(identifier, "descendantOf")),
             datasets=tuple(self._refer(target) for target in trained), files=self._read_files(identifier),
-            digests=_read_digests(element),
+            digests=_read_digests(element, self._lost),
         )  # fmt: skip
 
     def read_dataset(self, identifier: str) -> DatasetFacts:
@@ -301,7 +302,7 @@ class _Elements:
             name=element.need("name").text(), version=element.text_of("software_packageVersion"),
             description=element.text_of("description"), license=self._read_licence(identifier),
             uri=element.text_of("software_downloadLocation"), files=self._read_files(identifier),
-            digests=_read_digests(element),
+            digests=_read_digests(element, self._lost),
         )  # fmt: skip
 
     def _follow(self, kind: str, inverse: str | None = None) -> dict[str, list[str]]:
@@ -332,7 +333,7 @@ class _Elements:
     def _read_files(self, identifier: str) -> tuple[FileFact, ...]:
         related = (self.elements.get(target) for target in self._list_related(identifier, "contains", "hasDataFile"))
         return tuple(
-            FileFact(name=file.need("name").text(), digests=_read_hashes(file))
+            FileFact(name=file.need("name").text(), digests=_read_hashes(file, self._lost))
             for file in related
             if file is not None and file.need("type").value == "software_File"
         )
@@ -342,7 +343,7 @@ class _Elements:
         if element is None:
             return Reference(uri=identifier)
         uri = element.text_of("software_downloadLocation")
-        return Reference(name=element.text_of("name"), uri=uri, digests=_read_digests(element))
+        return Reference(name=element.text_of("name"), uri=uri, digests=_read_digests(element, self._lost))
 
 
 def _index(top: Cursor) -> dict[str, Cursor]:
@@ -387,16 +388,12 @@ def _read_metrics(element: Cursor, model: ModelFacts, lost: Omissions) -> Iterat
             )  # fmt: skip
 
 
-def _read_hashes(element: Cursor) -> dict[str, str]:
+def _read_hashes(element: Cursor, lost: Omissions) -> dict[str, str]:
     hashes = (item for item in element.list("verifiedUsing") if item.text_of("type") == "Hash")
     pairs = ((item.need("algorithm").text(), item.need("hashValue").text()) for item in hashes)
-    return keep_valid_digests(pairs, ALGORITHMS)
+    return keep_valid_digests(pairs, ALGORITHMS, lost)
 
 
-def _read_digests(element: Cursor) -> Digests:
-    found = _read_hashes(element)
-    for item in element.list("externalIdentifier"):
-        name, _, value = (item.text_of("identifier") or "").partition(":")
-        if name.startswith("glasslog") and is_digest("sha256", value):
-            found[name] = value
-    return found
+def _read_digests(element: Cursor, lost: Omissions) -> Digests:
+    pairs = ((item.text_of("identifier") or "").partition(":")[::2] for item in element.list("externalIdentifier"))
+    return _read_hashes(element, lost) | keep_own_digests(pairs, lost)

@@ -311,7 +311,7 @@ def _list_subjects(imported: Imported, lost: Omissions) -> list[Subject]:
 
 
 def _name_subject(name: str, digests: Digests, lost: Omissions) -> Subject:
-    return Subject(lost.shorten(name, "names"), _strong(digests))
+    return Subject(lost.shorten(name, "names"), _strong(digests, lost))
 
 
 def _name_original(evidence: Original) -> Subject:
@@ -364,12 +364,14 @@ def _evaluation(facts: EvaluationFacts, imported: Imported, measured: Subject | 
 
 
 def _file(file: FileFact, lost: Omissions) -> File:
-    return File(name=lost.shorten(file.name, "file paths", 1000), bytes=file.size or 0, digest=_strong(file.digests))
+    return File(
+        name=lost.shorten(file.name, "file paths", 1000), bytes=file.size or 0, digest=_strong(file.digests, lost)
+    )
 
 
 def _resource(reference: Reference, lost: Omissions) -> Resource:
     uri = reference.uri if is_uri(reference.uri) else None
-    strong = _strong(reference.digests)
+    strong = _strong(reference.digests, lost)
     name = lost.shorten(reference.name, "names") if reference.name else None
     if name is None and uri is None and not strong:
         name = lost.shorten(reference.uri or "unnamed", "names")
@@ -378,8 +380,10 @@ def _resource(reference: Reference, lost: Omissions) -> Resource:
     return Resource(name=name, uri=uri, digest=strong or None)
 
 
-def _strong(digests: Digests) -> dict[str, bytes | str]:
-    return {name: bytes.fromhex(value) for name, value in digests.items() if name not in WEAK_DIGESTS}
+def _strong(digests: Digests, lost: Omissions | None = None) -> dict[str, bytes | str]:
+    why = "not collision resistant, such as MD5 and SHA-1"
+    kept = (lost or Omissions()).select_digests(digests.items(), lambda name, _: name not in WEAK_DIGESTS, why)
+    return {name: bytes.fromhex(value) for name, value in kept.items()}
 
 
 def _short(text: str | None, lost: Omissions) -> str | None:

@@ -7,6 +7,7 @@ from hashlib import sha256
 import pytest
 
 from glasslog.encoding.statement import STATEMENT_TYPE
+from glasslog.predicates.field_types import RECORDS
 from support.command_line import run_cli
 
 DIGESTS = [sha256(bytes([number])).hexdigest() for number in range(210)]
@@ -28,6 +29,15 @@ def dataset(**fields):
 
 def bom(**component):
     return {"bomFormat": "CycloneDX", "specVersion": "1.6", "components": [{"name": "c", **component}]}
+
+
+def hashed(*pairs):
+    return [{"alg": algorithm, "content": value} for algorithm, value in pairs]
+
+
+def spdx(**package):
+    element = {"type": "dataset_DatasetPackage", "spdxId": "urn:x:d", "name": "d", **package}
+    return {"@context": "https://spdx.org/rdf/3.0.1/spdx-context.jsonld", "@graph": [element]}
 
 
 def run_import(folder, document, *options):
@@ -55,6 +65,26 @@ def test_each_loss_has_a_note(tmp_path, document, note):
     outcome = run_import(tmp_path, document)
     assert note in outcome.stderr
     assert any(note in listed for listed in outcome.json["notes"])
+
+
+@pytest.mark.parametrize(
+    ("document", "note"),
+    [
+        (statement({"name": "s", "digest": {"sha256": DIGESTS[0], "sha512": "abc"}}), "1 of 2 digests: malformed"),
+        (statement({"name": "s", "digest": {"sha256": DIGESTS[0], "dirHash": "h1:x"}}), "1 of 2 digests: malformed"),
+        (statement({"name": "s", "digest": {"sha256": DIGESTS[0], "md5": "ab" * 16}}), "1 of 2 digests: not collision"),
+        (bom(type="data", hashes=hashed(("SHA-256", "abc"))), "1 of 1 digests: malformed"),
+        (bom(type="data", hashes=hashed(("SHA-256", DIGESTS[0]), ("SHA-256", DIGESTS[1]))), "1 of 2 digests: another"),
+        (bom(type="data", properties=[{"name": f"glasslog:{RECORDS}", "value": "abc"}]), "1 of 1 digests: malformed"),
+        (spdx(verifiedUsing=[{"type": "Hash", "algorithm": "md6", "hashValue": "ab"}]), "1 of 1 digests: malformed"),
+        (spdx(externalIdentifier=[{"identifier": f"{RECORDS}:abc"}]), "1 of 1 digests: malformed"),
+        (dataset(identifier=f"{RECORDS}:abc"), "1 of 1 digests: malformed"),
+        (dataset(wasDerivedFrom={"name": "b", "glasslog:digest": {"sha256": 1}}), "1 of 1 digests: malformed"),
+        (dataset(wasDerivedFrom={"name": "b", "glasslog:digest": {"md5": "ab" * 16}}), "1 of 1 digests: not collision"),
+    ],
+)
+def test_each_unusable_digest_has_a_note(tmp_path, document, note):
+    assert any(note in listed for listed in run_import(tmp_path, document).json["notes"])
 
 
 def test_what_fits_has_no_such_note(tmp_path):
