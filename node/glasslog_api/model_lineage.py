@@ -16,6 +16,7 @@ from glasslog.claims.disputes.finding_descriptions import Examination, list_exam
 from glasslog.claims.disputes.result_weighing import find_model, weigh_for_headline
 from glasslog.claims.lineage.usage_terms import Terms
 from glasslog.claims.verdict.release_status import ReleaseStatus, list_statuses
+from glasslog.reconfiguration.former_authors import note_former_authors
 from glasslog_api.arguments import OnProgress, StrPath, translate_errors
 from glasslog_api.audit_log import resolve_settings
 from glasslog_api.listed_weights import ListedWeights
@@ -142,6 +143,7 @@ def _collect_details(
     terms, tested = list_terms(claims, traced), tuple(list_links(traced, examinations))
     statuses = tuple(list_statuses(claims, traced.publisher or "", traced.root))
     covered = [*traced.indices, *(link.index for link in tested), *(each.pin.index for each in pins), claims.size - 1]
+    notes = note_former_authors(claims.epoch_history, claims.size, filter(None, [traced.publisher]))
     value: dict[str, Any] = {
         "origin": report.origin,
         "size": claims.size,
@@ -155,10 +157,12 @@ def _collect_details(
         "terms": {digest.hex(): term.to_value() for digest, term in terms.items()},
         "trust_policy": policy.to_value(),
         **view.describe_limits(),
+        **({"notes": notes} if notes else {}),
     }
     return LineageDetails(
         lineage=traced, report=report, size=claims.size, terms=terms, tested=tested, statuses=statuses, pins=pins,
-        cautions=[*report.labels.cautions(covered), *view.list_limits()], listed=listed, policy=policy, value=value,
+        cautions=[*notes, *report.labels.cautions(covered), *view.list_limits()], listed=listed, policy=policy,
+        value=value,
     )  # fmt: skip
 
 

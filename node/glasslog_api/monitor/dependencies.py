@@ -46,6 +46,7 @@ from glasslog.predicates.publishers import Admission
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 from glasslog.publishers.statements import sponsor_of
+from glasslog.reconfiguration.former_authors import note_former_authors
 from glasslog.text.quoting import truncate
 from glasslog.text.sentences import say
 from glasslog_api.monitor.outbox import Alert, name_author
@@ -104,7 +105,10 @@ class Inspection:
             self._track_verdict(kind, author, watched.root)
             events += self._inspect_replaced(author)
             statuses += list_statuses(claims, author, watched.root, kind)
+            if kind is PartKind.MODEL:
+                events += self._note_former(self._list_works(claims.by(author), kind, watched.root))
         pinned = [self._inspect_pin(pin) for pin in self._list_pins()]
+        events += self._note_former(status.work for status in pinned)
         for author in {status.work.author for status in (*statuses, *pinned)}:
             self._track_results(author)
         alerts: dict[tuple[str, object], Alert] = {}
@@ -129,6 +133,17 @@ class Inspection:
         weight = "counts" if counts else "is its author's claim, and does not count"
         text = f"This result {weight} against “{truncate(self._watched.label)}”. {alert.text}"
         return replace(alert, text=text, details={**alert.details, "counts": counts})
+
+    def _note_former(self, works: Iterable[Claim[Predicate]]) -> Iterator[Alert]:
+        """Report each author of these attestations that can no longer write, as of the change that barred it (Y14)."""
+        epochs = self._claims.epoch_history
+        for author, work in {work.author: work for work in works}.items():
+            notes = [note_former_authors(epochs, epoch.begins, [author]) for epoch in epochs]
+            if notes and notes[-1]:
+                since = max((number + 1 for number, found in enumerate(notes) if not found), default=0)
+                index = epochs[since].begins - 1
+                text = " ".join([*notes[-1], self._name_watch()])
+                yield replace(self._alert(work, "members", (index, author), text), index=index)
 
     def _inspect_replaced(self, author: str) -> Iterator[Alert]:
         """Follow the weights that the watched ones replace under one name and version, whose results still apply."""

@@ -120,6 +120,11 @@ class LogIndex(SqliteClaimStore):
         query = "SELECT value FROM link WHERE relation = ? AND key = ? LIMIT ?"
         return [str(value) for (value,) in self._db.execute(query, (relation, key, most))]
 
+    def list_linked(self, relation: str) -> list[str]:
+        """Return the distinct values of all keys in a relation, as text."""
+        query = "SELECT DISTINCT value FROM link WHERE relation = ? ORDER BY value"
+        return [str(value) for (value,) in self._db.execute(query, (relation,))]
+
     def clear_links(self) -> None:
         """Empty all relations."""
         self._db.execute("DELETE FROM link")

@@ -75,9 +75,13 @@ class _Matcher:
         self._take_unreadable(start)
         for watch in self._watchlist.watches:
             self._follow_listings(watch, start)
+        has_new_epoch = False
         for event in self._index.events_from(start):
+            has_new_epoch |= event.kind == EventKind.EPOCH
             if event.kind == EventKind.KEY_SET and event.publisher is not None:
                 self._affect(event.publisher)
+        if has_new_epoch:  # any dependency's author may have lost the right to write
+            self._affect(None)
         for dependency in self._affected:
             pins = self._index.linked(_PINS, dependency.root + dependency.label.encode())
             inspection = Inspection(self._trusting, dependency, map(int, pins))
@@ -108,8 +112,10 @@ class _Matcher:
                 self._index.link(_FOUND, watch.label.encode(), watch.author)
                 self._affected[Dependency(model.weights, model.author, watch.label)] = None
 
-    def _affect(self, key: bytes) -> None:
-        for root, *rest in map(json.loads, self._index.linked(_AFFECTS, key)):
+    def _affect(self, key: bytes | None) -> None:
+        """Mark the dependencies that a digest concerns, or all of them, for inspection."""
+        linked = self._index.list_linked(_AFFECTS) if key is None else self._index.linked(_AFFECTS, key)
+        for root, *rest in map(json.loads, linked):
             self._affected[Dependency(bytes.fromhex(root), *rest)] = None
 
     def _follow_pin(self, pin: Claim[Pin]) -> None:

@@ -65,7 +65,7 @@ def show_lineage(  # noqa: PLR0913, PLR0917 - Typer passes each option as an arg
         print_document(text)
     if form not in (Format.TEXT, Format.JSON):  # SVG and PROV-JSON have no field for these facts
         facts = [*([] if listed is None else listed.describe()), *describe_pins(details.pins)]
-        for line in [*facts, *details.value.get("indexed", ()), details.policy.line]:
+        for line in [*facts, *details.value.get("notes", ()), *details.value.get("indexed", ()), details.policy.line]:
             print_error(line)
     if report.verdict is not Verdict.INTACT:
         state = "broken" if report.verdict is Verdict.BROKEN else "not confirmed"

@@ -25,6 +25,7 @@ from glasslog.crypto.signed_note import Note
 from glasslog.ledger.timestamps import BY_OPERATOR, DATE_WITHIN_SECONDS, DateOf, format_timestamp
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.reconfiguration.epoch_history import EpochHistory
+from glasslog.reconfiguration.former_authors import note_former_authors
 from glasslog.report.document import (
     FORMAT,
     Clock,
@@ -253,6 +254,9 @@ def build_report(claims: Claims, report: Report, order: ReportInputs, followed: 
     reply = None if order.reply is None else Reply(sha256(order.reply).hexdigest(), order.reply.decode())
     verdicts = Verdicts(judgement.ledger.value, judgement.signer.value, judgement.consistency.value, WORLD)
     summary = summarize(judgement, assessment, linked_by={test.test for test in examinations if test.links})
+    if assessment is not None and (publisher := assessment.lineage.publisher):
+        former = note_former_authors(claims.epoch_history, assessment.size, [publisher])
+        summary = replace(summary, does_not_show=(*former, *summary.does_not_show))
     return ReportDocument(
         format=FORMAT,
         asked=ReportQuestion(
