@@ -230,7 +230,10 @@ async def stay_away(stage: Stage, drill: Path) -> Figures:
         await wait_for_growth(stage.fleet, [witness], 8)
 
     async def is_all_in() -> bool:
-        return bool((await status_of(stage.fleet, witness))["size"] - left["size"] >= ENTRIES_MEANWHILE)
+        status = await status_of(stage.fleet, witness)
+        # A node sees its new clock only after about a second, which can be longer than the last heights took.
+        has_last_day = status["final_time_ms"] - left["final_time_ms"] >= 1000 * DAY * DAYS_AWAY
+        return bool(has_last_day and status["size"] - left["size"] >= ENTRIES_MEANWHILE)
 
     await until("a month's entries are in the log", is_all_in)
     now = await status_of(stage.fleet, witness)
