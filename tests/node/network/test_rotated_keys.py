@@ -10,11 +10,12 @@ import pytest
 
 from glasslog.consensus.durable_state import Epoch
 from glasslog.ledger.membership import Membership
+from glasslog_host.errors import OperatingError
 from glasslog_host.keys.key_files import Purpose, create_key, key_path
 from glasslog_host.keys.membership_requests import signing_key
 from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import Endpoint, MessageReceived, PeerConnected, PeerLost
-from glasslog_node.startup import find_member, list_peer_keys
+from glasslog_node.startup import find_member, list_peer_keys, make_transport
 from glasslog_trials.testnet import new_testnet
 from node.network_rig import GENESIS, QUICK, Town, next_event, public_key_of, run, running, seed_of
 
@@ -88,3 +89,18 @@ def test_who_left_and_destroyed_its_keys_follows_again_with_new_ones(tmp_path: P
     key_path(config.keys, Purpose.NETWORK).unlink()
     new = signing_key(create_key(config.keys, Purpose.NETWORK, config.name)).public
     assert find_member(config, epochs).network_key == new
+
+
+def test_a_node_that_missed_a_join_starts_with_the_newcomers_address(tmp_path):
+    net = new_testnet(tmp_path / "net", validators=4, labs=0, time_ms=1_000)
+    first, config = net.genesis.membership, net.validators[0].config
+    member = first.member(config.name)
+    config.network.peers["newcomer.example"] = "127.0.0.1:9"
+    backup = [Epoch(first), Epoch(Membership(2, first.genesis_hash, first.members), 2)]
+    assert "newcomer.example" not in make_transport(config, member, net.genesis, backup).peers()
+
+    with pytest.raises(OperatingError, match="CONFIG-20"):  # a typing error in a new node's configuration
+        make_transport(config, member, net.genesis)
+    alone = [Epoch(first), Epoch(Membership(2, first.genesis_hash, (replace(member, waives=True),)), 2)]
+    with pytest.raises(OperatingError, match="CONFIG-20"):  # the only validator would fork the log
+        make_transport(config, member, net.genesis, alone)
