@@ -105,6 +105,7 @@ def _lines(journal: Journal) -> list[str]:
     run = f"run {end.run.hex()}, level L{int(end.level)}: {claim}; head {end.head.hex()}"
     lines = [describe_counts(end.counts), run]
     lines += [f"after step {step}: {reason}" for reason, step in list(journal.unrecorded.items())[:REASONS_MAX]]
+    lines += ["aborted: the job failed or was interrupted"] if end.aborted else []
     return lines if end.closed else [*lines, f"not closed; the last {journal.torn} bytes are an incomplete write"]
 
 
@@ -120,7 +121,7 @@ def describe_journal(journal: Journal) -> dict[str, object]:
         "weights": start.environment.get(WEIGHTS), "notWatched": start.environment.get(UNWATCHED),
         "unrecorded": [{"afterStep": step, "reason": reason} for reason, step in journal.unrecorded.items()],
         "coverage": dump_record(journal.chain.coverage), "claim": describe_claim(start, end),
-        "verified": True, "status": 0, "sameRunAs": start.environment.get(SAME_RUN),
+        "verified": True, "status": 0, "sameRunAs": start.environment.get(SAME_RUN), "aborted": end.aborted,
     }  # fmt: skip
 
 

@@ -102,6 +102,7 @@ def segment_statement(start: RunStart, segment: Segment, records: Sequence[bytes
         (event.optimizer for event in reversed(events) if event.kind in (EventKind.STEP, EventKind.CHECKPOINT)), None
     )
     heads = next(filter(None, (event.rank_heads for event in reversed(events))), None)
+    ending: Literal["aborted", "finished"] = "aborted" if events and events[-1].is_abort else "finished"
     counts, has_coverage = segment.counts, BUDGET in start.environment
     predicate = TrainingSegment(
         run=Commitment(digest={HEAD: segment.run}),
@@ -123,7 +124,7 @@ def segment_statement(start: RunStart, segment: Segment, records: Sequence[bytes
         consumed=_consumed(events) if BATCH_FORMAT in start.environment else None,
         loss_curve=_downsample_loss(events) if LOSS_CURVE in start.environment else (),
         rank_heads=_commit("sha256", heads if has_coverage else None),
-        closed="finished" if segment.closed else "checkpoint" if at_checkpoint else "continues",
+        closed=ending if segment.closed else "checkpoint" if at_checkpoint else "continues",
         ended=format_time(segment.ended),
     )
     subjects = [Subject(f"{start.name}, segment {segment.index + 1}", {HEAD: segment.head})]

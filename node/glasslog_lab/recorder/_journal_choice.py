@@ -81,7 +81,7 @@ def _is_same(start: RunStart, chain: Chain, first_step: int | None) -> bool:
         return True
     root = start.initial_params
     known = None if root is None else chain.known.find(root)
-    if chain.closed:
+    if chain.closed and not chain.aborted:
         return bool(known)  # restarting from step 0 is a new run
     return known is not None or root is None or chain.params is None or chain.step == 0
 

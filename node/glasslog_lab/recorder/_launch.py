@@ -27,6 +27,7 @@ import glasslog_lab
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder._artifact_locations import RunInputs
 from glasslog_lab.recorder._exit_report import NOTES, note, open_notes, report, take_notes, watch
+from glasslog_lab.recorder._job_failure import watch_exit_status
 from glasslog_lab.recorder._kit_capture import KitCapture, describe_launch
 
 if TYPE_CHECKING:
@@ -111,6 +112,7 @@ def install() -> None:
     if options.get("launch", {}).get("process") == _name_process():
         note("command")
     atexit.register(_at_exit, options, os.getpid())  # registered first, so it runs after the runs are closed
+    watch_exit_status()
     sys.meta_path.insert(0, imports)
     attached: list[Attached] = []
     kit = (

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import os
-import re
 import secrets
+import sys
 import time
 from collections import deque
 from collections.abc import Callable, Collection, Generator, Iterable, Mapping
@@ -14,8 +14,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Self
 
-from glasslog.custody import STATES, Chain, Counts, Event, EventKind, Level, Roots, RunEnd, RunStart
-from glasslog_host.errors import OperatingError, refuse
+from glasslog.custody import Chain, Counts, Event, EventKind, Level, Roots, RunEnd, RunStart
+from glasslog.custody.run_records import ABORTED
+from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs
 from glasslog_lab.recorder._budget import Budget
 from glasslog_lab.recorder._digests import (
@@ -30,26 +31,23 @@ from glasslog_lab.recorder._digests import (
 )
 from glasslog_lab.recorder._environment import BUDGET, LOSS_CURVE, describe_claim, describe_counts, describe_environment
 from glasslog_lab.recorder._exit_report import note, print_warning
+from glasslog_lab.recorder._job_failure import has_failed
 from glasslog_lab.recorder._journal import Journal, JournalFile
 from glasslog_lab.recorder._journal_choice import open_journal
 from glasslog_lab.recorder._journal_writer import Draft, MergeHeads, Values, Writer
+from glasslog_lab.recorder._recorder_options import (
+    DEFAULT_EVERY,
+    DEFAULT_SECONDS,
+    check_name,
+    choose_level,
+    choose_segment_limits,
+    list_commits,
+)
+from glasslog_lab.recorder._resume_record import describe_resume
 from glasslog_lab.recorder._tensor_lists import SavedState, write_state
 
 CLOSE_SECONDS = 10.0
 FLUSH_SECONDS = 2.0
-_BUDGETED_EVERY, _BUDGETED_SECONDS = 50_000, 3_600.0  # an open segment is kept in memory
-_NAME = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9._-]{0,99}")
-
-
-class _DefaultEvery(int):
-    """Tells the default from the same number given by the caller, which a budget leaves as it is."""
-
-
-class _DefaultSeconds(float):
-    """The same for the time."""
-
-
-_EVERY, _SECONDS = _DefaultEvery(100), _DefaultSeconds(60)
 
 
 class Recorder:
@@ -92,8 +90,8 @@ class Recorder:
         *,
         level: Level = Level.L2,
         commits: Collection[str] = (),
-        every: int = _EVERY,
-        seconds: float = _SECONDS,
+        every: int = DEFAULT_EVERY,
+        seconds: float = DEFAULT_SECONDS,
         budget: float | None = None,
         publish_loss: bool = False,
         strict: bool = False,
@@ -105,26 +103,17 @@ class Recorder:
         rank: int = 0,
         environment: Mapping[str, str] | None = None,
     ) -> None:
-        if not _NAME.fullmatch(name):
-            refuse("RECORD-06", f"a run's name may contain letters, digits, '.', '_' and '-', not {name!r:.60}")
-        if budget is not None and not 0 < budget <= 100:
-            refuse("RECORD-06", f"a budget is a percentage above 0 and at most 100, not {budget}")
-        if budget is not None:
-            every = _BUDGETED_EVERY if every is _EVERY else every
-            seconds = _BUDGETED_SECONDS if seconds is _SECONDS else seconds
-        if every < 1 or not seconds > 0:
-            refuse("RECORD-06", f"a segment of {every} records or {seconds} seconds cannot be recorded")
-        if level not in list(Level):
-            refuse("RECORD-06", f"level {level!r:.20} cannot be recorded")
-        self.level = level = Level(level) if budget is None else Level.L0  # the command line passes a plain number
+        check_name(name)
+        self.segment_limits = choose_segment_limits(every, seconds, budget)
+        self.level = level = choose_level(level, budget)
         self.budget = Budget(budget)
         environment = {**(environment or {}), **({} if budget is None else {BUDGET: f"{budget:g}"})}
         environment |= {LOSS_CURVE: "public"} if publish_loss else {}
         self._folder = Path(folder)
         self._saved: tuple[int, State] | None = None
-        self.segment_limits, self._strict = (every, seconds), strict
+        self._strict = strict
         self._start = RunStart(
-            name=name, level=level, commits=_commits(level, commits), salt=secrets.token_bytes(32),
+            name=name, level=level, commits=list_commits(level, commits), salt=secrets.token_bytes(32),
             started=int(time.time()), seed=seed, data_order=data_order, dataset=dataset, world_size=world_size,
             rank=rank, hyperparameters=dict(hyperparameters or {}), environment=environment,
         )  # fmt: skip
@@ -144,6 +133,7 @@ class Recorder:
         self._counts = Counts()
         self._end: RunEnd | None = None
         self._outside = 0  # calls made before begin or after close
+        self._handled: BaseException | None = None  # the exception that was being handled when the run began
 
     def begin(self, params: Tensors = None, *, first_step: int | None = None, apart_from: Collection[str] = ()) -> Self:
         """Commit to the run's initial state, or resume the matching journal in the folder.
@@ -159,7 +149,7 @@ class Recorder:
         Raises:
             OperatingError: RECORD-01 to RECORD-05, only with ``strict``.
         """
-        Recorder.begun_here = True
+        Recorder.begun_here, self._handled = True, sys.exception()
         self.budget.begin()
         try:
             with self.budget.measure(mandatory=True):
@@ -345,6 +335,8 @@ class Recorder:
     def close(self, reason: str = "", *, heads: MergeHeads = None) -> str:
         """End the run, waiting at most ten seconds for the disk.
 
+        The run is closed as aborted if an exception led to this call, as at the end of a ``with`` or ``try`` block.
+
         Args:
             reason: A description of any unrecorded change to the parameters after the last step.
             heads: As for ``checkpoint``.
@@ -359,14 +351,15 @@ class Recorder:
         with self.budget.measure(mandatory=True):
             self._settle()
             params = self._unhashed or (self._state if self._amended else None)
-            self._put(EventKind.CLOSE, self._step, params=params, heads=heads, reason=reason)
+            values = {ABORTED: 1.0} if has_failed(self._handled) else {}
+            self._put(EventKind.CLOSE, self._step, params=params, heads=heads, values=values, reason=reason)
         overhead = self.budget.describe()
         done = writer.finish(CLOSE_SECONDS)
         self._writer = None
         self._counts, self._end = writer.counts, writer.end
         if writer.faults:
             self._warn(writer.faults[-1])
-        self._line = f"{describe_counts(writer.counts)}, {overhead}"
+        self._line = f"{describe_counts(writer.counts)}, {'aborted, ' * self._end.aborted}{overhead}"
         self._line += "" if done else "; the last records are not written"
         return self._line
 
@@ -471,23 +464,9 @@ class Recorder:
         return root_of(hashed)
 
     def _resume(self, journal: Journal, root: bytes | None, first_step: int | None) -> None:
-        chain = journal.chain
-        reason = f"{journal.torn} torn bytes were cut; " if journal.torn else ""
-        reason += "after a close" if chain.closed else "the process before it ended without closing"
-        found = None if root is None else chain.known.find(root)
-        if first_step is None or (found and chain.known[first_step - 1] != root):  # a script may also count its skips
-            first_step = (chain.step if found is None else found) + 1
-            if found is None and root is not None:
-                reason += "; its parameters are none of those recorded"
-        elif root is not None and chain.known[first_step - 1] not in (None, root):
-            reason, root = f"{reason}; its parameters differ from those of step {first_step - 1}", None
-        if first_step == chain.step + 1 and chain.known[chain.step] not in (None, root):
-            root = None
-        if chain.start.level is Level.L0 and root is not None and chain.known[first_step - 1] is None:
-            reason, root = f"{reason}; step {first_step - 1} has no weight commitment", None
-        self._step = first_step - 1
-        count = max(0, chain.step + 1 - first_step)
-        self._put(EventKind.RESUME, first_step, count=count, params=root, reason=reason)
+        event = describe_resume(journal.chain, journal.torn, root, first_step)
+        self._step = event.step - 1
+        self._put(event.kind, event.step, count=event.count, params=event.params, reason=event.reason)
 
     def _put(self, kind: EventKind, step: int, **fields: Any) -> None:  # noqa: ANN401 - as ``Event`` takes it
         """Build an event and queue it for the writer. Any failure becomes a gap and a warning."""
@@ -585,10 +564,3 @@ def warn(fact: str) -> None:
     """Print a RECORD-05 warning, and note it for the final report of ``glasslog record``."""
     note("fault", fact)
     print_warning(f"RECORD-05 {fact}. Training continues; lost records become a declared gap.")
-
-
-def _commits(level: Level, more: Collection[str]) -> tuple[str, ...]:
-    states = {*more, *(STATES[:1] if level is Level.L2 else ())}
-    if (level is not Level.L2 and STATES[0] in states) or not states <= set(STATES):
-        raise ValueError(f"commits may contain {', '.join(STATES[1:])}; parameters are committed only at level L2")
-    return tuple(state for state in STATES if state in states)

@@ -14,6 +14,7 @@ from types import ModuleType
 from typing import Any
 
 from glasslog_lab.recorder._artifact_locations import note_loaded
+from glasslog_lab.recorder._job_failure import aborting
 from glasslog_lab.recorder.torch import Attached, attach
 
 
@@ -37,7 +38,8 @@ def callback(folder: Path | str, **options: Any) -> Any:
 
         def on_train_begin(self, args: Any, state: Any, control: Any, **kwargs: Any) -> None:
             if self.attached:  # an exception or Ctrl-C ended the last training, which reports no event
-                self.line = self.attached.close()
+                with aborting():
+                    self.line = self.attached.close()
             settings: dict[str, Any] = {"seed": int(args.seed), **options}
             self.attached = attach(folder, kwargs["model"], first_step=_find_first_step(state), **settings)
 

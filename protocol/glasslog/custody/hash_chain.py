@@ -149,6 +149,7 @@ class Chain:
     closed: bool = False
     known: Roots = field(default_factory=Roots)
     segment: int = 0
+    aborted: bool = False  # it is closed because its job failed or was interrupted
     _pending: list[bytes] = field(default_factory=list[bytes])
     _first_step: int | None = None
     _previous: bytes = b""
@@ -278,7 +279,7 @@ class Chain:
         self._coverage = self._coverage.then(self._cover(event))
         if self._first_step is None:
             self._first_step = event.step
-        self.closed = kind is EventKind.CLOSE
+        self.closed, self.aborted = kind is EventKind.CLOSE, event.is_abort
         if kind is EventKind.STEP:
             self.step, self.params = event.step, event.params
         elif kind is EventKind.GAP:
@@ -364,5 +365,5 @@ def end_of(chain: Chain, total: Counts) -> RunEnd:
         run=chain.start.run, level=chain.start.level, head=chain.head, last_step=chain.step, params=chain.params,
         segments=chain.segment, counts=total, closed=chain.closed,
         from_known=chain.start.initial_params is not None, coverage=chain.coverage,
-        by_coverage=BUDGET in chain.start.environment,
+        by_coverage=BUDGET in chain.start.environment, aborted=chain.aborted,
     )  # fmt: skip

@@ -28,6 +28,7 @@ LOSS = "loss"
 FROZEN_READ = "frozen/read"  # 1 if frozen tensors were hashed again for this record; 0 if their digests were reused
 ROWS = "batch/rows"  # the number of dataset indices that the batch commitment covers
 SHUFFLED = "batch/shuffled"  # 1 if those indices did not follow the dataset's own order
+ABORTED = "run/aborted"  # 1 in a close if the job failed or was interrupted
 
 
 class Level(IntEnum):
@@ -149,6 +150,11 @@ class Event:
     def averaged_copy(self) -> bytes | None:
         """The commitment to an averaged copy of the weights. A checkpoint stores it in the place of the gradients."""
         return self.gradients if self.kind is EventKind.CHECKPOINT else None
+
+    @property
+    def is_abort(self) -> bool:
+        """Whether this closes a run whose job failed or was interrupted."""
+        return self.kind is EventKind.CLOSE and self.values.get(ABORTED) == 1
 
     @property
     def params_step(self) -> int:
@@ -300,6 +306,7 @@ class RunEnd:
     """The summary of a whole training run, according to its records. ``coverage`` is None if only segments were read.
 
     ``by_coverage`` is set if the start has the key ``BUDGET``, so that the coverage counts at any level.
+    ``aborted`` is set if the run is ``closed`` because its job failed or was interrupted.
     """
 
     run: bytes
@@ -313,6 +320,7 @@ class RunEnd:
     from_known: bool
     coverage: Coverage | None = field(default=None, compare=False)
     by_coverage: bool = False
+    aborted: bool = field(default=False, compare=False)
 
     @property
     def every_update_committed(self) -> bool:
