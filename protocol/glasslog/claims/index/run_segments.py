@@ -24,7 +24,13 @@ _T = TypeVar("_T")
 
 def list_segments(claims: Claims, run: Claim[TrainingRun]) -> Sequence[Claim[TrainingSegment]]:
     """Return a run's distinct segments, sorted by number and log index. Only the run's author can attest them."""
-    return _find_segments(claims.by(run.author), run.digest(HEAD))
+    return find_segments(claims.by(run.author), run.digest(HEAD))
+
+
+def list_committed(segment: Claim[TrainingSegment]) -> list[bytes]:
+    """Return the content roots of the weights that a segment commits to at its end."""
+    states = (segment.predicate.params_root, segment.predicate.checkpoint)
+    return list(filter(None, (*(digest_of(state, TENSORS) for state in states), *segment.digests(TENSORS))))
 
 
 def summarise_segments(
@@ -36,7 +42,7 @@ def summarise_segments(
 
 
 @cached
-def _find_segments(own: Claims, head: bytes | None) -> Sequence[Claim[TrainingSegment]]:
+def find_segments(own: Claims, head: bytes | None) -> Sequence[Claim[TrainingSegment]]:
     found: dict[bytes, Claim[TrainingSegment]] = {}
     for claim in own.mentioning(TrainingSegment, HEAD, head):
         if digest_of(claim.predicate.run, HEAD) == head:
@@ -91,7 +97,7 @@ def list_outputs(claims: Claims, run: Claim[TrainingRun]) -> frozenset[bytes]:
 @cached
 def _find_outputs(own: Claims, head: bytes | None) -> frozenset[bytes]:
     found: set[bytes | None] = set()
-    segments = _find_segments(own, head)
+    segments = find_segments(own, head)
     for segment in segments:
         found |= {digest_of(segment.predicate.params_root, TENSORS), digest_of(segment.predicate.checkpoint, TENSORS)}
         found |= set(segment.digests(TENSORS))

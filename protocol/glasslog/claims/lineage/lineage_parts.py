@@ -10,6 +10,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from enum import Enum
+from functools import partial
 from typing import TypeAlias
 
 from glasslog.claims.index.attestation_index import Claims
@@ -58,6 +59,7 @@ class Link:
     """One reference in a lineage.
 
     Attributes:
+        target: The digest of the model, dataset or run whose input it names.
         by: The attestation that makes it.
         reference: The resource or commitment, as attested.
         source: What it leads to. Its digest is empty if the reference names nothing that can be part of the lineage.
@@ -65,6 +67,7 @@ class Link:
         is_cited: Whether binding references lead to ``by`` all the way from the start.
     """
 
+    target: bytes
     by: Claim[Predicate]
     reference: object
     source: Part
@@ -126,18 +129,18 @@ def _list_inputs(target: Part, view: Claims, *, is_start: bool) -> Iterator[tupl
     """Yield a part's direct inputs, each with the view through which the lineage continues, if it does."""
     for by, kind, reference in _list_references(target, view, is_start=is_start):
         resolved = resolve(view, by, kind, reference)
+        link_to = partial(Link, target.digest, by, reference, is_cited=target.is_cited)
         if _is_allowed(target, by, kind, resolved):
-            is_resolved = resolved.attestation is not None
-            link = Link(by, reference, _make_part(target, kind, resolved), resolved.binds, target.is_cited)
-            yield link, resolved.candidates[0].view if is_resolved else None
+            source_view = None if resolved.attestation is None else resolved.candidates[0].view
+            yield link_to(_make_part(target, kind, resolved), resolved.binds), source_view
         else:
-            yield Link(by, reference, Part(kind, b"", (), is_cited=False), binds=False, is_cited=target.is_cited), None
+            yield link_to(Part(kind, b"", (), is_cited=False), binds=False), None
 
         # Retracting a source does not hide its withdrawal, and neither does a third party's attestation of its digest.
         if not resolved.binds and view.has_errors:
             retracted = resolve(view.logged, by, kind, reference)
             if retracted.binds and _is_allowed(target, by, kind, retracted):
-                yield Link(by, reference, _make_part(target, kind, retracted), retracted.binds, target.is_cited), None
+                yield link_to(_make_part(target, kind, retracted), retracted.binds), None
 
 
 def _list_references(
