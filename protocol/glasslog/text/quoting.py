@@ -30,6 +30,11 @@ def quote_title(name: str, version: str | None) -> str:
     return quote_name(name) if version is None else f"{quote_name(name)}@{quote_name(version)}"
 
 
+def add_version(name: str, version: str | None) -> str:
+    """Return ``NAME@VERSION`` for a sentence or a picture, which quotes or escapes it as a whole."""
+    return name if version is None else f"{name}@{truncate(version)}"
+
+
 def truncate(text: str, most: int = _NAME_IN_SENTENCE_MAX) -> str:
     """Truncate an author's text to ``most`` characters, and keep it from closing the quotation marks around it."""
     text = text.replace("“", "‘").replace("”", "’")  # noqa: RUF001  single quotation marks are meant

@@ -30,12 +30,17 @@ def test_five_questions_are_answered_with_who_says_so() -> None:
     story = Story()
     answers = ask(story)
     assert [one.is_answered for one in answers] == [True] * 5
-    assert answers[SAME].says == f"Yes. {LAB} attested them, as “tuned”."
+    assert answers[SAME].says == f"Yes. {LAB} attested them, as “tuned@1”."
     assert answers[SAME].more == ("Date in the log: 2027-01-16T21:00:00Z, claimed by the leader.",)
-    assert answers[DATA].says == f"{LAB} says that “tuned” was fine-tuned from “base”."
-    assert f"{LAB} says that “tuned” was trained on “corpus”, 1000 records." in answers[DATA].more
-    assert answers[RIGHT].says == f"“tuned” is under Apache-2.0, says {LAB}."
-    assert f"{LAB} grants {OTHER_LAB} terms of use for “tuned”." in answers[RIGHT].more
+    assert (answers[DATA].says, *answers[DATA].more) == (
+        "The log shows 2 stages of training that led to “tuned@1”.",
+        f"Stage 1: {LAB} says that its run “base-run” trained for 10 steps on “corpus”.",
+        f"Stage 2: {LAB} says that its run “tune-run” trained for 10 steps on “corpus”. It continues stage 1.",
+        f"{LAB} says that “tuned@1” was fine-tuned from “base”.",
+    )
+    assert ask(Story(), "base")[DATA].says == f"{LAB} says that “base” was trained on “corpus”, 1000 records."
+    assert answers[RIGHT].says == f"“tuned@1” is under Apache-2.0, says {LAB}."
+    assert f"{LAB} grants {OTHER_LAB} terms of use for “tuned@1”." in answers[RIGHT].more
     assert answers[GOOD].says == (
         f"{LAB} says that it measured accuracy 0.95 on “holdout”, and that this met the threshold of 0.90,"
         " which was logged in advance."
@@ -79,7 +84,7 @@ def test_what_was_done_to_the_numbers_is_told_with_whose_word_it_is() -> None:
     done = (Operation(name="tied", repeated="exact"), Operation(name="cast", repeated="exact"),
             Operation(name="moving-average", repeated="no"))  # fmt: skip
     answer = ask(Story().change("tuned", operations=done))[DATA]
-    repeated, believed = answer.more[1:3]
+    repeated, believed = answer.more[3:5]
     assert repeated.startswith(
         f"{LAB} made it by casting its weights to another data type, and says that repeating this"
     )

@@ -10,6 +10,7 @@ from glasslog.claims.assessment.compliance_profiles import Coverage, Requirement
 from glasslog.claims.assessment.lineage_pins import PinOfPart, list_lineage_pins
 from glasslog.claims.assessment.model_cards import Card, Notice, list_cards, list_notices
 from glasslog.claims.assessment.model_summary import Answer, answer_about
+from glasslog.claims.assessment.training_summary import Training
 from glasslog.claims.assessment.weighed_examinations import weigh_examinations
 from glasslog.claims.disputes.finding_descriptions import Examination, list_examinations
 from glasslog.claims.disputes.headline import Headline, write_headline
@@ -52,6 +53,7 @@ class Assessment:
     answers: tuple[Answer, ...]
     documented: tuple[tuple[Requirement, RequirementResult], ...]
     concerned: frozenset[int]
+    training: Training
     examinations: tuple[Examination, ...] = ()
     cards: tuple[Card, ...] = ()
     notices: tuple[Notice, ...] = ()
@@ -117,6 +119,7 @@ class Assessment:
             "pins": [each.to_value(self.judgement.report.date) for each in self.pins],
             "answers": [answer.to_value() for answer in self.answers],
             "lineage": lineage,
+            "training": self.training.summary.to_value(),
             "examinations": [test.to_value() for test in self.examinations],
             "terms": {digest.hex(): terms.to_value() for digest, terms in self.terms.items()},
             "requirements": [
@@ -171,7 +174,8 @@ def assess(
     listed, terms = list_examinations(claims, lineage), list_terms(claims, lineage)
     examinations = tuple(weigh_examinations(claims, lineage, listed, results))
     pins = tuple(list_lineage_pins(claims, lineage, files, publisher))
-    answers = answer_about(claims, report, lineage, examinations, pins)
+    training = Training(lineage)
+    answers = answer_about(claims, report, lineage, examinations, pins, training)
     concerned = _list_concerned(claims, lineage, cases)
     assessment = Assessment(
         root,
@@ -183,6 +187,7 @@ def assess(
         answers,
         documented,
         concerned,
+        training,
         examinations,
         pins=pins,
     )
@@ -192,7 +197,7 @@ def assess(
     return replace(
         assessment,
         headline=write_headline(claims, model, results, report.date),
-        cards=list_cards(claims, lineage, terms, listed, results),
+        cards=list_cards(claims, lineage, terms, listed, results, training),
         notices=list_notices(claims, lineage, statuses, results),
         statuses=tuple(statuses),
     )

@@ -20,25 +20,26 @@ from glasslog.claims.assessment.model_summary import (
     list_own_runs,
     list_results,
     name_or_digest,
-    name_source,
 )
+from glasslog.claims.assessment.source_names import Source, find_dataset, list_names, name_source
+from glasslog.claims.assessment.training_summary import NAMES_SHOWN, Training, describe_categories, list_distinct
 from glasslog.claims.disputes.examiners import Weight
 from glasslog.claims.disputes.finding_descriptions import Examination
 from glasslog.claims.disputes.replay_weighing import WeighedReplay
 from glasslog.claims.disputes.result_sentences import describe_link, describe_replay, mark_former
 from glasslog.claims.disputes.result_weighing import WeighedResults
 from glasslog.claims.index.attestation_index import Claims
-from glasslog.claims.index.logged_releases import pair_release
+from glasslog.claims.index.logged_releases import find_version, pair_release
 from glasslog.claims.index.typed_attestation import Claim, digest_of
-from glasslog.claims.index.weights_attribution import Basis, find_cited
+from glasslog.claims.index.weights_attribution import find_cited
 from glasslog.claims.index.withdrawals import index_withdrawals, stands
-from glasslog.claims.lineage.lineage import Derivation, Lineage, NamedSource
+from glasslog.claims.lineage.lineage import Lineage, NamedSource
+from glasslog.claims.lineage.lineage_parts import PartKind
 from glasslog.claims.lineage.usage_terms import Terms
 from glasslog.claims.verdict.objections import Code, Level, Objection
 from glasslog.claims.verdict.release_status import ReleaseStatus, release_status
 from glasslog.detection.finding_text import name_resource
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.examiner_results import AuditReport, Finding, Replay
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS
@@ -47,11 +48,10 @@ from glasslog.predicates.publishers import Admission
 from glasslog.predicates.release import ContentSummary, Release
 from glasslog.predicates.training import TrainingSegment
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.text.quoting import truncate
+from glasslog.text.quoting import add_version, truncate
 from glasslog.text.sentences import say
 
 Tone: TypeAlias = Literal["plain", "stated", "checked", "flagged", "missing"]
-_Source: TypeAlias = "Derivation | NamedSource"
 _Found: TypeAlias = "Iterator[tuple[str, str, tuple[int, ...]]]"  # notices: kind, sentence and log indices
 
 _NAMED = 2  # names on a card; the rest are counted
@@ -104,13 +104,14 @@ def list_cards(
     terms: Mapping[bytes, Terms],
     examinations: Sequence[Examination],
     results: WeighedResults,
+    training: Training,
 ) -> tuple[Card, ...]:
     """Return the cards on training data, the right to that data, the test result and others' checks (Q16)."""
     stated = claims.logged.about(TENSORS, lineage.root)
     dependent = find_dependent(claims.logged, lineage, stated, examinations)
     return (
-        _summarize_data(claims.effective(), lineage),
-        _summarize_rights(lineage, terms),
+        _summarize_data(claims.effective(), lineage, training),
+        _summarize_rights(lineage, terms, training),
         _summarize_result(claims.effective(), lineage, stated, dependent),
         _summarize_checks(claims.logged, lineage, examinations, dependent, results),
     )
@@ -124,42 +125,53 @@ def _card(key: str, value: str, detail: Iterable[str], indices: Iterable[int], t
     )
 
 
-def _join(names: Iterable[str]) -> str:
-    distinct = list(dict.fromkeys(names))
-    shown, left = ", ".join(distinct[:_NAMED]), len(distinct) - _NAMED
-    return say("model.card.and", names=shown, count=left) if left > 0 else shown
+def _join(names: Iterable[str], most: int = _NAMED) -> str:
+    return list_names(list(dict.fromkeys(names)), most)
 
 
-def _list_sources(lineage: Lineage) -> list[_Source]:
+def _list_sources(lineage: Lineage) -> list[Source]:
     return [*lineage.edges, *lineage.named]
 
 
-def _list_data(lineage: Lineage) -> tuple[list[_Source], list[_Source]]:
-    """Return the references to training data: of the model's own runs, and of the earlier runs that it cites."""
+def _list_data(lineage: Lineage, training: Training) -> tuple[list[Source], list[Source]]:
+    """Return the references to training data: of all stages in order, and of the other runs that the lineage cites.
+
+    If the model's own runs state no data, all data is of the second kind, so that it cannot pass for complete.
+    """
     runs, cited = list_own_runs(lineage), {(node.digest, view.author) for node, view in lineage.cited}
     data = [source for source in _list_sources(lineage) if source.key == "trained-on"]
+    own = [source for source in data if source.target in runs]
     earlier = [source for source in data if source.target not in runs and (source.target, source.author) in cited]
-    return [source for source in data if source.target in runs], earlier
+    if not own:
+        return [], earlier
+    return list_distinct([*training.data, *own]), [source for source in earlier if not training.includes(source)]
 
 
-def _find_dataset(source: _Source) -> Claim[Dataset] | None:
-    """Return the cited attestation. Another author's that only has the same digest does not count (Q5)."""
-    found = source.attestation if isinstance(source, Derivation) and source.basis is not Basis.DIGEST else None
-    return cast("Claim[Dataset]", found) if found is not None and isinstance(found.predicate, Dataset) else None
+def _list_bases(lineage: Lineage) -> list[Source]:
+    """Return the base models that the model declares, or else those that its runs declare."""
+    runs = list_own_runs(lineage)
+    sources = [
+        source
+        for source in _list_sources(lineage)
+        if source.key not in ("trained-on", "trained-by")
+        and (isinstance(source, NamedSource) or lineage.nodes[source.source].kind is not PartKind.RUN)
+    ]
+    declared = [source for source in sources if source.target == lineage.root]
+    return declared or [source for source in sources if source.target in runs]
 
 
-def _summarize_data(claims: Claims, lineage: Lineage) -> Card:
-    (own, earlier), runs = _list_data(lineage), list_own_runs(lineage)
-    sources = [source for source in _list_sources(lineage) if source.key not in ("trained-on", "trained-by")]
-    bases = [source for source in sources if source.target == lineage.root]
-    bases = (bases or [source for source in sources if source.target in runs])[:_NAMED]
+def _summarize_data(claims: Claims, lineage: Lineage, training: Training) -> Card:
+    (own, earlier), bases = _list_data(lineage, training), _list_bases(lineage)[:_NAMED]
     detail = [say("model.card.data.base", origin=_describe_base(lineage, base)) for base in bases]
-    names = [name_source(lineage, source) for source in own]
+    names = dict.fromkeys(name_source(lineage, source) for source in own)
     if others := [name for source in earlier if (name := name_source(lineage, source)) not in names]:
         detail.append(say("model.card.data.earlier", names=_join(others)))
     indices = [source.index for source in (*own, *bases)]
     if own:
-        only = _find_dataset(own[0]) if len(own) == 1 else None
+        if (raw := training.list_raw_sources(own)) and raw != own:
+            raw_names = _join((name_source(lineage, source) for source in raw), NAMES_SHOWN)
+            detail.insert(0, say("model.card.data.sources", names=raw_names))
+        only = find_dataset(own[0]) if len(own) == 1 else None
         if only is not None and only.predicate.records is not None:
             detail.insert(0, say("model.card.data.records", count=f"{only.predicate.records:,}"))
         return _card("data", _join(names), detail, indices, "stated")
@@ -176,18 +188,19 @@ def _summarize_data(claims: Claims, lineage: Lineage) -> Card:
     return _card("data", say("model.card.unstated"), detail, indices, "missing")
 
 
-def _describe_base(lineage: Lineage, base: _Source) -> str:
+def _describe_base(lineage: Lineage, base: Source) -> str:
     if isinstance(base, NamedSource):
         return describe_named(base)
     return say(f"model.origin.{'base' if base.key == 'continued-from' else base.key}", name=name_source(lineage, base))
 
 
-def _summarize_rights(lineage: Lineage, terms: Mapping[bytes, Terms]) -> Card:
-    """Report the licences of the training data, never the model's own."""
-    own, earlier = _list_data(lineage)
+def _summarize_rights(lineage: Lineage, terms: Mapping[bytes, Terms], training: Training) -> Card:
+    """Report the licences of all stages' data and of the datasets that it is derived from, never the model's own."""
+    data, earlier = _list_data(lineage, training)
+    own = training.add_sources(data)
     values, detail, indices = list[str | None](), list[str](), list[int]()
     for source in own:
-        dataset, name = _find_dataset(source), name_source(lineage, source)
+        dataset, name = find_dataset(source), name_source(lineage, source)
         if dataset is None or isinstance(source, NamedSource):
             values.append(None)
             detail.append(say("model.card.data.undescribed", name=name))
@@ -210,9 +223,11 @@ def _summarize_rights(lineage: Lineage, terms: Mapping[bytes, Terms]) -> Card:
         else:
             stated = {"name": name, "author": dataset.author, "licence": truncate(licence or "")}
             detail.append(say("model.right.unstated" if licence is None else "model.right.licence", **stated))
-    inherited = [dataset for dataset in map(_find_dataset, earlier) if dataset is not None]
+    inherited = [dataset for dataset in map(find_dataset, earlier) if dataset is not None]
     licences = [truncate(dataset.predicate.license) for dataset in inherited if dataset.predicate.license]
-    detail = detail[:_NAMED]
+    if len(own) > _NAMED:
+        undescribed = [sentence for source, sentence in zip(own, detail, strict=True) if find_dataset(source) is None]
+        detail = [*describe_categories(own), *undescribed[:1]]
     if others := [licence for licence in licences if licence not in values]:
         detail.append(say("model.card.data.earlier", names=_join(others)))
     limited = [each for each in (*values, *licences) if each and _NON_COMMERCIAL.fullmatch(each)]
@@ -425,11 +440,13 @@ def _describe_withdrawal(claims: Claims, about: Claim[Predicate], withdrawal: Cl
         name = truncate(source[len(HUB_PREFIX) :] if is_on_hub(source) else about.predicate.name)
         return say("site.pin.withdrawn", author=about.author, name=name, since=since, reason=reason)
     work = _find_work(claims, about)
+    version = find_version(claims.logged.trusting([work.author]).by(work.author), work)
+    version = about.predicate.version if isinstance(about.predicate, Release) else version
     is_of_release = isinstance(work.predicate, Release) or withdrawal.index not in index_withdrawals(claims, work)
     return say(
         "site.claims.withdrawn.release" if is_of_release else "site.claims.withdrawn",
         author=withdrawal.author,
-        name=_name_work(work),
+        name=add_version(_name_work(work), version),
         since=withdrawal.predicate.since,
         reason=withdrawal.predicate.reason,
     )

@@ -8,18 +8,29 @@ from typing import NamedTuple, cast
 
 from glasslog.audit.report import Report, Verdict
 from glasslog.claims.assessment.lineage_pins import PinOfPart, list_lineage_pins
+from glasslog.claims.assessment.source_names import (
+    CITED,
+    Source,
+    find_dataset,
+    find_pin,
+    list_names,
+    name_node,
+    name_source,
+)
+from glasslog.claims.assessment.training_summary import Training, describe_categories
 from glasslog.claims.disputes.examiners import Weight
 from glasslog.claims.disputes.finding_descriptions import Examination
 from glasslog.claims.disputes.replay_weighing import WeighedReplay
-from glasslog.claims.disputes.result_sentences import describe_replay, explain_weight
+from glasslog.claims.disputes.result_sentences import describe_replay, describe_sample, explain_weight
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.examiner_checks import list_findings
+from glasslog.claims.index.logged_releases import find_version
 from glasslog.claims.index.root_commitments import only_dates
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.weights_attribution import Basis, find_cited
 from glasslog.claims.index.withdrawals import list_all_withdrawals, stands
 from glasslog.claims.lineage.declared_bases import are_related
-from glasslog.claims.lineage.lineage import Derivation, Lineage, NamedSource
+from glasslog.claims.lineage.lineage import Derivation, Lineage, NamedSource, Node
 from glasslog.claims.lineage.lineage_parts import PartKind
 from glasslog.claims.lineage.lineage_values import name_reference
 from glasslog.claims.lineage.usage_terms import list_terms
@@ -29,17 +40,16 @@ from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
 from glasslog.predicates.examiner_results import AuditReport, Finding, Replay
 from glasslog.predicates.field_types import HEAD, STATEMENT, TENSORS, Resource
-from glasslog.predicates.model import EXPORT, Model, PinnedBase
+from glasslog.predicates.model import EXPORT, Model
 from glasslog.predicates.pin import Pin, name_pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
-from glasslog.text.quoting import truncate
+from glasslog.text.quoting import add_version, truncate
 from glasslog.text.sentences import say
 
 _LISTED = 4  # items listed in one answer; the rest are counted
 _COVERED = 2  # runs whose weight commitments an answer describes
 _WEIGHT = {"evidence": 0, "lead": 1, "nothing": 2}
-_CITED = (Basis.ID, Basis.OWN)
 _RELATIONS = {"continued-from": "base", "trained-on": "data"}  # a run's relations, as keys of the origin phrases
 
 
@@ -70,11 +80,12 @@ def answer_about(
     lineage: Lineage,
     examinations: Sequence[Examination] = (),
     pins: Sequence[PinOfPart] | None = None,
+    training: Training | None = None,
 ) -> tuple[Answer, ...]:
     """Return the answers about the publisher's claim on a model; ``examinations`` are graded findings.
 
     There is only one answer if the log does not know the weights, is broken or was not read completely. Weights that
-    nobody claims have a second one if somebody checked them. ``pins`` default to those of ``list_lineage_pins``.
+    nobody claims have a second one if somebody checked them. ``pins`` and ``training`` default to the lineage's.
     """
     if report.verdict is Verdict.BROKEN or report.is_partial:
         return (Answer(say("model.same"), say("model.cannot"), (report.sentence,), is_answered=False),)
@@ -112,10 +123,11 @@ def answer_about(
     first = next((claim for claim in candidates if isinstance(claim.predicate, Model)), candidates[0])
     looked_for = [test for test in examinations if test.reference.digest == lineage.root and not test.is_tested_later]
     used = _collect(say("model.used"), _describe_tests(looked_for))
+    training = training or Training(lineage)
     return (
         _answer_same(claims, report, lineage, first, own),
-        _answer_data(lineage),
-        _answer_licences(effective, lineage, pins),
+        _answer_data(lineage, training),
+        _add_data_terms(_answer_licences(effective, lineage, pins), training),
         _collect(say("model.quality"), _describe_checks(effective, list_results(effective, first.author, stated))),
         _answer_checked(claims, lineage, stated, examinations),
         *([used] if looked_for else []),
@@ -172,7 +184,8 @@ def _answer_same(
     if first.disowned_at is not None:
         says = say("model.same.disowned", author=first.author, index=first.disowned_at)
     elif isinstance(first.predicate, Model):
-        says = say("model.same.named", author=first.author, name=truncate(first.predicate.name))
+        version = find_version(claims.effective().by(first.author), first)
+        says = say("model.same.named", author=first.author, name=add_version(truncate(first.predicate.name), version))
     else:
         says = say("model.same.stated", author=first.author)
     others = [claimant.author for claimant in lineage.claimants if claimant.author != first.author]
@@ -188,7 +201,7 @@ def _answer_same(
     for node in lineage.withdrawn_sources:
         for claim in node.withdrawals[:1]:
             values = {"since": claim.predicate.since, "reason": claim.predicate.reason}
-            sentence = say("model.same.cited-withdrawn", name=truncate(node.name), author=node.author, **values)
+            sentence = say("model.same.cited-withdrawn", name=_title(node), author=node.author, **values)
             notices.append((sentence, claim.index))
     for work in works:
         if work.disowned_at is not None and work is not first:
@@ -196,33 +209,56 @@ def _answer_same(
             notices.append((say("model.disowned", author=work.author, index=work.disowned_at, told=told), work.index))
     for node, _ in lineage.cited:
         if node.disowned_at is not None and node.leaf is not None:
-            notices.append((say("model.same.cited-disowned", name=truncate(node.name), author=node.author), node.leaf))
+            notices.append((say("model.same.cited-disowned", name=_title(node), author=node.author), node.leaf))
     more += [*(sentence for sentence, _ in notices[:_LISTED]), *_count_unweighed(lineage)]
     more += [] if report.verdict is Verdict.INTACT else [say("model.unconfirmed")]
     return Answer(say("model.same"), says, tuple(more), (first.index, *(index for _, index in notices[:_LISTED])))
 
 
-def _answer_data(lineage: Lineage) -> Answer:
-    """Report the base models and training data of each model in the lineage, and which models state none."""
+def _title(node: Node) -> str:
+    return add_version(truncate(node.name), node.version)
+
+
+def _answer_data(lineage: Lineage, training: Training) -> Answer:
+    """Report the stages of training, the sources of each model in the lineage, and which models state none."""
+    summary = training.summary
+    answer = _collect(say("model.data"), _describe_origins(lineage, training))
+    if summary.is_listed:
+        name = name_node(lineage, lineage.root, lineage.nodes[lineage.root].author)
+        stages, origins = summary.describe(), (answer.says, *answer.more) if answer.is_answered else ()
+        answer = Answer(
+            answer.question,
+            say("model.stages", count=summary.stages_count, name=name),
+            (*(sentence for sentence, _ in stages), *origins),
+            tuple(sorted({*answer.indices, *(index for _, index in stages)})),
+        )
+    untrained = lineage.untrained[:_LISTED]
+    unknown = tuple(say("model.data.unstated", author=node.author, name=_title(node)) for node in untrained)
+    covered = tuple(training.describe_coverage(each) for each in lineage.coverage[:_COVERED])
+    if not unknown or answer.is_answered:
+        return replace(answer, more=(*answer.more, *unknown, *covered))
+    return Answer(answer.question, unknown[0], (*unknown[1:], *covered), is_answered=False)
+
+
+def _describe_origins(lineage: Lineage, training: Training) -> list[_Sentence]:
+    """Describe the model's own sources and operations, and then its ancestors' sources.
+
+    A dataset that a listed stage names is described again only if its attestation is not cited.
+    """
     own, ancestors = list[_Sentence](), list[_Sentence]()
-    sources: list[Derivation | NamedSource] = [*lineage.edges, *lineage.named]
+    sources: list[Source] = [*lineage.edges, *lineage.named]
     for edge in sources:
-        if lineage.nodes[edge.target].kind is PartKind.DATASET:
+        is_in_stage = training.summary.is_listed and training.includes(edge) and find_dataset(edge) is not None
+        if is_in_stage or lineage.nodes[edge.target].kind is PartKind.DATASET:
             continue
         model = _find_model(lineage, edge.target, edge.author)
         if isinstance(edge, NamedSource):
-            name = _name_node(lineage, model, edge.author)
+            name = name_node(lineage, model, edge.author)
             sentences = [say("model.data.stated", author=edge.author, name=name, origin=describe_named(edge))]
         else:
             sentences = list(_describe_source(lineage, edge, model))
         (own if model == lineage.root else ancestors).extend((sentence, edge.index) for sentence in sentences)
-    answer = _collect(say("model.data"), [*own, *_describe_operations(lineage), *ancestors])
-    untrained = lineage.untrained[:_LISTED]
-    unknown = tuple(say("model.data.unstated", author=node.author, name=truncate(node.name)) for node in untrained)
-    covered = tuple(each.describe() for each in lineage.coverage[:_COVERED])
-    if not unknown or answer.is_answered:
-        return replace(answer, more=(*answer.more, *unknown, *covered))
-    return Answer(answer.question, unknown[0], (*unknown[1:], *covered), is_answered=False)
+    return [*own, *_describe_operations(lineage), *ancestors]
 
 
 def _describe_source(lineage: Lineage, edge: Derivation, model: bytes) -> Iterator[str]:
@@ -232,16 +268,14 @@ def _describe_source(lineage: Lineage, edge: Derivation, model: bytes) -> Iterat
         return
     if model != edge.target and any((other.source, other.target) == (edge.source, model) for other in lineage.edges):
         return  # the model's own attestation names the base that its run started from
-    pin, name = _find_pin(lineage, edge), name_source(lineage, edge)
+    pin, name = find_pin(lineage, edge), name_source(lineage, edge)
     if source.kind is PartKind.DATASET and found is None:
         origin = say("model.origin.undescribed", name=name)
-    elif (
-        found and isinstance(found.predicate, Dataset) and found.predicate.records is not None and edge.basis in _CITED
-    ):
+    elif found and isinstance(found.predicate, Dataset) and found.predicate.records is not None and edge.basis in CITED:
         origin = say("model.origin.counted", name=name, count=found.predicate.records)
     else:
         origin = say(f"model.origin.{_RELATIONS.get(edge.key, edge.key)}", name=name)
-    sentence = say("model.data.stated", author=edge.author, name=_name_node(lineage, model, edge.author), origin=origin)
+    sentence = say("model.data.stated", author=edge.author, name=name_node(lineage, model, edge.author), origin=origin)
     if pin:
         sentence = say("model.data.pin", told=sentence)
     elif edge.candidates:
@@ -251,32 +285,10 @@ def _describe_source(lineage: Lineage, edge: Derivation, model: bytes) -> Iterat
     yield sentence
 
 
-def _find_pin(lineage: Lineage, edge: Derivation) -> PinnedBase | None:
-    source = lineage.nodes[edge.source]
-    return edge.pin or (source.pin.base if source.pin and edge.basis is Basis.PIN else None)
-
-
-def name_source(lineage: Lineage, source: Derivation | NamedSource) -> str:
-    """Return the citing author's name for a source: its Hub reference, else its name, else its digest."""
-    if isinstance(source, NamedSource):
-        return truncate(source.name)
-    pin = _find_pin(lineage, source)
-    return str(pin) if pin else truncate(source.called) or f"{source.source.hex()[:16]}…"
-
-
 def _find_model(lineage: Lineage, digest: bytes, author: str) -> bytes:
     """Return the model that the run ``digest`` produced, if ``author`` attests that model; else ``digest``."""
     outputs = (edge.target for edge in (lineage.edges if digest in lineage.runs else ()) if edge.source == digest)
     return next((root for root in outputs if any(m.author == author for m in lineage.models.get(root, ()))), digest)
-
-
-def _name_node(lineage: Lineage, digest: bytes, author: str, default: str = "") -> str:
-    """Return an author's own name for a lineage node, else ``default``, else the start of the node's digest."""
-    runs = [lineage.runs[digest]] if digest in lineage.runs else []
-    works = (*lineage.models.get(digest, ()), *lineage.datasets.get(digest, ()), *runs)
-    return next(
-        (truncate(work.predicate.name) for work in works if work.author == author), default or f"{digest.hex()[:16]}…"
-    )
 
 
 def _describe_operations(lineage: Lineage) -> Iterator[_Sentence]:
@@ -315,10 +327,10 @@ def _answer_licences(claims: Claims, lineage: Lineage, pins: Sequence[PinOfPart]
             added += others
         if node.kind is PartKind.RUN or node.leaf is None:
             continue
-        name, found = truncate(node.name), terms[node.digest]
+        name, found = _title(node), terms[node.digest]
         for licence, author in found.licences.items():
             index = found.licensed_at[licence]
-            called = _name_node(
+            called = name_node(
                 lineage, node.digest, author, _name_subject(claims.with_publishers.at(index), node.digest)
             )
             sentence = say("model.right.licence", name=called, licence=licence, author=author)
@@ -336,6 +348,17 @@ def _answer_licences(claims: Claims, lineage: Lineage, pins: Sequence[PinOfPart]
                 called = _name_subject(claims.with_publishers.at(grant.index), node.digest)
                 added.append((say("model.right.grant", name=called, by=stated, to=whom), grant.index))
     return _collect(say("model.right"), [*own, *added])
+
+
+def _add_data_terms(answer: Answer, training: Training) -> Answer:
+    """Add the licences and source categories of all stages' data, because the other sentences name only some."""
+    if not (training.summary.is_listed and training.data):
+        return answer
+    sources = training.add_sources(training.data)
+    stated = (dataset and dataset.predicate.license for dataset in map(find_dataset, sources))
+    licences = dict.fromkeys(truncate(licence) if licence else say("model.claims.unstated") for licence in stated)
+    sentences = [say("model.right.stages", licences=list_names([*licences], _LISTED)), *describe_categories(sources)]
+    return replace(answer, more=(*answer.more, " ".join(sentences)))
 
 
 def _name_subject(claim: Claim[Predicate] | None, digest: bytes) -> str:
@@ -392,8 +415,7 @@ def describe_check(claims: Claims, claim: Claim[Predicate]) -> str | None:
                 replay = WeighedReplay(claims, cast("Claim[Replay]", claim), run)
                 is_explained = replay.weight is not Weight.PARTY  # an answer labels an author's own checks itself
                 return " ".join([describe_replay(replay), *(explain_weight(replay) if is_explained else ())])
-            count, segments = len(predicate.sampled), predicate.eligible or predicate.segments
-            return say(f"model.replay.{predicate.worst_outcome}", author=claim.author, count=count, segments=segments)
+            return describe_sample(cast("Claim[Replay]", claim), predicate.eligible or predicate.segments)
         case Finding():
             return say(
                 f"model.finding.{predicate.outcome}", author=claim.author, reference=name_or_digest(predicate.reference)

@@ -11,13 +11,21 @@ from glasslog.claims.disputes.finding_weighing import WeighedFinding, marks_reco
 from glasslog.claims.disputes.replay_weighing import WeighedReplay
 from glasslog.claims.disputes.result_weighing import WeighedResults
 from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.lineage.declared_bases import LoggedWork
 from glasslog.detection.finding_text import NamedSide, name_side, name_test, summarize_link
 from glasslog.detection.grading import grade_logged
-from glasslog.predicates.examiner_results import KEYLESS_TEST, WATERMARK_TEST, WEIGHT_WATERMARK_TEST, GradedFinding
+from glasslog.predicates.examiner_results import (
+    KEYLESS_TEST,
+    WATERMARK_TEST,
+    WEIGHT_WATERMARK_TEST,
+    GradedFinding,
+    Replay,
+)
 from glasslog.text.sentences import say
 
 _NAMES_MAX = 8  # in one sentence
+_REPRODUCED = ("exact", "within-tolerance")
 
 
 def name_work(work: LoggedWork) -> str:
@@ -62,12 +70,27 @@ def describe_link(claims: Claims, finding: WeighedFinding) -> list[str]:
 def describe_replay(replay: WeighedReplay) -> str:
     """Return what a replay's author says. An examiner's numbers are those of the segments in the log."""
     stated = replay.claim.predicate
-    count, total = len(stated.sampled), stated.eligible or stated.segments
-    if replay.weight is not Weight.UNTRUSTED:
-        total = replay.total
-    if replay.matches and replay.weight not in QUOTED:
-        count = len(replay.list_heads("exact", "within-tolerance"))
-    return say(f"model.replay.{replay.outcome}", author=replay.claim.author, count=count, segments=total)
+    total = stated.eligible or stated.segments if replay.weight is Weight.UNTRUSTED else replay.total
+    is_checked = replay.outcome != "diverged" and replay.weight not in QUOTED
+    return describe_sample(replay.claim, total, len(replay.list_heads(*_REPRODUCED)) if is_checked else None)
+
+
+def describe_sample(claim: Claim[Replay], total: int, reproduced: int | None = None) -> str:
+    """Return the outcome of a replay of a run with ``total`` segments. Skipped segments are counted apart.
+
+    ``reproduced`` is the number of logged segments that it reproduced, if the reader does not only quote the replay.
+    """
+    outcome, outcomes = claim.predicate.worst_outcome, [each.outcome for each in claim.predicate.sampled]
+    skipped = outcomes.count("unable")
+    count = len(outcomes) - skipped if reproduced is None else reproduced
+    if not (skipped and count):
+        count = count if outcome in _REPRODUCED else len(outcomes)
+        return say(f"model.replay.{outcome}", author=claim.author, count=count, segments=total)
+    outcome = next(worst for worst in ("diverged", "within-tolerance", "exact") if worst in (outcome, *outcomes))
+    sentences = [say(f"model.replay.{outcome}", author=claim.author, count=count, segments=total)]
+    sentences.append(say("model.sample.skipped", count=skipped))
+    left = total - count - skipped
+    return " ".join([*sentences, say("model.sample.others", count=left)] if left > 0 else sentences)
 
 
 def mark_former(results: WeighedResults, result: WeighedFinding | WeighedReplay) -> list[str]:

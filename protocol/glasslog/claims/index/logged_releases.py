@@ -9,6 +9,7 @@ from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.file_listing import NO_DOWNLOAD, Listing, LocalFiles
 from glasslog.claims.index.result_cache import COSTLY_READS
 from glasslog.claims.index.typed_attestation import Claim, digest_of, key_title
+from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
@@ -80,6 +81,15 @@ def list_releases_of(claims: Claims, model: Claim[Model]) -> list[LoggedRelease]
     own = claims.by(model.author).logged
     paired = (pair_release(own, release) for release in own.mentioning(Release, STATEMENT, model.id))
     return [released for released in paired if released is not None and released.model.id == model.id]
+
+
+def find_version(own: Claims, work: Claim[Predicate] | None) -> str | None:
+    """Return a model's version: that of its attestation, else that of the first release in ``own`` that cites it."""
+    if work is None or not isinstance(work.predicate, Model):
+        return None
+    releases = (release.predicate for release in own.of(Release, TENSORS, work.weights))
+    versions = (release.version for release in releases if digest_of(release.model, STATEMENT) == work.id)
+    return work.predicate.version or next(versions, None)
 
 
 def list_version(own: Claims, name: str, version: str) -> list[LoggedRelease]:

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 from typing import Generic, NamedTuple, TypeAlias
 
 from glasslog.claims.index.attestation_index import Claims, cached
+from glasslog.claims.index.logged_releases import find_version
 from glasslog.claims.index.run_segments import RunCoverage, find_coverage
 from glasslog.claims.index.typed_attestation import Claim, P_co
 from glasslog.claims.index.weights_attribution import (
@@ -41,7 +42,7 @@ from glasslog.predicates.model import Model, PinnedBase, read_card
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.text.quoting import quote_name
+from glasslog.text.quoting import add_version, quote_name
 from glasslog.text.sentences import format_log_indices, say
 
 _Work: TypeAlias = Model | Dataset | TrainingRun
@@ -89,6 +90,7 @@ class Node:
     cited: bool = field(compare=False, default=False)
     withdrawals: tuple[Claim[Withdrawal], ...] = field(compare=False, default=())
     disowned_at: int | None = field(compare=False, default=None)
+    version: str | None = field(compare=False, default=None)
 
     @classmethod
     def of(cls, kind: PartKind, digest: bytes, claim: Claim[_Work]) -> Node:
@@ -107,6 +109,7 @@ class Node:
             "candidates": list(self.candidates), "cited": self.cited,
             "withdrawals": [describe_withdrawal(withdrawal) for withdrawal in self.withdrawals],
             **({} if self.disowned_at is None else {"disowned_at": self.disowned_at}),
+            **({} if self.version is None else {"version": self.version}),
         }  # fmt: skip
 
 
@@ -235,7 +238,8 @@ class Lineage:
     def describe_other_source(self, edge: Derivation) -> str | None:
         """Return a diagram label for an edge's source, if another author attested it than the one shown on its node."""
         source = self.find_source(edge)
-        return None if source is self.nodes[edge.source] else f"{source.name}, attested by {source.author}"
+        title = add_version(source.name, source.version)
+        return None if source is self.nodes[edge.source] else f"{title}, attested by {source.author}"
 
     @property
     def tree_edges(self) -> list[Derivation]:
@@ -435,6 +439,8 @@ class _Walk:
         if node.leaf is None and works:
             first = works[0]
             node = replace(node, name=first.predicate.name, author=first.author, leaf=first.index, time=first.time)
+        if view is not None and node.kind is PartKind.MODEL:
+            node = replace(node, version=find_version(view, next((w for w in works if w.index == node.leaf), None)))
         if known is None or (known.leaf is None and node.leaf is not None):
             lineage.nodes[node.digest] = node
         if not works:
