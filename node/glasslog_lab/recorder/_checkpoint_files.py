@@ -10,7 +10,7 @@ import os
 import shutil
 import time
 import zipfile
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
@@ -41,11 +41,12 @@ class FileDigest(NamedTuple):
     digest: str | None
 
 
-def hash_file(path: Path, *, follow: bool = True) -> FileDigest:
-    """Read a regular file once and return its digest; raises ``OSError``."""
+def hash_file(path: Path, *, follow: bool = True, on_read: Callable[[], None] = lambda: None) -> FileDigest:
+    """Read a regular file once and return its digest; raises ``OSError``. ``on_read`` may raise to stop it."""
     hasher, size = blake3(), 0
     with open_plain(path, follow=follow) as file:
         while chunk := file.read(1 << 20):
+            on_read()
             hasher.update(chunk)
             size += len(chunk)
     return FileDigest(size, hasher.hexdigest())
@@ -82,18 +83,19 @@ def commit_checkpoint(recorder: Recorder, folder: Path | str | None) -> bytes | 
     try:
         _await_ranks(folder, recorder.start.world_size)
         files = _without_proof(_hash_folder(folder))
-        root = _compute_root(files)
+        root = compute_root(files)
     except (OSError, ValueError) as error:
         print_warning(f"RECORD-17 the files of {folder} are not committed, so no replay can start there: {error}")
         return None
-
-    def write(journal_path: Path) -> None:
-        path = manifest_path(journal_path, step, root)
-        path.parent.mkdir(mode=0o700, exist_ok=True)
-        write_durably(path, json.dumps(files, indent=0, sort_keys=True).encode(), mode=0o600)
-
-    recorder.write_beside(write)
+    recorder.write_beside(lambda journal_path: write_manifest(journal_path, step, files))
     return root
+
+
+def write_manifest(journal_path: Path, step: int, files: Mapping[str, FileDigest]) -> None:
+    """Store the list of a checkpoint's files beside the journal; raises ``OSError``."""
+    path = manifest_path(journal_path, step, compute_root(files))
+    path.parent.mkdir(mode=0o700, exist_ok=True)
+    write_durably(path, json.dumps(files, indent=0, sort_keys=True).encode(), mode=0o600)
 
 
 def _await_ranks(folder: Path, world_size: int) -> None:
@@ -123,11 +125,11 @@ def verify_checkpoint(journal_path: Path, step: int, root: bytes, folder: Path) 
     except ValueError as error:
         refuse("REPLAY-05", f"{fact}: {error}")
     # Up to 0.3.0, the commitment included a proof that was in the folder already.
-    if root not in (_compute_root(_without_proof(files)), _compute_root(files)):
+    if root not in (compute_root(_without_proof(files)), compute_root(files)):
         with suppress(OperatingError, ValueError, TypeError, AttributeError, RecursionError):  # only to name the file
             stored = json.loads(read_small(manifest_path(journal_path, step, root), MANIFEST_BYTES_MAX))
             listed = {name: FileDigest(*value) for name, value in stored.items()}
-            if _compute_root(listed) == root:
+            if compute_root(listed) == root:
                 fact += f": {describe_difference(listed, files if PROOF_NAME in listed else _without_proof(files))}"
         refuse("REPLAY-05", fact)
 
@@ -184,7 +186,8 @@ def _hash_folder(folder: Path) -> dict[str, FileDigest]:
     return {name: hash_file(folder / name, follow=False) for name in names}
 
 
-def _compute_root(files: Mapping[str, FileDigest]) -> bytes:
+def compute_root(files: Mapping[str, FileDigest]) -> bytes:
+    """Return the root with which a checkpoint record commits to these files."""
     rows = sorted((os.fsencode(name), file.size, bytes.fromhex(file.digest or "")) for name, file in files.items())
     return sha256(LABEL + b"".join(codec.encode(list(row)) for row in rows)).digest()
 

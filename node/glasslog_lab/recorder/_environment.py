@@ -119,7 +119,12 @@ def describe_counts(counts: Counts) -> str:
 def describe_claim(start: RunStart, end: RunEnd) -> str:
     """Return a sentence saying which weights a run covers, whether it committed to every update, and how often (C2)."""
     weights = start.environment.get(WEIGHTS)
-    if reason := start.environment.get(UNWATCHED):
+    if (reason := start.environment.get(UNWATCHED)) and BUDGET in start.environment:
+        if SAME_RUN in start.environment:
+            return "rank 0's journal has the weight commitments"
+        covered = "" if end.coverage is None else f" ({end.coverage.describe()})"
+        return f"only saved checkpoints commit to the weights, which are {reason}{covered}"
+    if reason:
         return f"{weights or 'its weights'}: not watched, {reason}"
     claim = EVERY_UPDATE if end.every_update_committed else f"not {EVERY_UPDATE}"
     copy = f"rank {start.rank}'s copy of " if SAME_RUN in start.environment else ""
@@ -143,7 +148,7 @@ def is_same_model(one: str | None, other: str | None) -> bool:
 def describe_runs(starts: Collection[RunStart]) -> str:
     """Summarise how many runs were recorded and how many models were not. A distributed job counts as one run."""
     runs = [start for start in starts if SAME_RUN not in start.environment]
-    watched = [start for start in runs if UNWATCHED not in start.environment]
+    watched = [start for start in runs if UNWATCHED not in start.environment or BUDGET in start.environment]
     sizes = sorted({start.world_size for start in watched} - {1})
     summary = f"{len(watched):,} run{'s' * (len(watched) != 1)}"
     if sizes:

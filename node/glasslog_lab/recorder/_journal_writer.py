@@ -119,6 +119,24 @@ class Writer:
             self._lost += 1
             self._note("the queue of events is full")
 
+    def put_later(self, make: Callable[[], Draft | None]) -> None:
+        """Queue a function that makes an event on the writer's thread, or finds that there is none."""
+
+        def take() -> None:
+            if (draft := make()) is not None:
+                self._take(draft)
+
+        self.submit(take)
+
+    @property
+    def is_congested(self) -> bool:
+        """Whether events will soon be lost unless the writer's current task ends."""
+        return 4 * self._queue.qsize() > 3 * QUEUE_MAX
+
+    def accepts(self, root: bytes) -> bool:
+        """Return whether the next record may state this root for the last step's parameters."""
+        return self._chain.params in (None, root)
+
     def submit(self, task: Callable[[], None]) -> None:
         """Run ``task`` after the queued events. A full queue drops it, which does not affect the hash chain."""
         if self._finished:

@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 OPTIONS = "GLASSLOG_RECORD"
 SEARCH = "GLASSLOG_RECORD_PATH"
 _HUGGING_FACE = "transformers.trainer_callback", "transformers.modeling_utils", "peft.peft_model"
-_SAVERS = "safetensors.torch", "torch.onnx"
+_SAVERS = "safetensors.torch", "torch.onnx", "torch.distributed.checkpoint.state_dict_saver"
 _OTHERS = {"jax": "JAX", "tensorflow": "TensorFlow"}
 
 

@@ -42,6 +42,7 @@ def callback(folder: Path | str, **options: Any) -> Any:
                     self.line = self.attached.close()
             settings: dict[str, Any] = {"seed": int(args.seed), **options}
             self.attached = attach(folder, kwargs["model"], first_step=_find_first_step(state), **settings)
+            self.attached.forms.is_in_trainer = True
 
         def on_epoch_begin(self, args: Any, state: Any, control: Any, **kwargs: Any) -> None:
             _report(self.attached, "on_epoch_begin", args, state, kwargs)
@@ -64,6 +65,8 @@ def _report(attached: Attached | None, event: str, args: Any, state: Any, detail
     """Tell the hooks about a Trainer's event, whether it came through ``callback`` or ``glasslog record``."""
     if attached is None:
         return
+    if event in ("on_train_begin", "on_train_end"):
+        attached.forms.is_in_trainer = event == "on_train_begin"
     if event == "on_train_begin":
         attached.first_step = _find_first_step(state)
     elif event == "on_epoch_begin":

@@ -27,6 +27,7 @@ from glasslog_lab.recorder._pytorch.devices import is_capturing, rng_digest, wat
 from glasslog_lab.recorder._pytorch.forward_hooks import ForwardHooks
 from glasslog_lab.recorder._pytorch.model_tracker import Training
 from glasslog_lab.recorder._pytorch.module_inspection import (
+    SAVED_ONLY,
     find_ids,
     find_model,
     find_models,
@@ -212,6 +213,7 @@ class Attached:
         self._forward.resume()
         trainings = self._running.trainings = self._find_trainings(optimizer)
         for place, training in enumerate(trainings):
+            training.saves.settle()
             training.weights.before_update()
             if training.recorder is None:
                 self._begin(training)
@@ -425,7 +427,11 @@ class Attached:
         if unwatched:
             environment[UNWATCHED] = unwatched
         if UNWATCHED in environment:
-            options |= {"level": Level.L0, "commits": (), "budget": None}
+            options |= {"level": Level.L0, "commits": ()}
+            if training.sharding in SAVED_ONLY and not unwatched:
+                environment[BUDGET] = "none"  # its segments then state how few steps are committed
+            else:
+                options["budget"] = None
         else:
             environment[BUDGET] = "none"  # the recorder replaces it with a budget
             if training.weights.ranks is not None:  # a late rank costs a commitment, not a step
@@ -464,6 +470,7 @@ class Attached:
         self.trainings.remove(training)
         recorder = training.recorder
         if recorder is not None and recorder.began:
+            self._guarded(training.saves.settle)
             self.forms.close(training)
             self._ended.append(training.close())
             self._ended.sort(key=lambda ended: (len(ended.start.name), ended.start.name))

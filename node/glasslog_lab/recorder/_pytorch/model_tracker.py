@@ -30,6 +30,7 @@ from glasslog_lab.recorder._pytorch.module_inspection import (
 from glasslog_lab.recorder._pytorch.optimizers import find_overflow, list_rates, read_optimizer
 from glasslog_lab.recorder._pytorch.rank_messages import CLOSE, START
 from glasslog_lab.recorder._pytorch.ranks import Ranks, open_ranks
+from glasslog_lab.recorder._pytorch.saved_checkpoints import SavedCheckpoints
 from glasslog_lab.recorder._pytorch.unrecorded_training import UnseenUpdates
 from glasslog_lab.recorder._pytorch.weight_hashing import Result, Weights, describe_change
 from glasslog_lab.recorder._recording import Recorder
@@ -50,6 +51,7 @@ class Training:
 
     Attributes:
         ranks: The other ranks that train the model, if any.
+        saves: The script's own saves since the last step.
         earlier: The seconds that recording took before the run began.
         is_watched: Whether the run has begun and commits to the weights.
     """
@@ -60,6 +62,7 @@ class Training:
         self.recorder: Recorder | None = None
         self.inputs, self.weights = Inputs(), Weights(model, loose, local=local)
         self.ranks: Ranks | None = None
+        self.saves = SavedCheckpoints(self)
         self.earlier = 0.0
         self._unseen_updates = UnseenUpdates()
         self._options, self._commits, self._gather, self._local = options, options["commits"], gather, local
@@ -98,6 +101,11 @@ class Training:
         model = self.model
         return "" if model is None or self._local else find_sharding(model)
 
+    @property
+    def is_gathered_or_local(self) -> bool:
+        """Whether the weights are sharded, and all ranks hash them together or each commits only to its shards."""
+        return self.weights.is_gathered and (self._gather or self._local)
+
     def state(self) -> dict[str, Any]:
         """Return the tensors to hash: the model's state, named as in its checkpoints, or the loose tensors."""
         return dict(self.weights.state())
@@ -111,7 +119,8 @@ class Training:
         model = self.model
         if model is None:
             return set(map(id, self.weights.state().values()))
-        sharded = self.weights.parameters().values() if self.ranks is not None and self.ranks.sharded else ()
+        ranks = self.weights.ranks
+        sharded = self.weights.parameters().values() if ranks is not None and ranks.sharded else ()
         return {*map(id, model.parameters()), *map(id, sharded)}
 
     def join_ranks(self) -> None:
@@ -193,7 +202,7 @@ class Training:
 
     def declare_change(self, changed: Sequence[str]) -> None:
         """Declare that the named parameters changed outside an optimizer step."""
-        recorder, weights = self._get_recorder(), self.weights
+        recorder, weights = self.get_recorder(), self.weights
         self._record_save()
         if recorder.budget.percent is not None and self._changed_at == weights.step - 1:
             recorder.declare_gap(describe_change(changed))  # part of the loop, so no rollback is looked for
@@ -204,13 +213,14 @@ class Training:
 
     def close(self) -> ClosedRun:
         """End the run and return its summary."""
-        recorder, reason = self._get_recorder(), ""
+        recorder, reason = self.get_recorder(), ""
         try:
             with recorder.budget.measure(mandatory=True):
+                self.saves.close()
                 reason = self._settle(recorder)
         except Exception as error:  # noqa: BLE001  the run is closed whatever state the program is in
             recorder.fault(error)
-        counts, ranks, loss = recorder.close(reason, heads=self._merge_heads()), self.weights.ranks, ""
+        counts, ranks, loss = recorder.close(reason, heads=self.merge_heads()), self.weights.ranks, ""
         claim = "rank 0's journal has the weight commitments" if ranks is not None and ranks.rank else recorder.claim
         if self.ranks is not None and (lost := self.ranks.lost):
             loss = f"{lost:,} weight commitment{' was' if lost == 1 else 's were'} lost: {self.ranks.why}"
@@ -239,7 +249,7 @@ class Training:
 
     def _list_written(self) -> list[str]:
         """Return what changed since a last step that has no weight commitment to compare with."""
-        return self.weights.list_written() if self._get_recorder().state is None else []
+        return self.weights.list_written() if self.get_recorder().state is None else []
 
     def starts_over(self, optimizer: Any) -> bool:
         """Return whether a new optimizer takes over parameters that another optimizer updated."""
@@ -276,7 +286,7 @@ class Training:
 
     def after_step(self, optimizer: Any, values: Mapping[str, Any], **counters: int) -> None:
         """Record an optimizer step; ``counters`` are tokens, epoch and flop."""
-        recorder, facts = self._get_recorder(), dict[str, Any]()
+        recorder, facts = self.get_recorder(), dict[str, Any]()
         overflow = find_overflow(optimizer)
         is_on_device = hasattr(overflow, "data_ptr") and not on_host(overflow)
         if not is_on_device and overflow:
@@ -300,19 +310,21 @@ class Training:
         recorder.step(**facts)
         self._mark()  # only now, so that an update which Ctrl-C keeps from its record counts as a change
         self._offer_head()
+        self.saves.after_step(optimizer)
 
     def skip(self, values: Mapping[str, Any], epoch: int) -> None:
         """Record a step that GradScaler skipped because the gradients overflowed."""
-        self._get_recorder().skip(**self._take_inputs(values), reason=OVERFLOW, epoch=epoch)
+        self.get_recorder().skip(**self._take_inputs(values), reason=OVERFLOW, epoch=epoch)
 
     def miss_step(self, optimizer: Any, reason: str) -> None:
         """Declare a step that ``optimizer`` is about to take without any hook."""
         self.weights.updated |= find_ids(optimizer)
+        self.saves.settle()
         self._record_save()
         self.weights.before_update()
         self.weights.step += 1
         self.weights.forget_probes()
-        self._get_recorder().declare_gap(reason, steps=1)
+        self.get_recorder().declare_gap(reason, steps=1)
 
     def checkpoint(self, folder: Any = None, *, if_recorded: bool = False) -> None:
         """Record that a checkpoint of the current state was saved, in ``folder`` if that is known.
@@ -320,24 +332,35 @@ class Training:
         With ``if_recorded``, weights that differ from those of the last step are no checkpoint. They differ while
         averaged weights are swapped in, for example. The next step declares a change that lasts.
         """
-        recorder = self._get_recorder()
+        recorder = self.get_recorder()
+        if folder is None and self.saves.has_checkpoint and not (self.is_watched and self.weights.list_written()):
+            self.saves.settle()  # the script reports the save that was just observed
+            return
         with recorder.budget.measure(mandatory=True):
             state = None if self.unwatched else self._read(_SAVE, reread=self._may_reread())
-            last = recorder.state
-            if if_recorded and state is not None:
-                differs = self.is_watched and self.weights.list_written() if last is None else state.root != last.root
-                if differs:
-                    return
-            self._is_saved = False
-            files = commit_checkpoint(recorder, folder)
-            recorder.checkpoint(state, self.hash_optimizers(), files=files, heads=self._merge_heads())
+            if not (if_recorded and state is not None and self._differs_from_step(state)):
+                self.record_checkpoint(state, self.hash_optimizers(), commit_checkpoint(recorder, folder))
+
+    def read_last_step(self) -> State | None:
+        """Hash the weights for a checkpoint; None if they are not the last step's, or on a rank other than 0."""
+        state = self._read(_SAVE, reread=self._may_reread())
+        return None if state is None or self._differs_from_step(state) else state
+
+    def record_checkpoint(self, state: State | None, optimizer: bytes | None, files: bytes | None = None) -> None:
+        """Record a checkpoint of the last step with these weights, and these roots of optimizer state and files."""
+        self._is_saved = False
+        self.get_recorder().checkpoint(state, optimizer, files=files, heads=self.merge_heads())
+
+    def _differs_from_step(self, state: State) -> bool:
+        last = self.get_recorder().state
+        return bool(self.is_watched and self.weights.list_written()) if last is None else state.root != last.root
 
     def complete_state(self, *, is_last: bool) -> None:
         """Hash the last step's weights and their bfloat16 casts, unless that is done or they have changed since.
 
         If this ``is_last`` chance, because the script may now cast or merge them, frozen tensors are hashed again too.
         """
-        recorder, weights = self._get_recorder(), self.weights
+        recorder, weights = self.get_recorder(), self.weights
         if not self.is_watched or weights.ranks is not None or (weights.is_gathered and not self._local):
             return  # only this rank may be saving
         with recorder.budget.measure(mandatory=True):
@@ -361,6 +384,7 @@ class Training:
                 self._calls[method] = now, streak
                 if streak <= (_STREAK_MAX if recorder.budget.percent is None else _BUDGETED_STREAK_MAX):
                     self.complete_state(is_last=method == "_apply" and streak == 1)
+                    self.saves.offer_samples()
 
     def hash_optimizers(self) -> bytes | None:
         """Return the root of the optimizers' state, as checkpoints commit to it; if sharded, of this rank's part."""
@@ -387,7 +411,8 @@ class Training:
             self.ranks.close()
         self.weights.release()
 
-    def _get_recorder(self) -> Recorder:
+    def get_recorder(self) -> Recorder:
+        """Return the recorder of the run, which must have begun."""
         if self.recorder is None:
             raise RuntimeError("the run has not begun")
         return self.recorder
@@ -414,7 +439,7 @@ class Training:
             self.weights.mark()
 
     def _may_reread(self) -> bool:
-        recorder, weights = self._get_recorder(), self.weights
+        recorder, weights = self.get_recorder(), self.weights
         is_declared = BUDGET in recorder.start.environment  # readers of other runs are not told of reused digests
         return not is_declared or recorder.budget.allows_reread(weights.estimate(frozen=True), weights.read_at[1])
 
@@ -433,7 +458,7 @@ class Training:
         return [] if first is None else first.list_changed(weights.list_memories(weights.parameters()))
 
     def _read(self, occasion: str, *, reread: bool) -> State | None:
-        recorder = self._get_recorder()
+        recorder = self.get_recorder()
         _ = recorder.state  # waits for the last step, whose frozen digests come first
         result = self.weights.read(occasion, reread=reread) if self.alive else self._final
         if result is None or (state := result()) is None:
@@ -461,17 +486,18 @@ class Training:
     def _record_save(self) -> None:
         if self._is_saved:
             self._is_saved = False
-            self._get_recorder().checkpoint()
+            self.get_recorder().checkpoint()
 
     def _take_inputs(self, values: Mapping[str, Any]) -> dict[str, Any]:
-        batch, found = self.inputs.take(self._get_recorder())
+        batch, found = self.inputs.take(self.get_recorder())
         return {"batch": batch, "values": {**found, **{name: _read_number(value) for name, value in values.items()}}}
 
     def _offer_head(self) -> None:
         if self.ranks is not None and self.ranks.rank:
-            self._get_recorder().report_head(self.ranks.offer_head())
+            self.get_recorder().report_head(self.ranks.offer_head())
 
-    def _merge_heads(self) -> MergeHeads:
+    def merge_heads(self) -> MergeHeads:
+        """Return the function that merges all ranks' chain heads after this step; None unless this is rank 0."""
         return None if self.ranks is None or self.ranks.rank else self.ranks.merge_heads()
 
     def _list_optimizers(self) -> list[tuple[int, Any]]:

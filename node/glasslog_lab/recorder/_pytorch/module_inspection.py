@@ -26,6 +26,11 @@ _INSIDE = {
 ZERO_3 = "sharded by DeepSpeed ZeRO 3"
 MODEL_PARALLEL = "split by DeepSpeed's pipeline, tensor or expert parallelism"
 NOT_GATHERED = "sharded over several processes, and not gathered"
+PIPELINE = "split into pipeline stages"
+INTERLEAVED = "split into several pipeline stages for each rank"
+SAVED_ONLY = ZERO_3, NOT_GATHERED, PIPELINE  # if these cannot be hashed in memory, their saved checkpoints can
+_STAGES = "torch.distributed.pipelining.stage"
+_pipelines = weakref.WeakKeyDictionary[Any, str]()  # by model: how it is split into stages, or ""
 _old = dict[str, Any]()
 _model_parallel = weakref.WeakKeyDictionary[
     Any, bool
@@ -199,6 +204,8 @@ def _pick(objects: list[Any], kinds: set[type]) -> list[Any]:
 
 def find_sharding(model: Any) -> str:
     """Describe how a model is sharded across processes; return "" if this process has all of it."""
+    if pipeline := _find_pipeline(model):
+        return pipeline
     if any(type(parameter).__name__ == "FullyShardedDataParallel" for parameter in model.modules()):
         return "sharded by FullyShardedDataParallel"
     for module in model.parameters():
@@ -207,6 +214,20 @@ def find_sharding(model: Any) -> str:
         if any(not place.is_replicate() for place in getattr(module, "placements", ())):
             return NOT_GATHERED
     return MODEL_PARALLEL if _is_model_parallel(model) else ""
+
+
+def _find_pipeline(model: Any) -> str:
+    """Describe the pipeline of ``torch.distributed.pipelining`` of which this process trains only some stages."""
+    base = getattr(sys.modules.get(_STAGES), "_PipelineStageBase", None)
+    if base is not None and model not in _pipelines:
+        kinds = [base]
+        for kind in kinds:  # the list grows, so that subclasses of subclasses are found too
+            kinds.extend(type.__subclasses__(kind))
+        parts, _pipelines[model] = set(map(id, model.modules())), ""
+        for stage in _pick(gc.get_objects(), set(kinds)):
+            if stage.group_size > 1 and not parts.isdisjoint(map(id, stage.submod.modules())):
+                _pipelines[model] = INTERLEAVED if stage.num_stages > stage.group_size else PIPELINE
+    return _pipelines.get(model, "") if _pipelines else ""
 
 
 def find_ties(state: Mapping[str, Any]) -> dict[str, str]:

@@ -20,7 +20,7 @@ from weakref import ref
 
 from glasslog.custody import merge_ranks
 from glasslog_lab.recorder._digests import Memory, State
-from glasslog_lab.recorder._pytorch.module_inspection import ESCAPES, find_sharding, is_copied
+from glasslog_lab.recorder._pytorch.module_inspection import ESCAPES, SAVED_ONLY, find_sharding, is_copied
 from glasslog_lab.recorder._pytorch.rank_messages import CLOSE, START, STEP, WAIT_SECONDS, LostError, Mailbox, pause
 from glasslog_lab.recorder._pytorch.shard_layout import (
     FlatRange,
@@ -39,6 +39,7 @@ from glasslog_lab.recorder._pytorch.shard_layout import (
 _START_SECONDS = 30.0
 _NOTICE_SECONDS = 0.1  # how long before a step the other ranks hear that it is due
 _NOTICE_STEPS_MAX = 64
+_SAMPLES = "samples"
 _opened = Counter[str]()  # by sharding and tensor names: all ranks open their runs in the same order
 
 
@@ -68,14 +69,16 @@ class Ranks:
 
     Attributes:
         sharded: Whether no rank has all weights.
-        splits: Whether the ranks share the hashing. Otherwise they only merge their chain heads.
+        splits: Whether the ranks share the hashing. Otherwise they only exchange chain heads and samples.
         lost: The number of commitments that rank 0 could not complete.
         why: The cause of the last loss.
     """
 
-    def __init__(self, model: Any, mailbox: Mailbox, rank: int, world_size: int, *, budgeted: bool) -> None:
+    def __init__(
+        self, model: Any, mailbox: Mailbox, rank: int, world_size: int, *, budgeted: bool, can_hash: bool = True
+    ) -> None:
         self.rank, self.sharded = rank, bool(find_sharding(model))
-        self.splits, self.lost, self.why = self.sharded or budgeted, 0, ""
+        self.splits, self.lost, self.why = can_hash and (self.sharded or budgeted), 0, ""
         self._model, self._mailbox, self._world_size, self._budgeted = ref(model), mailbox, world_size, budgeted
         self._flat = dict[str, FlatRange]()
         self._frozen = dict[str, list[Piece]]()  # each list is filled when its tensor has been hashed
@@ -195,6 +198,25 @@ class Ranks:
                     return None if first_step is None else int(first_step)
         return None
 
+    def send_samples(self, samples: list[Any]) -> None:
+        """Send rank 0 the elements that this rank sampled after the current step."""
+        tag = f"{self._mailbox.steps}/{_SAMPLES}"
+        self._mailbox.promise(tag)
+        with suppress(RuntimeError):  # the store is gone, which rank 0 reports
+            self._mailbox.send(tag, samples)
+
+    def expect_samples(self) -> Callable[[], list[Any]]:
+        """Return the function that waits a bounded time for the others' samples of this step; it raises LostError."""
+        steps = self._mailbox.steps
+
+        def receive() -> list[Any]:
+            try:
+                return self._mailbox.receive(f"{steps}/{_SAMPLES}", steps, STEP, time.monotonic() + WAIT_SECONDS)
+            except (LostError, RuntimeError) as error:
+                raise LostError("another rank did not send its samples of the weights") from error
+
+        return receive
+
     def offer_head(self) -> Callable[[bytes], None]:
         """Return the function that gives rank 0 this rank's chain head, once the current step's record is written."""
         return partial(self._mailbox.offer_head, self._mailbox.steps)
@@ -260,23 +282,24 @@ class Ranks:
 
 
 def open_ranks(model: Any, *, budgeted: bool) -> Ranks | None:
-    """Join the other ranks that train ``model``; None if there are none, or if its sharding cannot be hashed."""
+    """Join the other ranks that train ``model``; None if there are none, or if not even its saves can be hashed."""
     distributed: Any = import_module("torch.distributed")
 
     if model is None or not (distributed.is_available() and distributed.is_initialized()):
         return None
     rank, world_size = distributed.get_rank(), distributed.get_world_size()
-    if find_sharding(model):
-        if not can_share(model):
-            return None
-    elif world_size == 1 or not is_copied(model):
+    sharding = find_sharding(model)
+    can_hash = not sharding or can_share(model)
+    if not (can_hash or sharding in SAVED_ONLY) or (not sharding and (world_size == 1 or not is_copied(model))):
         return None
-    names = sha256(" ".join([find_sharding(model), *read_sharded(model)]).encode()).hexdigest()[:16]
+    budgeted &= can_hash
+    tensors = read_sharded(model) if can_hash else ()  # pipeline stages have different ones
+    names = sha256(" ".join([sharding, *tensors]).encode()).hexdigest()[:16]
     _opened[names] += 1
     prefix = f"glasslog/{os.environ.get('TORCHELASTIC_RESTART_COUNT', '0')}/{names}/{_opened[names]}/"
     store = distributed.distributed_c10d._get_default_store()
     mailbox = Mailbox(store, prefix, rank, world_size, listens=budgeted)
-    return Ranks(model, mailbox, rank, world_size, budgeted=budgeted)
+    return Ranks(model, mailbox, rank, world_size, budgeted=budgeted, can_hash=can_hash)
 
 
 def _is_parameter(value: Any) -> bool:

@@ -1,4 +1,4 @@
-"""Watch a PyTorch script save its models, and hash the forms that differ from the trained one (C19).
+"""Watch a PyTorch script save its models (C9), and hash the forms that differ from the trained one (C19).
 
 A cast loses bits, so a saved float16 model can be compared with the run only while the trained weights still exist.
 """
@@ -6,13 +6,16 @@ A cast loses bits, so a saved float16 model can be compared with the run only wh
 from __future__ import annotations
 
 import os
+import sys
 import threading
 import weakref
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
-from functools import partial, wraps
+from functools import partial
 from importlib import import_module
+from inspect import currentframe
+from itertools import islice
 from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, cast
@@ -22,6 +25,8 @@ from glasslog_lab.recorder._exit_report import note, print_warning
 from glasslog_lab.recorder._form_lists import FormLists, write_forms
 from glasslog_lab.recorder._pytorch.averaged_copies import SEARCHED_STEPS, AveragedCopies, list_digests, list_half_types
 from glasslog_lab.recorder._pytorch.module_inspection import list_tensors
+from glasslog_lab.recorder._pytorch.saved_checkpoints import Save
+from glasslog_lab.recorder._pytorch.step_hooks import patch
 from glasslog_lab.recorder._pytorch.weight_copies import locate
 
 if TYPE_CHECKING:
@@ -31,11 +36,18 @@ if TYPE_CHECKING:
 _FRUITLESS_MAX = 8  # searching a process takes up to 0.2 s, too long for each model of a sweep that averages none
 _COUNTER = "n_averaged"  # the only tensor of an ``AveragedModel`` besides the model
 _NESTING_MAX = 3  # of the dictionaries in a checkpoint
+_VALUES_MAX = 250_000  # in each of them; a longer list is data
 _SAVERS = {  # by module: the function that writes a model, and the positions and names of its two arguments
     "safetensors.torch": ("save_file", (0, "tensors"), (1, "filename")),
     "torch.onnx": ("export", (0, "model"), (2, "f")),
     "torch": ("save", (0, "obj"), (1, "f")),
 }
+_DISTRIBUTED = "torch.distributed.checkpoint"
+_DISTRIBUTED_SAVER = f"{_DISTRIBUTED}.state_dict_saver"
+_DEEPSPEED = "deepspeed.runtime.engine"
+_saving = threading.local()  # ``is_inside`` an observed save of a folder, and the ``state`` that it is given
+
+Listeners = Callable[[], Iterable["SavedForms"]]
 
 
 @dataclass
@@ -52,6 +64,9 @@ class SavedForms:
     """The hooks that notice saves and casts, for all ``trainings`` of a process.
 
     ``guarded`` runs a function under the recorder's lock, if the recorder is enabled.
+
+    Attributes:
+        is_in_trainer: Whether a ``Trainer`` is running, which reports its checkpoints itself.
     """
 
     def __init__(self, guarded: Callable[[Callable[[], None]], None], trainings: Callable[[], list[Training]]) -> None:
@@ -61,21 +76,18 @@ class SavedForms:
         self._casting = threading.local()
         self._fruitless = 0
         self._stepped_in: int | None = None  # the process that took a step
+        self._undo, self._watches_deepspeed = ExitStack(), False
+        self.is_in_trainer = False
 
     def hook(self) -> Callable[[], None]:
-        """Patch ``torch.save`` and the casts of modules; return the function that undoes it."""
-        torch: Any = import_module("torch")
-        patched = [
-            (torch, "save", watch_saver(torch, lambda: [self])),
-            (torch.nn.Module, "_apply", self._watch_casts()),
-        ]
-
-        def restore() -> None:
-            for owner, name, wrapper in patched:
-                if getattr(owner, name) is wrapper:
-                    setattr(owner, name, cast("Any", wrapper).__wrapped__)
-
-        return restore
+        """Patch the imported savers, renames and the casts of modules; return the function that undoes it."""
+        for name in ("torch", "safetensors.torch", _DISTRIBUTED_SAVER):
+            if name in sys.modules:
+                self._undo.callback(watch_saver(sys.modules[name], lambda: [self]))
+        self._undo.callback(patch(import_module("torch").nn.Module, "_apply", self._wrap_casts))
+        for name in ("rename", "replace"):
+            self._undo.callback(patch(os, name, self._wrap_rename))
+        return self._undo.close
 
     def before_step(self, training: Training) -> None:
         """Check the averaged copies of a model that is about to be updated."""
@@ -83,7 +95,10 @@ class SavedForms:
 
     def after_step(self, training: Training) -> None:
         """Note that a model was updated."""
-        self._stepped_in = os.getpid()
+        self._stepped_in, training.saves.is_reported = os.getpid(), self.is_in_trainer
+        if not self._watches_deepspeed and _DEEPSPEED in sys.modules:
+            self._watches_deepspeed = True
+            self._undo.callback(patch(sys.modules[_DEEPSPEED].DeepSpeedEngine, "save_checkpoint", self._wrap_engine))
         self._run(training, lambda one, forms: forms.copies.after_step(one))
 
     def before_save_pretrained(self, folder: Path | str | None) -> None:
@@ -98,6 +113,19 @@ class SavedForms:
         if self._stepped_in == os.getpid():
             self._guarded(partial(self._before_save, saved, file))
 
+    def after_save(self, save: Save, model: Any = None) -> None:
+        """Offer a finished save as a checkpoint to each training, or only to that of ``model``."""
+
+        def offer() -> None:
+            for training in list(self._trainings()):
+                is_meant = model is None or any(module is training.model for module in model.modules())
+                if training.recorder is not None and training.alive and is_meant:
+                    with training.recorder.budget.measure(mandatory=True):
+                        training.saves.after_save(save)
+
+        if self._stepped_in == os.getpid():
+            self._guarded(offer)
+
     def close(self, training: Training) -> None:
         """Commit to the averages at the end of a run: the script may save them in a way that is not watched."""
         if training.alive:
@@ -111,10 +139,11 @@ class SavedForms:
             self._fruitless = self._fruitless + 1 if forms.copies.is_empty else 0
 
     def _before_save(self, saved: object, file: object) -> None:
-        path = Path(os.fsdecode(cast("Any", file))).absolute() if isinstance(file, str | bytes | os.PathLike) else None
-        groups = list(_list_groups(saved, _NESTING_MAX))
+        path, groups = _to_path(file), list(_list_groups(saved, _NESTING_MAX))
         for training in list(self._trainings()) if groups else ():
             if (recorder := training.recorder) is None or not training.alive or training.model is None:
+                continue
+            if training.unwatched:  # reading its state would call ``state_dict``, which may need the other ranks
                 continue
             if not (matching := [group for group in groups if _resembles(group, training)]):
                 continue
@@ -141,11 +170,31 @@ class SavedForms:
         for training in list(self._trainings()) if dtype in list_half_types() else ():
             self._run(training, hash_if_affected)
 
-    def _watch_casts(self) -> object:
-        torch: Any = import_module("torch")
-        original = torch.nn.Module._apply  # noqa: SLF001  ``to``, ``half`` and ``bfloat16`` all go through it
+    def _wrap_rename(self, original: Callable[..., None]) -> Callable[..., None]:
+        def rename(src: Any, dst: Any, **folders: Any) -> None:
+            original(src, dst, **folders)
+            with suppress(Exception):  # the checkpoint then keeps its earlier name
+                source, target = _to_path(src), _to_path(dst)
+                if self._stepped_in == os.getpid() and source and target and not any(folders.values()):
+                    # The journal's thread renames files too, and must not wait for the lock.
+                    for training in [one for one in self._trainings() if one.saves.is_affected(source)]:
+                        self._guarded(partial(_follow_rename, training, source, target))
 
-        @wraps(original)
+        return rename
+
+    def _wrap_engine(self, original: Callable[..., Any]) -> Callable[..., Any]:
+        def save_checkpoint(engine: Any, save_dir: Any, tag: Any = None, *args: Any, **kwargs: Any) -> Any:
+            result = _call_inside(partial(original, engine, save_dir, tag, *args, **kwargs))
+            with suppress(Exception):  # the script goes on whatever happens here
+                folder = Path(save_dir, f"global_step{engine.global_steps}" if tag is None else str(tag))
+                self.after_save(Save(_to_path(folder), None, is_collective=True), engine)
+            return result
+
+        return save_checkpoint
+
+    def _wrap_casts(self, original: Callable[..., Any]) -> Callable[..., Any]:
+        torch: Any = import_module("torch")  # ``to``, ``half`` and ``bfloat16`` all go through the original
+
         def watched(module: Any, fn: Callable[[Any], Any], *args: Any, **kwargs: Any) -> Any:
             if torch.compiler.is_compiling() or getattr(self._casting, "is_active", False):
                 return original(module, fn, *args, **kwargs)
@@ -157,7 +206,6 @@ class SavedForms:
             finally:
                 self._casting.is_active = False
 
-        torch.nn.Module._apply = watched  # noqa: SLF001  as above
         return watched
 
     def _run(self, training: Training, act: Callable[[Training, _Forms], None]) -> None:
@@ -181,23 +229,100 @@ class SavedForms:
             )
 
 
-def watch_saver(module: ModuleType, listeners: Callable[[], Iterable[SavedForms]]) -> object:
-    """Patch the function with which ``module`` writes a model to tell the ``listeners`` first; return the patch."""
-    function, *arguments = _SAVERS[module.__name__]
-    original = getattr(module, function)
+def watch_saver(module: ModuleType, listeners: Listeners) -> Callable[[], None]:
+    """Patch the functions with which ``module`` writes a model to tell the ``listeners``; the result undoes it."""
+    if module.__name__ != _DISTRIBUTED_SAVER:
+        return patch(module, _SAVERS[module.__name__][0], partial(_wrap_saver, module.__name__, listeners))
+    undo, package = ExitStack(), sys.modules[_DISTRIBUTED]
+    for name in ("save", "async_save"):
+        for owner in (owner for owner in (module, package) if hasattr(owner, name)):  # the package may copy it later
+            undo.callback(patch(owner, name, partial(_wrap_distributed, listeners)))
+    with suppress(AttributeError):  # the files alone then show whether the model was saved
+        undo.callback(patch(module, "_stateful_to_state_dict", _wrap_stateful))
+    return undo.close
 
-    @wraps(original)
+
+def _wrap_saver(module: str, listeners: Listeners, original: Callable[..., Any]) -> Callable[..., Any]:
+    _, *arguments = _SAVERS[module]
+
     def watched(*args: Any, **kwargs: Any) -> Any:
+        saved, file = (args[place] if place < len(args) else kwargs.get(name) for place, name in arguments)
         with suppress(Exception):  # the script saves its model whatever happens here
-            saved, file = (args[place] if place < len(args) else kwargs.get(name) for place, name in arguments)
-            if module.__name__ == "torch.onnx":
+            if module == "torch.onnx":
                 saved = dict(cast("Any", saved).named_parameters())
             for listener in listeners():
                 listener.before_save(saved, file)
-        return original(*args, **kwargs)
+        result = original(*args, **kwargs)
+        with suppress(Exception):
+            path = _to_path(file) or _to_path(getattr(file, "name", None))
+            is_part = getattr(_saving, "is_inside", False) or (path is not None and path.suffix == ".distcp")
+            if path is not None and module != "torch.onnx" and not is_part:
+                for listener in listeners():
+                    listener.after_save(Save(path, _list_saved(saved)))
+        return result
 
-    setattr(module, function, watched)
     return watched
+
+
+def _wrap_distributed(listeners: Listeners, original: Callable[..., Any]) -> Callable[..., Any]:
+    def watched(*args: Any, **kwargs: Any) -> Any:
+        caller = getattr(currentframe(), "f_back", None)
+        if caller is not None and caller.f_globals.get("__name__", "").startswith(f"{_DISTRIBUTED}."):
+            return original(*args, **kwargs)  # the thread of an asynchronous save
+        result = _call_inside(partial(original, *args, **kwargs))
+        with suppress(Exception):  # the script goes on whatever happens here
+            state = vars(_saving).pop("state", None)
+            writer = kwargs.get("storage_writer") or (args[1] if len(args) > 1 else None)
+            place = kwargs.get("checkpoint_id") or getattr(writer, "path", None)
+            upload = getattr(result, "upload_completion", result)
+            path = None if "://" in str(place) else _to_path(place)
+            save = Save(path, _list_saved(state), True, upload if hasattr(upload, "add_done_callback") else None)
+            for listener in listeners():
+                listener.after_save(save)
+        return result
+
+    return watched
+
+
+def _wrap_stateful(original: Callable[..., Any]) -> Callable[..., Any]:
+    def watched(*args: Any, **kwargs: Any) -> Any:
+        state = original(*args, **kwargs)
+        if getattr(_saving, "is_inside", False):
+            _saving.state = state  # calling ``state_dict`` again could be a collective call
+        return state
+
+    return watched
+
+
+def _call_inside(save: Callable[[], Any]) -> Any:
+    """Call a function that saves a folder, whose files are no saves of their own."""
+    outer, _saving.is_inside = getattr(_saving, "is_inside", False), True
+    try:
+        return save()
+    finally:
+        _saving.is_inside = outer
+
+
+def _follow_rename(training: Training, source: Path, target: Path) -> None:
+    with training.get_recorder().budget.measure(mandatory=True):
+        training.saves.after_rename(source, target)
+
+
+def _to_path(file: object) -> Path | None:
+    if not isinstance(file, str | bytes | os.PathLike):
+        return None
+    return Path(os.fsdecode(cast("Any", file))).absolute()
+
+
+def _list_saved(saved: object, depth: int = _NESTING_MAX + 1) -> list[Any]:
+    """Return the tensors of a saved object: those of modules, and those in nested dictionaries, lists and tuples."""
+    torch: Any = import_module("torch")
+    if isinstance(saved, torch.nn.Module):
+        return list(cast("Any", saved).parameters())
+    if not isinstance(saved, Mapping | list | tuple):
+        return [saved] if torch.is_tensor(saved) else []
+    values = cast("Iterable[object]", saved.values() if isinstance(saved, Mapping) else saved) if depth else ()
+    return [tensor for value in islice(values, _VALUES_MAX) for tensor in _list_saved(value, depth - 1)]
 
 
 def _hash_forms(

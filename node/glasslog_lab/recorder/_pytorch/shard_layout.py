@@ -13,7 +13,14 @@ from typing import Any, NamedTuple
 
 from glasslog_lab._weights.readers.dtypes import TORCH_DTYPES
 from glasslog_lab.recorder._digests import WIDE_FLOATS, Form, Memory, State, make_prefix, make_state
-from glasslog_lab.recorder._pytorch.module_inspection import MODEL_PARALLEL, ZERO_3, find_sharding, list_tensors
+from glasslog_lab.recorder._pytorch.module_inspection import (
+    INTERLEAVED,
+    MODEL_PARALLEL,
+    PIPELINE,
+    ZERO_3,
+    find_sharding,
+    list_tensors,
+)
 from glasslog_lab.recorder._subtrees import combine, summarize
 
 _WRAPPERS = re.compile(r"_(fsdp|checkpoint)_wrapped_module\.")  # their hooks drop these from a checkpoint's names
@@ -123,7 +130,7 @@ def _find_shards(model: Any) -> dict[int, dict[str, Any]]:
 def can_share(model: Any) -> bool:
     """Return whether each rank holds one known range of each of the model's tensors."""
     try:
-        if find_sharding(model) in (ZERO_3, MODEL_PARALLEL):
+        if find_sharding(model) in (ZERO_3, MODEL_PARALLEL, PIPELINE, INTERLEAVED):
             return False
         return all(locate(value) is not None for value in read_sharded(model).values())
     except (AttributeError, KeyError, TypeError, ValueError):  # another version of FSDP's private attributes

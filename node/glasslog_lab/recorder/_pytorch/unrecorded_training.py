@@ -8,23 +8,30 @@ from typing import Any
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder._exit_report import print_warning
 from glasslog_lab.recorder._pytorch.devices import is_capturing, read_sample
-from glasslog_lab.recorder._pytorch.module_inspection import NOT_GATHERED, ZERO_3, list_tensors
+from glasslog_lab.recorder._pytorch.module_inspection import INTERLEAVED, NOT_GATHERED, PIPELINE, ZERO_3, list_tensors
 from glasslog_lab.recorder._pytorch.step_hooks import HOOKS
 
 _SAMPLED_MAX = 4  # parameters
 _CANNOT_CITE = "The saved model cannot be published with this run"
 _OWN_LOOP = "record the model's weights after each update with glasslog_lab.recorder.Recorder"
-_NEXT_FOR_SHARDING = {
-    ZERO_3: "train with ZeRO stage 1 or 2, or with FSDP",
-    NOT_GATHERED: "record again with the recorder's setting `gather`, or shard by rows over all ranks",
+_SAVE_FOR_SHARDING = {
+    ZERO_3: "the engine's save_checkpoint",
+    NOT_GATHERED: "torch.distributed.checkpoint",
+    PIPELINE: "torch.distributed.checkpoint, all stages in one checkpoint",
 }
-_NEXT_FOR_OTHER_SHARDING = "train with data parallelism alone: DDP, ZeRO stage 1 or 2, or FSDP over all ranks"
+_NEXT_FOR_SHARDING = {INTERLEAVED: "train with one pipeline stage for each rank"}
+_NEXT_FOR_OTHER_SHARDING = "train with DDP, ZeRO, FSDP 2, or PyTorch's own tensor or pipeline parallelism"
 
 
 def warn_of_sharding(model: Any, sharding: str) -> None:
-    """Warn that the weights of ``model`` are not hashed, because of this ``sharding``."""
-    fact = f"the weights of {type(model).__name__} are {sharding}, so the run commits to no weights. {_CANNOT_CITE}"
-    _warn(fact, _NEXT_FOR_SHARDING.get(sharding, _NEXT_FOR_OTHER_SHARDING))
+    """Warn that the weights of ``model`` are not hashed in memory, because of this ``sharding``."""
+    fact = f"the weights of {type(model).__name__} are {sharding}"
+    if (saver := _SAVE_FOR_SHARDING.get(sharding)) is not None:
+        fact += ", so only saved checkpoints commit to them, and only those can be published with this run"
+        _warn(fact, f"none is needed if the script saves with {saver}, to a file system that rank 0 can read")
+    else:
+        fact += f", so the run commits to no weights. {_CANNOT_CITE}"
+        _warn(fact, _NEXT_FOR_SHARDING.get(sharding, _NEXT_FOR_OTHER_SHARDING))
 
 
 def warn_of_loose_tensors() -> None:

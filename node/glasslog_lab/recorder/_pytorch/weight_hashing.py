@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from glasslog_lab.recorder._pytorch.ranks import Ranks
 
 SMALL_BYTES = 16 << 20  # hashed in about 6 ms, so nothing of such a model is reused
-WAIT_SECONDS, _SLOWEST_BYTES_PER_SECOND = 30.0, 50e6  # after these, a background hash counts as stopped
+WAIT_SECONDS, SLOWEST_BYTES_PER_SECOND = 30.0, 50e6  # after these, a background hash counts as stopped
 _PARAMETER_PROBES = 32  # each costs about 10 µs per step; evenly spread, they reach every block of most models
 _BUFFER_PROBES = 3
 _CGROUPS = Path("/sys/fs/cgroup")
@@ -279,7 +279,7 @@ class Weights:
         self, job: _Job, copied: Callable[[], Iterable[Memory]], frozen: Iterable[Memory], stall: float
     ) -> Result:
         future, budget, stamps = Future[Result](), self.budget, self._read_stamps(job.frozen)
-        deadline = time.monotonic() + WAIT_SECONDS + _count_bytes(job.changing | job.frozen) / _SLOWEST_BYTES_PER_SECOND
+        deadline = time.monotonic() + WAIT_SECONDS + _count_bytes(job.changing | job.frozen) / SLOWEST_BYTES_PER_SECOND
 
         def run() -> None:
             try:
