@@ -7,7 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, entry_bundle, is_bundle
-from glasslog.bundle.model_proof import PROOF_HEAD, ModelProof
+from glasslog.bundle.model_proof import PROOF_HEADS, ModelProof
 from glasslog.crypto.checkpoint import Checkpoint
 from glasslog.crypto.signed_note import Note
 from glasslog.errors import MissingError, ProtocolError
@@ -69,7 +69,7 @@ def read_note_file(path: Path) -> bytes:
     try:
         if is_bundle(data):
             return entry_bundle(data).checkpoint
-        if data.startswith(PROOF_HEAD):
+        if data.startswith(PROOF_HEADS):
             return ModelProof.decode(data).bundles[0].checkpoint
         data = restore_signed_text(data)
         if data.startswith(FIRST_LINE.encode()):

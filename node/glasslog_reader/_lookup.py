@@ -23,7 +23,8 @@ from string import ascii_lowercase, ascii_uppercase
 from typing import TYPE_CHECKING, TypeAlias
 
 from glasslog.bundle.builder import DatedBundles, make_publisher_bundle
-from glasslog.bundle.model_proof import TRANSITIONS_MAX
+from glasslog.bundle.encoding import Bundle
+from glasslog.bundle.model_proof import TRANSITIONS_MAX, merge_bundles
 from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.encoding import codec
 from glasslog.encoding.statement import ENVELOPE_TYPE
@@ -462,6 +463,14 @@ class Lookup:
             if as_logged or (entry := self.entry(index)) is None or (credit := entry.credit) is None:
                 return data
             return make_publisher_bundle(self._log, data, credit.key_set_index, credit.admission_index)
+
+    def list_bundles(self, entries: Iterable[Entry]) -> tuple[Bundle, ...]:
+        """Return the bundles of these entries as a proof file has them. Raises as ``bundle``."""
+        with as_operating():
+            return merge_bundles(
+                self._bundles.build(entry.index) if entry.credit is None else self.bundle(entry.index)
+                for entry in entries
+            )
 
     def extends(self, size: int, root: bytes) -> bool:
         """Return whether the log had this root at a size that it has reached. Raises as ``find``."""

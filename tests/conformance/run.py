@@ -17,7 +17,7 @@ from tempfile import TemporaryDirectory
 
 HERE = Path(__file__).resolve().parent
 LEVELS = ["proof", "mirror", "withdrawal"]
-FEATURES = ["publishers", "witnesses", "layouts"]
+FEATURES = ["publishers", "witnesses", "layouts", "packed"]
 SECONDS_MAX = 120
 
 

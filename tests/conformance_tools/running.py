@@ -10,7 +10,7 @@ from support.waiting import PATIENCE
 TOOLS = Path(__file__).parent
 SUITE = TOOLS.with_name("conformance")
 PUBLISHED = json.loads((SUITE / "cases.json").read_text())
-ALL_FEATURES = ["--feature", "publishers", "--feature", "witnesses", "--feature", "layouts"]
+ALL_FEATURES = [word for name in ("publishers", "witnesses", "layouts", "packed") for word in ("--feature", name)]
 
 
 def run_suite(*arguments, suite=SUITE):

@@ -5,6 +5,7 @@ import json
 import re
 import sys
 import tomllib
+import zlib
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -62,9 +63,12 @@ def test_verified_proofs_match_the_grammar():
     files = {case["name"]: case["files"] for case in PUBLISHED}
     proof = read_file(files["released/0.5.0/model/proof-with-a-transition"]["input/glasslog.proof"])
     supplement = cbor2.loads(proof)[-1][-1]
+    packed = read_file(files["model/packed-bundles"]["input/glasslog.proof"])
+    assert grammar.validate(packed, root_type="proof-file").valid
     samples = {
         "bundle": read_file(files["bundle/opened-field"]["input"]),
         "proof-file": proof,
+        "packed": zlib.decompress(cbor2.loads(packed)[3]),
         "supplement": supplement,
         "transition": cbor2.loads(supplement)[1][0],
         "manifest-line": cbor2.dumps(json.loads(write_manifest(FILES).splitlines()[0])),

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, cast
 
 from glasslog.bundle.encoding import entry_bundle, is_bundle
-from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEAD, PROOF_NAME, ModelProof
+from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEADS, PROOF_NAME, ModelProof
 from glasslog.encoding.statement import ENVELOPE_TYPE, decode_statement
 from glasslog.ledger.entry import StatementEntry, decode_leaf
 from glasslog.predicates.base import read_subjects, statement_id
@@ -215,11 +215,11 @@ def _read_proof(path: Path) -> tuple[str, bytes] | None:
     """
     with path.open("rb") as file:
         head = file.read(256)
-    if not (head.startswith(PROOF_HEAD) or is_bundle(head)):
+    if not (head.startswith(PROOF_HEADS) or is_bundle(head)):
         return None
     data = read_small(path, PROOF_BYTES_MAX)
     with about_file(path):
-        proof = ModelProof.decode(data) if head.startswith(PROOF_HEAD) else None
+        proof = ModelProof.decode(data) if head.startswith(PROOF_HEADS) else None
         for bundle in [entry_bundle(data)] if proof is None else proof.bundles:
             if not isinstance(entry := decode_leaf(bundle.entry), StatementEntry):
                 continue

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from hashlib import sha256
 from pathlib import Path
 
-from glasslog.bundle.model_proof import ATTACHMENTS_MAX, BUNDLES_MAX, ModelProof, merge_bundles
+from glasslog.bundle.model_proof import ATTACHMENTS_MAX, BUNDLES_MAX, ModelProof
 from glasslog.claims.index.typed_attestation import digest_of
 from glasslog.codes import find_next_step
 from glasslog.encoding.statement import Statement
@@ -360,7 +360,7 @@ def make_proof(
         refuse("PUBLISH-08", fact, "tell users to verify the model with --log instead of a proof file")
     return ModelProof(
         release=release.id,
-        bundles=merge_bundles(lookup.bundle(index) for index in sorted(by_index)),
+        bundles=lookup.list_bundles(by_index[index] for index in sorted(by_index)),
         tensors=encode_list(measured.tensors) if measured.tensors else b"",
         attachments=attached,
         transitions=transitions,

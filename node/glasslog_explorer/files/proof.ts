@@ -6,7 +6,7 @@ import { attempt as attemptParsing, Refusal } from "../verifier/refusal.ts";
 import { NOTE_BYTES_MAX } from "../verifier/signed-note.ts";
 import { attempt, FileError, readBytes } from "./file-reader.ts";
 
-const DOMAIN = "glasslog/model-proof/v1";
+const LABEL = /^glasslog\/model-proof\/v[12]$/;
 /** The commands read up to 1 GiB. */
 const PROOF_BYTES_MAX = 128 << 20;
 const [BUNDLES_MAX, ATTACHMENTS_MAX] = [100_000, 64];
@@ -26,12 +26,15 @@ export async function readProof(file: Blob): Promise<Proof | null> {
   const data = file.size <= PROOF_BYTES_MAX && (await attempt(() => readBytes(file, 0, file.size)));
   if (!data || data instanceof FileError) return null;
   const proof = attemptParsing(() =>
-    Fields.of(data, "a model proof", PROOF_BYTES_MAX, DOMAIN).all((fields) => {
+    Fields.of(data, "a model proof", PROOF_BYTES_MAX).all((fields) => {
+      const isPacked = fields.text("first field", 64, LABEL).endsWith("2");
       const [release, checkpoint] = [
         fields.hash("release").slice(),
         fields.bytes("checkpoint", NOTE_BYTES_MAX).slice(),
       ];
-      fields.list("bundles", BUNDLES_MAX, (list) => list.bytes("bundle", PROOF_BYTES_MAX));
+      // The page takes every entry from the log, so it skips the bundles, and never decompresses those of version 2.
+      if (isPacked) fields.bytes("bundles", PROOF_BYTES_MAX);
+      else fields.list("bundles", BUNDLES_MAX, (list) => list.bytes("bundle", PROOF_BYTES_MAX));
       fields.bytes("tensors", PROOF_BYTES_MAX);
       const attachments = fields
         .list("attachments", ATTACHMENTS_MAX, (list) => list.bytes("attachment", PROOF_BYTES_MAX))

@@ -21,7 +21,7 @@ from typing import Literal
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEAD
+from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEADS
 from glasslog.encoding.statement import STATEMENT_TYPE
 from glasslog_host.errors import OperatingError
 from glasslog_lab._file_listing import Place, find_size
@@ -458,7 +458,7 @@ def _has_unsigned_proof(folder: Location, signed: Manifest) -> bool:
     """Return whether a model was published after it was signed, by a signer that did not ignore the proof file."""
     if not folder.is_folder or PROOF_NAME in (*signed.files(), *signed.serialization.ignore_paths):
         return False
-    return (folder.read_file(PROOF_NAME, PROOF_BYTES_MAX) or b"").startswith(PROOF_HEAD)
+    return (folder.read_file(PROOF_NAME, PROOF_BYTES_MAX) or b"").startswith(PROOF_HEADS)
 
 
 def sign_folder(

@@ -209,23 +209,25 @@ def _read_bundle(r: ArrayReader) -> Bundle:
 
 
 def _date_value(date: DateProof) -> Value:
-    before = None if date.before is None else _placed_value(date.before)
-    return [_placed_value(date.ending), before, [_placed_value(rule) for rule in date.rules]]
+    before = None if date.before is None else placed_value(date.before)
+    return [placed_value(date.ending), before, [placed_value(rule) for rule in date.rules]]
 
 
-def _placed_value(placed: PlacedLeaf) -> Value:
+def placed_value(placed: PlacedLeaf) -> Value:
+    """Return a leaf with its index and path as a CBOR value."""
     return [placed.index, placed.leaf, placed.path]
 
 
 def _read_date(r: ArrayReader) -> DateProof:
-    ending = _read_placed(r.array("ending"))
-    before = None if r.skip_null() else _read_placed(r.array("ending before"))
+    ending = read_placed(r.array("ending"))
+    before = None if r.skip_null() else read_placed(r.array("ending before"))
     rules = r.array("rules", most=VALIDATORS_MAX)
     r.end()
-    return DateProof(ending, before, tuple([_read_placed(rules.array("rule")) for _ in range(rules.left)]))
+    return DateProof(ending, before, tuple([read_placed(rules.array("rule")) for _ in range(rules.left)]))
 
 
-def _read_placed(r: ArrayReader) -> PlacedLeaf:
+def read_placed(r: ArrayReader) -> PlacedLeaf:
+    """Read the whole array of a leaf with its index and path; raises DecodeError WIRE-01."""
     placed = PlacedLeaf(r.uint("index"), r.bytes("leaf", most=LEAF_BYTES_MAX), r.path())
     r.end()
     return placed

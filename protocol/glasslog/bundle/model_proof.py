@@ -3,15 +3,19 @@
 Nothing in the file is trusted. The bundles are verified against the reader's trust policy, and each attachment counts
 only if a verified attestation has its digest. Release 0.3.0 therefore ignores one further attachment, the *supplement*,
 which has the epoch transition proofs and the witnesses' cosignatures.
+
+Version 2 differs only in that its bundles are packed. It is written only for long lineages, because releases before
+0.7.0 and other verifiers may not read it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from hashlib import sha256
 
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, Bundle, decode_bundle
+from glasslog.bundle.packed_bundles import pack_bundles, unpack_bundles
 from glasslog.crypto.signed_note import NOTE_BYTES_MAX
 from glasslog.encoding import codec
 from glasslog.encoding.codec import ArrayReader
@@ -19,8 +23,11 @@ from glasslog.errors import DecodeError, MissingError
 
 PROOF_NAME = "glasslog.proof"
 DOMAIN = "glasslog/model-proof/v1"
+PACKED_DOMAIN = "glasslog/model-proof/v2"
 PROOF_HEAD = b"\x86" + codec.encode(DOMAIN)  # a CBOR array of six items, the first of which is the domain
+PROOF_HEADS = PROOF_HEAD, b"\x86" + codec.encode(PACKED_DOMAIN)
 PROOF_BYTES_MAX = 1 << 30
+UNPACKED_BUNDLES_MAX = 100  # with more bundles, version 2 is written
 BUNDLES_MAX = 100_000
 ATTACHMENTS_MAX = 64
 TRANSITIONS_MAX = 64
@@ -60,11 +67,15 @@ class ModelProof:
     def encode(self) -> bytes:
         """Return the file's bytes. The checkpoint, which is most of a bundle, is stored once."""
         (checkpoint,) = {bundle.checkpoint for bundle in self.bundles}
-        bundles: list[codec.Value] = [replace(bundle, checkpoint=b"").encode() for bundle in self.bundles]
+        bundles: codec.Value
+        if len(self.bundles) > UNPACKED_BUNDLES_MAX:
+            domain, bundles = PACKED_DOMAIN, pack_bundles(self.bundles)
+        else:
+            domain, bundles = DOMAIN, [replace(bundle, checkpoint=b"").encode() for bundle in self.bundles]
         attachments: list[codec.Value] = [*self.attachments]
         if self.transitions or self.cosignatures:
             attachments.append(codec.encode([SUPPLEMENT_DOMAIN, list(self.transitions), self.cosignatures]))
-        return codec.encode([DOMAIN, self.release, checkpoint, bundles, self.tensors, attachments])
+        return codec.encode([domain, self.release, checkpoint, bundles, self.tensors, attachments])
 
     @classmethod
     def decode(cls, data: bytes) -> ModelProof:
@@ -77,29 +88,35 @@ class ModelProof:
         try:
             reader = ArrayReader.parse(data, "model proof", size_max=PROOF_BYTES_MAX, items_max=_ITEMS_MAX)
             domain = reader.text("domain", most=64)
-            if domain == DOMAIN:
-                return _read(reader)
+            if domain in (DOMAIN, PACKED_DOMAIN):
+                return _read(reader, is_packed=domain == PACKED_DOMAIN)
         except DecodeError as error:
             if error.code == "BUNDLE-07":
                 raise MissingError("VERIFY-10", error.fact) from error
             raise DecodeError("VERIFY-09", f"it is damaged or not a model proof: {error}") from error
         if domain.startswith(_FAMILY):
-            raise MissingError("VERIFY-10", f"the proof's format is {domain!r}, but this glasslog reads only {DOMAIN}")
+            fact = f"the proof's format is {domain!r}, but this glasslog reads only versions 1 and 2"
+            raise MissingError("VERIFY-10", fact)
         raise DecodeError("VERIFY-09", f"it is not a model proof: its format is {domain!r}")
 
 
-def merge_bundles(bundles: Iterable[bytes]) -> tuple[Bundle, ...]:
+def merge_bundles(bundles: Iterable[bytes | Bundle]) -> tuple[Bundle, ...]:
     """Return the parts of members' and publishers' bundles, once each and in log order, for a proof file."""
     by_index: dict[int, Bundle] = {}
-    for decoded in map(decode_bundle, bundles):
+    for given in bundles:
+        decoded = decode_bundle(given) if isinstance(given, bytes) else given
         by_index.update({part.index: part for part in ((decoded,) if isinstance(decoded, Bundle) else decoded.parts)})
     return tuple(by_index[index] for index in sorted(by_index))
 
 
-def _read(reader: ArrayReader) -> ModelProof:
+def _read(reader: ArrayReader, *, is_packed: bool) -> ModelProof:
     release = reader.bytes("release", exactly=32)
     checkpoint = reader.bytes("checkpoint", most=NOTE_BYTES_MAX)
-    bundles = _read_bundles(reader.array("bundles", most=BUNDLES_MAX), checkpoint)
+    if is_packed:
+        unpacked = _collect_bundles(unpack_bundles(reader.bytes("bundles"), checkpoint))
+        bundles = tuple(sorted(unpacked, key=lambda bundle: bundle.index))
+    else:
+        bundles = _collect_bundles(_read_bundles(reader.array("bundles", most=BUNDLES_MAX), checkpoint))
     tensors = reader.bytes("tensors", most=PROOF_BYTES_MAX)
     listed = reader.array("attachments", most=ATTACHMENTS_MAX)
     attachments = tuple(listed.bytes("attachment", most=PROOF_BYTES_MAX) for _ in range(listed.left))
@@ -120,9 +137,8 @@ def _read_supplement(data: bytes) -> tuple[tuple[bytes, ...], bytes]:
     return transitions, cosignatures
 
 
-def _read_bundles(encoded: ArrayReader, checkpoint: bytes) -> tuple[Bundle, ...]:
-    """Decode the bundles. Tiny or repeated ones are refused, because they cost far more to process than to send."""
-    by_index: dict[int, Bundle] = {}
+def _read_bundles(encoded: ArrayReader, checkpoint: bytes) -> Iterator[Bundle]:
+    """Decode the bundles of version 1. Tiny ones are refused, because they cost far more to process than to send."""
     while encoded.left:
         data = encoded.bytes("bundle", most=BUNDLE_BYTES_MAX)
         bundle = Bundle.decode(data)
@@ -130,9 +146,18 @@ def _read_bundles(encoded: ArrayReader, checkpoint: bytes) -> tuple[Bundle, ...]
             raise DecodeError("VERIFY-09", f"it has a bundle of only {len(data)} bytes")
         if bundle.checkpoint:
             raise DecodeError("VERIFY-09", "it has a bundle with a checkpoint of its own")
+        yield replace(bundle, checkpoint=checkpoint)
+
+
+def _collect_bundles(bundles: Iterable[Bundle]) -> tuple[Bundle, ...]:
+    """Return the bundles, of which there must be at least one, and at most one for each entry."""
+    by_index: dict[int, Bundle] = {}
+    for bundle in bundles:
         if bundle.index in by_index:
             raise DecodeError("VERIFY-09", f"it has two bundles for log index {bundle.index}")
-        by_index[bundle.index] = replace(bundle, checkpoint=checkpoint)
+        if len(by_index) == BUNDLES_MAX:
+            raise DecodeError("VERIFY-09", f"it has more than {BUNDLES_MAX:,} bundles")
+        by_index[bundle.index] = bundle
     if not by_index:
         raise DecodeError("VERIFY-09", "it has no bundle")
     return tuple(by_index.values())

@@ -6,24 +6,24 @@ Version 2 also proves the entry's date (specs/protocol/log.md, L13; times.md, O4
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Generator, Sequence
+from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from functools import partial
 from hashlib import sha256
 from typing import TYPE_CHECKING
 
-from glasslog.bundle.encoding import Bundle, DateProof, PlacedLeaf, PublisherBundle, decode_bundle
-from glasslog.bundle.signers import UPDATE_POLICY, Signers, find_signers
-from glasslog.crypto import merkle
+from glasslog.bundle.checkpoint_tree import CheckpointTree
+from glasslog.bundle.date_proofs import check_date
+from glasslog.bundle.encoding import Bundle, PlacedLeaf, PublisherBundle, decode_bundle
+from glasslog.bundle.signers import Signers, find_signers
 from glasslog.crypto.checkpoint import Checkpoint
 from glasslog.crypto.cose import find_rules, is_newer
 from glasslog.crypto.identity import verify_ed25519
-from glasslog.crypto.merkle import HASH_BYTES, hash_leaf, split_path
+from glasslog.crypto.merkle import HASH_BYTES, InclusionVerifier
 from glasslog.crypto.signed_note import Note
 from glasslog.encoding.codec import Value
 from glasslog.encoding.statement import ENVELOPE_TYPE, Statement, decode_statement
-from glasslog.errors import DecodeError, ProofError, ProtocolError, UndecidedError
+from glasslog.errors import DecodeError, ProofError, ProtocolError
 from glasslog.ledger.block import Header, verify_header
 from glasslog.ledger.entry import (
     HEADER_START,
@@ -40,7 +40,7 @@ from glasslog.ledger.entry import (
 )
 from glasslog.ledger.independence import Independence, Kind, name_jurisdiction
 from glasslog.ledger.membership import Membership, read_members
-from glasslog.ledger.timestamps import Date, Voting, read_clock_declarer
+from glasslog.ledger.timestamps import Date, Voting
 from glasslog.predicates.base import read_subjects, statement_id
 from glasslog.rule_versions import FIRST_TERM, NEWEST, EpochRules
 from glasslog.sealing.commitments import Opening, StatementOpening, compute_commitment, open_field, statement_root
@@ -203,7 +203,7 @@ def verify_bundle(data: bytes, policy: Policy) -> Verified:
 
 
 def verify_bundles(bundles: Sequence[Bundle], policy: Policy) -> list[Verified]:
-    """Verify bundles as ``verify_bundle`` does, checking the signatures of each distinct checkpoint once."""
+    """Verify bundles as ``verify_bundle`` does, checking each distinct signature and tree node once."""
     notes = {note: _check_checkpoint(note, policy) for note in {bundle.checkpoint for bundle in bundles}}
     return [_check_bundle(bundle, *notes[bundle.checkpoint]) for bundle in bundles]
 
@@ -254,27 +254,26 @@ def _verify_publisher_bundle(bundle: PublisherBundle, policy: Policy) -> Verifie
 
 
 def _check_bundle(
-    bundle: Bundle, signers: Signers, checkpoint: Checkpoint, finalizers: tuple[Finalizer, ...]
+    bundle: Bundle, signers: Signers, tree: CheckpointTree, finalizers: tuple[Finalizer, ...]
 ) -> Verified:
-    bft = signers.bft
-    genesis = _check_genesis(bundle, checkpoint)
-    genesis_hash = sha256(bundle.genesis).digest()
-    admitted = _check_member(bundle, checkpoint)
+    bft, checkpoint = signers.bft, tree.checkpoint
+    genesis, genesis_hash = tree.once(_check_genesis, tree, bundle.genesis, bundle.genesis_path)
+    admitted = tree.once(_check_member, tree, bundle.member_index, bundle.member, bundle.member_path)
+    if bundle.member_index > bundle.index:
+        raise ProofError("BUNDLE-03", f"leaf {bundle.member_index} admits an author only after leaf {bundle.index}")
     member = admitted.member
-    term = _read_term(bundle.header, admitted.epoch)
-    header = _check_header(bundle, member, genesis_hash, term)
-    kind = _check_entry(bundle, header, term)
-    block = _check_places(bundle, header, checkpoint)
+    term, header = tree.once(_check_header, bundle.header, member.name, member.author_key, admitted.epoch, genesis_hash)
+    kind = _check_entry(bundle, header, term, tree)
+    block = _check_places(bundle, header, tree)
     number = header.first + bundle.position
     statement, field = _check_content(bundle, kind, header, number)
     faults = len(bft.members) - bft.quorum
-    members = _read_members(bundle, genesis_hash)
-    voting = None if members is None else Voting(tuple(each.name for each in members.validators), members.quorum)
-    names = {validator.name for validator in bft.members} if voting is None else voting.validators
+    members, voting = _read_members(bundle, genesis_hash, tree)
+    names = tuple(validator.name for validator in bft.members) if voting is None else voting.validators
     quorum = bft.quorum if voting is None else voting.quorum
     date = None
     if bundle.date is not None:
-        date = check_date(bundle.date, block, checkpoint, names, quorum, is_assumed=members is None)
+        date = tree.once(check_date, bundle.date, block, tree, names, quorum, members is None)
     independence = _find_independence(member, members, date, bft)
     return Verified(
         origin=genesis.origin,
@@ -329,10 +328,10 @@ def _about(code: str, what: str) -> Generator[None]:
         raise ProofError(code, f"{what}: {error.fact} ({error.code})") from error
 
 
-def _check_checkpoint(data: bytes, policy: Policy) -> tuple[Signers, Checkpoint, tuple[Finalizer, ...]]:
+def _check_checkpoint(data: bytes, policy: Policy) -> tuple[Signers, CheckpointTree, tuple[Finalizer, ...]]:
     note = Note.parse(data)
     signers = find_signers(note, policy)
-    return signers, Checkpoint.parse(note.text), read_finalizers(note, signers.bft)
+    return signers, CheckpointTree(Checkpoint.parse(note.text)), read_finalizers(note, signers.bft)
 
 
 def read_finalizers(note: Note, bft: Bft) -> tuple[Finalizer, ...]:
@@ -346,38 +345,42 @@ def read_finalizers(note: Note, bft: Bft) -> tuple[Finalizer, ...]:
     return tuple(finalizers)
 
 
-def _check_genesis(bundle: Bundle, checkpoint: Checkpoint) -> Genesis:
+def _check_genesis(tree: CheckpointTree, data: bytes, path: bytes) -> tuple[Genesis, bytes]:
+    """Return the genesis and its hash."""
     with _about("BUNDLE-02", "the genesis leaf"):
-        leaf = decode_leaf(bundle.genesis)
-        checkpoint.verify_leaf(0, bundle.genesis, split_path(bundle.genesis_path))
-    if not isinstance(leaf, Genesis) or leaf.origin != checkpoint.origin:
-        raise ProofError("BUNDLE-02", f"leaf 0 is not the genesis of the log {checkpoint.origin}")
-    return leaf
+        leaf = decode_leaf(data)
+        tree.verify_leaf(0, data, path)
+    if not isinstance(leaf, Genesis) or leaf.origin != tree.checkpoint.origin:
+        raise ProofError("BUNDLE-02", f"leaf 0 is not the genesis of the log {tree.checkpoint.origin}")
+    return leaf, sha256(data).digest()
 
 
-def _check_member(bundle: Bundle, checkpoint: Checkpoint) -> MembershipLeaf:
-    with _about("BUNDLE-03", f"the author's membership, leaf {bundle.member_index}"):
-        leaf = decode_leaf(bundle.member)
-        checkpoint.verify_leaf(bundle.member_index, bundle.member, split_path(bundle.member_path))
+def _check_member(tree: CheckpointTree, index: int, data: bytes, path: bytes) -> MembershipLeaf:
+    with _about("BUNDLE-03", f"the author's membership, leaf {index}"):
+        leaf = decode_leaf(data)
+        tree.verify_leaf(index, data, path)
     if not isinstance(leaf, MembershipLeaf) or leaf.member.author_key is None:
-        raise ProofError("BUNDLE-03", f"leaf {bundle.member_index} admits no author")
-    if bundle.member_index > bundle.index:
-        raise ProofError("BUNDLE-03", f"leaf {bundle.member_index} admits an author only after leaf {bundle.index}")
+        raise ProofError("BUNDLE-03", f"leaf {index} admits no author")
     return leaf
 
 
-def _read_members(bundle: Bundle, genesis_hash: bytes) -> Membership | None:
-    """Return the members of the entry's epoch, if the bundle includes them, checked against the height-end leaf."""
+def _read_members(bundle: Bundle, genesis_hash: bytes, tree: CheckpointTree) -> tuple[Membership | None, Voting | None]:
+    """Return the members and voters of the entry's epoch, if the bundle has them, checked against the height's end."""
     if not bundle.members or bundle.date is None:
-        return None
+        return None, None
     with _about("BUNDLE-10", "the membership leaves of the date proof"):
-        ending = decode_leaf(bundle.date.ending.leaf)
+        ending = tree.once(decode_leaf, bundle.date.ending.leaf)
         if not isinstance(ending, HeightEnd):
             raise ProofError("BUNDLE-10", f"leaf {bundle.date.ending.index} ends no height")
-        members = Membership(ending.epoch, genesis_hash, read_members(bundle.members, ending.epoch))
-    if members.membership_hash != ending.membership_hash:
+        members, membership_hash, voting = tree.once(_decode_members, bundle.members, ending.epoch, genesis_hash)
+    if membership_hash != ending.membership_hash:
         raise ProofError("BUNDLE-10", "the validators in the date proof are not those of the entry's height")
-    return members
+    return members, voting
+
+
+def _decode_members(leaves: tuple[bytes, ...], epoch: int, genesis_hash: bytes) -> tuple[Membership, bytes, Voting]:
+    members = Membership(epoch, genesis_hash, read_members(leaves, epoch))
+    return members, members.membership_hash, Voting(tuple(each.name for each in members.validators), members.quorum)
 
 
 def _read_term(header: bytes, epoch: int) -> EpochRules:
@@ -397,29 +400,33 @@ def _read_term(header: bytes, epoch: int) -> EpochRules:
     return EpochRules(epoch, found if found is not None and found.header_epoch else NEWEST)
 
 
-def _check_header(bundle: Bundle, member: Member, genesis_hash: bytes, term: EpochRules) -> Header:
+def _check_header(
+    leaf: bytes, author: str, key: bytes | None, epoch: int, genesis_hash: bytes
+) -> tuple[EpochRules, Header]:
+    """Verify an author's signature on a block header, and return the block's rules and the header."""
+
     def author_key(name: str) -> bytes | None:
-        return member.author_key if name == member.name else None
+        return key if name == author else None
 
+    term = _read_term(leaf, epoch)
     with _about("BUNDLE-04", "the block header"):
-        return verify_header(
-            bundle.header, genesis_hash=genesis_hash, author_key=author_key, verify=verify_ed25519, term=term
-        )
+        header = verify_header(leaf, genesis_hash=genesis_hash, author_key=author_key, verify=verify_ed25519, term=term)
+    return term, header
 
 
-def _check_entry(bundle: Bundle, header: Header, term: EpochRules) -> LeafKind:
+def _check_entry(bundle: Bundle, header: Header, term: EpochRules, tree: CheckpointTree) -> LeafKind:
     """Check the entry's encoding, its sequence number, and its inclusion under the root that its author signed."""
     what = f"leaf {bundle.index}, entry {bundle.position} of block {header.seq} of {header.author}"
     if bundle.position >= header.count:
         raise ProofError("BUNDLE-05", f"{what}: the block has {header.count} entries")
     with _about("BUNDLE-05", what):
         check_entry(bundle.entry, header.author, header.first + bundle.position, term.rules)
-        path = split_path(bundle.block_path)
-        merkle.verify_inclusion(bundle.position, header.count, hash_leaf(bundle.entry), path, header.entries_root)
+        block = tree.once(InclusionVerifier, header.count, header.entries_root)
+        block.verify(bundle.position, bundle.entry, bundle.block_path)
         return leaf_kind(bundle.entry)
 
 
-def _check_places(bundle: Bundle, header: Header, checkpoint: Checkpoint) -> range:
+def _check_places(bundle: Bundle, header: Header, tree: CheckpointTree) -> range:
     """Verify the inclusion of the entry and its block header (L7), and return the block's leaf indexes."""
     if bundle.index < bundle.position:
         raise ProofError("BUNDLE-06", f"leaf {bundle.index} cannot be entry {bundle.position} of a block")
@@ -429,7 +436,7 @@ def _check_places(bundle: Bundle, header: Header, checkpoint: Checkpoint) -> ran
         ("the block header", at, bundle.header, bundle.header_path),
     ):
         with _about("BUNDLE-06", f"{what} as leaf {index} of the log"):
-            checkpoint.verify_leaf(index, leaf, split_path(path))
+            tree.verify_leaf(index, leaf, path)
     return range(bundle.index - bundle.position, at + 1)
 
 
@@ -457,99 +464,3 @@ def _read_opening(opening: Opening) -> tuple[bytes, Statement | None, tuple[str,
             return statement_root(opening.statement), decode_statement(opening.statement), None
         content, field = open_field(opening)
         return content, None, field
-
-
-# --- the date -------------------------------------------------------------------------------------
-
-
-def check_date(
-    proof: DateProof,
-    block: range,
-    checkpoint: Checkpoint,
-    validators: Collection[str],
-    quorum: int,
-    *,
-    is_assumed: bool = False,
-) -> Date:
-    """Verify and return the date of an entry whose block has these leaf indexes.
-
-    The two height-end leaves must be consecutive and enclose the block, which identifies the entry's height. Every
-    clock-rule declaration must be valid, and the date is bounded only with a quorum of them.
-
-    ``is_assumed`` means that the validators are a trust policy's. They may then be those of a neighbouring epoch,
-    whose policy accepts a checkpoint if enough validators signed in both.
-
-    Raises:
-        UndecidedError: BUNDLE-10 if the declarations do not fit the assumed validators.
-        ProofError: BUNDLE-10 if the proof is invalid.
-    """
-    ending = _check_ending(proof.ending, checkpoint)
-    if proof.ending.index < block.stop:
-        raise ProofError("BUNDLE-10", f"leaf {proof.ending.index} ends a height before the entry's")
-    height = ending.height - 1
-    if proof.before is None:
-        if height:
-            raise ProofError("BUNDLE-10", f"the date proof ends height {ending.height}, not height {height}")
-        begins = 0
-    else:
-        before = _check_ending(proof.before, checkpoint)
-        if before.height != height:
-            fact = (
-                f"the date proof has the ends of heights {before.height} and {ending.height}, which are not consecutive"
-            )
-            raise ProofError("BUNDLE-10", fact)
-        begins = proof.before.index + 1
-        if block.start < begins:
-            raise ProofError("BUNDLE-10", f"leaf {proof.ending.index} ends a height after the entry's")
-    misfit = partial(UndecidedError, next_step=UPDATE_POLICY) if is_assumed else ProofError
-    _check_rules(proof.rules, begins, checkpoint, validators, quorum, misfit)
-    is_operators = len(validators) == 1
-    return Date(ending.time, is_bounded=len(proof.rules) == quorum and not is_operators, is_operators=is_operators)
-
-
-def _check_rules(
-    rules: tuple[PlacedLeaf, ...],
-    begins: int,
-    checkpoint: Checkpoint,
-    validators: Collection[str],
-    quorum: int,
-    misfit: Callable[[str, str], ProofError],
-) -> None:
-    """Check that the declarations are by distinct validators, and precede the height that starts at ``begins``."""
-    if len(rules) > quorum:
-        fact = f"the date proof has {len(rules)} clock-rule declarations, but at most {quorum} are allowed"
-        raise misfit("BUNDLE-10", fact)
-    if [rule.index for rule in rules] != sorted({rule.index for rule in rules}):
-        raise ProofError("BUNDLE-10", "the clock-rule declarations are repeated or not in log order")
-    declarers = set[str]()
-    for rule in rules:
-        _check_place(rule, checkpoint)
-        name = read_clock_declarer(rule.leaf)
-        if name is None:
-            raise ProofError("BUNDLE-10", f"leaf {rule.index} is not a clock-rule declaration")
-        if name not in validators:
-            raise misfit("BUNDLE-10", f"leaf {rule.index} is by {name}, which is not a validator")
-        if name in declarers:
-            raise ProofError("BUNDLE-10", f"leaf {rule.index} is a second clock-rule declaration by {name}")
-        if rule.index >= begins:
-            raise ProofError("BUNDLE-10", f"leaf {rule.index} is not in a height before the entry's")
-        declarers.add(name)
-
-
-def _check_ending(placed: PlacedLeaf, checkpoint: Checkpoint) -> HeightEnd:
-    _check_place(placed, checkpoint)
-    try:
-        ending = decode_leaf(placed.leaf)
-    except ProtocolError as error:
-        raise ProofError("BUNDLE-10", f"leaf {placed.index} ends no height: {error.fact} ({error.code})") from error
-    if not isinstance(ending, HeightEnd):
-        raise ProofError("BUNDLE-10", f"leaf {placed.index} ends no height")
-    return ending
-
-
-def _check_place(placed: PlacedLeaf, checkpoint: Checkpoint) -> None:
-    try:
-        checkpoint.verify_leaf(placed.index, placed.leaf, split_path(placed.path))
-    except ProtocolError as error:
-        fact = f"the date proof's leaf {placed.index}: {error.fact} ({error.code})"
-        raise ProofError("BUNDLE-10", fact) from error

@@ -268,3 +268,35 @@ def _climb(steps: Sequence[_Step], base: bytes, siblings: Sequence[bytes]) -> tu
 def _check_hashes(proof: Sequence[bytes], *roots: bytes) -> None:
     if any(len(value) != HASH_BYTES for value in (*roots, *proof)):
         raise ProofError("PROOF-02", "a hash in the proof is not 32 bytes")
+
+
+class InclusionVerifier:
+    """A verifier of many inclusion proofs in one tree, which computes each inner node once.
+
+    It accepts exactly the proofs that ``verify_inclusion`` accepts.
+    """
+
+    def __init__(self, size: int, root: bytes) -> None:
+        self._size, self._root = size, root
+        self._proved = dict[tuple[int, int], bytes]()  # by level and index: a node's hash, followed by its path
+
+    def verify(self, index: int, leaf: bytes, path: bytes) -> None:
+        """Check that the concatenated hashes of ``path`` prove ``leaf``; raises as ``verify_inclusion``."""
+        leaf_hash = hash_leaf(leaf)
+        if not (0 <= index < self._size <= SIZE_MAX and self._reaches_root(index, leaf_hash, path)):
+            verify_inclusion(index, self._size, leaf_hash, split_path(path), self._root)  # which says what is wrong
+
+    def _reaches_root(self, index: int, node: bytes, path: bytes) -> bool:
+        passed, level, last = dict[tuple[int, int], bytes](), 0, self._size - 1
+        while last and self._proved.get((level, index)) != node + path:
+            passed[level, index] = node + path
+            if index % 2 or index < last:  # otherwise the node has no sibling, and is promoted
+                if len(path) < HASH_BYTES:
+                    return False
+                sibling, path = path[:HASH_BYTES], path[HASH_BYTES:]
+                node = hash_children(sibling, node) if index % 2 else hash_children(node, sibling)
+            level, index, last = level + 1, index // 2, last // 2
+        if not last and (path or node != self._root):
+            return False
+        self._proved |= passed
+        return True

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEAD
+from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEADS
 from glasslog.claims.index.typed_attestation import digest_of
 from glasslog_api.verify.files import difference_causes as causes
 from glasslog_api.verify.files.absent_files import Download, is_named
@@ -90,7 +90,7 @@ class FolderComparison(Comparison):
         """Return whether a file is the ``FILE.proof`` that ``publish`` writes beside a model that is a single file."""
         if [name] == [f"{file}.proof" for file in self.attested] and self.files.entries[name].problem is None:
             with suppress(OperatingError):
-                return (self.files.location.read_file(name, PROOF_BYTES_MAX) or b"").startswith(PROOF_HEAD)
+                return (self.files.location.read_file(name, PROOF_BYTES_MAX) or b"").startswith(PROOF_HEADS)
         return False
 
     def _explain_added(self, name: str) -> Reason:

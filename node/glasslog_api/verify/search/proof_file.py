@@ -10,7 +10,7 @@ from glob import glob
 from pathlib import Path
 
 from glasslog.bundle.encoding import Bundle
-from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEAD, PROOF_NAME, ModelProof
+from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEADS, PROOF_NAME, ModelProof
 from glasslog.bundle.verifier import Verified
 from glasslog.claims.index.logged_releases import list_releases
 from glasslog.crypto.checkpoint import Checkpoint
@@ -114,7 +114,7 @@ def _decode(data: bytes) -> ModelProof:
             fact, cure = f"it is {pointer.what}", pointer.next_step.partition(", or ")[0]
         elif (placeholder := recognise(PROOF_NAME, _Content(data))) is not None:
             fact, cure = f"it is {placeholder.what}", _FETCH_RAW
-        elif data.startswith(PROOF_HEAD) and has_converted_checkpoint(data):
+        elif data.startswith(PROOF_HEADS) and has_converted_checkpoint(data):
             fact, cure = "its line ends were converted to CRLF, as Git does for a file marked as text", _CHECK_OUT_RAW
         else:
             raise
