@@ -80,11 +80,11 @@ def test_functions_are_silent_and_return_what_the_commands_print(capfd: pytest.C
 
 
 def test_contradiction_and_unknown_model_are_false_results() -> None:
-    story = Story().move("corpus", after="tuned")
+    story = Story().change("tune-2", first_step=8)
     store(story, Path("late"))
     result = assess(TUNED, log="late", policy="policy")
     assert (bool(result), result.status) == (False, 1)
-    assert "data-committed-late" in {failure["rule"] for failure in result.failures}
+    assert "step-gap" in {failure["rule"] for failure in result.failures}
     unknown = assess("ab" * 32, log="replica", policy="policy")
     assert (bool(unknown), unknown.known, unknown.status) == (False, False, 3)
 

@@ -122,10 +122,9 @@ def test_a_logged_attestation_counts_at_its_logged_index(tmp_path: Path) -> None
     )
 
 
-def test_a_dataset_attested_after_its_run_is_a_contradiction(tmp_path: Path) -> None:
+def test_a_dataset_attested_after_its_run_is_no_problem(tmp_path: Path) -> None:
     problems = check(lambda: Story().drop(*set(HONEST) - {"corpus", "base-run"}), ["corpus"], tmp_path)
-    (problem,) = [problem for problem in problems if problem.is_contradiction]
-    assert (problem.rule, problem.pending, len(problem.indices)) == ("data-committed-late", (0,), 1)
+    assert [problem for problem in problems if problem.is_failure or problem.rule == "data-committed-late"] == []
 
 
 def test_a_failure_that_is_already_in_the_log_is_not_reported(tmp_path: Path) -> None:

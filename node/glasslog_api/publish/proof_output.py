@@ -27,7 +27,7 @@ from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_lab._locations import Location, find_snapshot_pin
 from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching.related_attestations import find_lineage
+from glasslog_reader._proof_entries import list_proof_entries
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,8 +85,7 @@ def write_proof(
         raise OperatingError(
             "PUBLISH-08", fact, None if own.publisher is None else f"see why with `{session.status_command}`"
         )
-    root = plan.measured.content_root
-    lineage = [] if root is None else find_lineage(own.lookup, root, author=own.author)
+    proved = list_proof_entries(own.lookup, entries, plan.measured.content_root, own.author)
     earlier: ModelProof | None = None
     if path is not None or find_proof_name(location) == proof_name(location):  # and not the proof of one of its files
         with suppress(ProtocolError, OperatingError):  # it may have recipes whose source files are gone
@@ -94,7 +93,7 @@ def write_proof(
     if earlier is not None and not output.is_skipped:
         _check_replaced(earlier, own.lookup, str(output), plan.on_note)
     attachments = [*plan.attachments, *(() if earlier is None else earlier.attachments)]
-    proof = make_proof(own.lookup, [*entries, *lineage], entries[-1], plan.measured, attachments)
+    proof = make_proof(own.lookup, proved, entries[-1], plan.measured, attachments)
     try:
         if path is not None:
             write_output(path, proof.encode())

@@ -153,9 +153,10 @@ class IndexedClaimStore(MemoryClaimStore):
         return list(filter(None, self._beacons.values()))
 
     def _list_beacon_heights(self, root: bytes) -> Iterator[int]:
-        """Yield a run's last segments, where ``glasslog replay`` draws its beacon, and the heights before a replay."""
+        """Yield the last segments before a replay, where ``glasslog replay`` draws its beacon, and the last heights."""
         for head, replay in list(self._replayed[root].items()):
-            yield from reversed(self.mentioning((HEAD, head), TrainingSegment.type_uri())[-_SEGMENTS_TRIED:])
+            segments = [index for index in self.mentioning((HEAD, head), TrainingSegment.type_uri()) if index < replay]
+            yield from reversed(segments[-_SEGMENTS_TRIED:])
             before = reversed(range(max(replay - _LEAVES_TRIED, 0), replay))
             yield from islice((at for at in before if self._lookup.leaf(at).startswith(ENDING_START)), _HEIGHTS_TRIED)
 

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from itertools import product
 from typing import TYPE_CHECKING
 
-from glasslog.claims.index.typed_attestation import list_mentions
+from glasslog.claims.index.typed_attestation import digest_of, list_mentions
 from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.predicates.base import TYPE_PREFIX
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
@@ -44,7 +44,7 @@ _FOLLOWED = _ORIGINS | _uris("evaluation", "content-summary")
 _MODEL, _RELEASE, _RUN, _SEGMENT = _uris("model"), _uris("release"), _uris("training-run"), _uris("training-segment")
 _REPLAY, _WITHDRAWAL, _ENVELOPE = _uris("replay"), _uris("withdrawal"), _uris("relayed")
 _BASES = ("parent", "base_model")  # fields in which even a Hub base may have been attested by a member
-_SUBJECT, _ID = frozenset([Role.SUBJECT]), frozenset([Role.ID])
+_SUBJECT, _ID, _MENTION = frozenset([Role.SUBJECT]), frozenset([Role.ID]), frozenset([Role.MENTION])
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +65,8 @@ def find_lineage(log: Lookup, root: bytes, author: str | None = None, *, segment
     The part by ``author``, by default the first member to attest the root or else the first publisher, is
     complete, and so is that of the authors whom it cites. Other authors have an allowance, and
     ``log.omitted`` says if it was reached. Without ``segments``, a run comes with only those segments
-    that attest a model of the lineage, so that its length costs nothing. Errors as ``Lookup.find``.
+    that attest a model of the lineage or from which a run continues, so that its length costs nothing.
+    Errors as ``Lookup.find``.
     """
     for types in (_MODEL, _ORIGINS | _RESULTS) if author is None else ():
         query = Query(frozenset([root]), _SUBJECT, types=types)
@@ -112,7 +113,7 @@ def find_related(log: Lookup, pending: Sequence[Entry], author: str) -> RelatedE
     whole = [entry for entry in pending if entry.type not in _SEGMENT]
     walk.start([digest for entry in whole for digest in entry.content_digests])
     if datasets := frozenset(digest for entry in whole for digest in entry.digests(RECORDS)):
-        walk.add(log.search(Query(datasets, types=_RUN, author=author)))  # a dataset must precede its runs
+        walk.add(log.search(Query(datasets, types=_RUN, author=author)))  # its terms may forbid an earlier run
     for entry in pending:
         walk.follow(entry, is_pending=True)
     found = walk.finish()
@@ -124,7 +125,8 @@ class _Frontier:
     """The digests that one author's attestations refer to and that are still to be searched.
 
     ``subjects`` are searched among that author's attestations, ``shared`` among everybody's, and ``heads`` and ``ids``
-    among everybody's if the author has none. ``runs`` are the runs whose segments and replays are needed.
+    among everybody's if the author has none. ``runs`` are the runs whose segments and replays are needed, and
+    ``starts`` their initial weights, which a segment of an earlier run may commit to.
     """
 
     subjects: set[bytes] = field(default_factory=set[bytes])
@@ -132,6 +134,7 @@ class _Frontier:
     heads: set[bytes] = field(default_factory=set[bytes])
     ids: set[bytes] = field(default_factory=set[bytes])
     runs: set[bytes] = field(default_factory=set[bytes])
+    starts: set[bytes] = field(default_factory=set[bytes])
 
 
 class _Walk:
@@ -188,6 +191,7 @@ class _Walk:
             return
         if isinstance(predicate, TrainingRun):
             frontier.runs.update(entry.digests(HEAD))
+            frontier.starts.update(filter(None, [digest_of(predicate.initial_weights, TENSORS)]))
         if self._wants_releases and entry.type in _WORKS:
             # A reference by id has no digest, and others' withdrawals of the same weights are found only by that.
             frontier.subjects.update(entry.content_digests)
@@ -249,6 +253,7 @@ class _Walk:
         self.add(self._by_author(author, frontier.subjects - shared, _SUBJECT, _ORIGINS))
         self.add(self._by_author(author, shared, _SUBJECT, _ORIGINS - _WORKS))
         self.add(self._by_author(author, frontier.subjects, DIGEST_ROLES, _RIGHTS))
+        self.add(self._by_author(author, frontier.starts, _MENTION, _SEGMENT))
         runs = frontier.runs | self._waiting[author].runs  # now, so that their segments' heads are known below
         self.add(self._by_author(author, runs if self._wants_segments else (), DIGEST_ROLES, _SEGMENT))
         self._cited_ids |= frontier.ids if author in self._cited else set()
@@ -312,7 +317,7 @@ class _Walk:
         if query.author == self._author:
             return self._log.search(query)
         author = str(query.author)
-        if query.types == _SEGMENT:
+        if query.types == _SEGMENT and query.roles == DIGEST_ROLES:  # all segments of a run
             bundles = self._segment_bundles | self._log.plan(query)[0]
             if len(bundles) > SEGMENT_BUNDLES_MAX:
                 self._omit(author)

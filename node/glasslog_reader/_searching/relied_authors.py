@@ -26,7 +26,8 @@ if TYPE_CHECKING:
 
 _WORKS = frozenset(kind.type_uri() for kind in (Model, Release, Dataset, TrainingRun, TrainingSegment))
 _PINS = frozenset([Pin.type_uri()])
-_SUBJECT, _ID = frozenset([Role.SUBJECT]), frozenset([Role.ID])
+_SEGMENTS = frozenset([TrainingSegment.type_uri()])
+_SUBJECT, _ID, _MENTION = frozenset([Role.SUBJECT]), frozenset([Role.ID]), frozenset([Role.MENTION])
 
 
 def rely_on_works(lookup: Lookup, digests: Iterable[bytes], author: str | None) -> None:
@@ -74,7 +75,7 @@ def rely_on_lineage(lookup: Lookup, works: Sequence[Entry], digests: Iterable[by
 def _follow_references(lookup: Lookup, start: Sequence[Entry]) -> list[Entry]:
     """Rely on the authors of these entries and of all that they refer to, and return those entries."""
     found, waiting = dict[int, Entry](), list(start)
-    searched, own = set[tuple[str, bytes]](), dict[tuple[str, bytes], int]()
+    searched, own = set[tuple[str, frozenset[Role], bytes]](), dict[tuple[str, bytes], int]()
     while waiting:
         author = waiting[0].author_key
         batch = {entry.index: entry for entry in waiting if entry.author_key == author and entry.index not in found}
@@ -87,9 +88,11 @@ def _follow_references(lookup: Lookup, start: Sequence[Entry]) -> list[Entry]:
         subjects = {digest for entry in batch.values() for digest in _list_digests(entry)}
         ids = {each.digest for each, _ in references if each.algorithm == STATEMENT}
         attested = list(batch.values())
-        for digests, roles, types in ((subjects, _SUBJECT, _WORKS), (ids, _ID, frozenset[str]())):
-            if new := frozenset(digest for digest in digests if (author, digest) not in searched):
-                searched.update((author, digest) for digest in new)
+        starts = {each.digest for each, _ in references if each.member == "initial_weights"}  # an earlier run's output
+        searches = ((subjects, _SUBJECT, _WORKS), (ids, _ID, frozenset[str]()), (starts, _MENTION, _SEGMENTS))
+        for digests, roles, types in searches:
+            if new := frozenset(digest for digest in digests if (author, roles, digest) not in searched):
+                searched.update((author, roles, digest) for digest in new)
                 query = Query(new, roles, types=types, author=author, members_only=not is_publisher(author))
                 with _skipping_long_histories():
                     attested += lookup.search(query)
@@ -140,7 +143,7 @@ def _resolve(lookup: Lookup, citing: Entry, mention: Mention) -> list[Entry]:
 def _find_first_commitments(lookup: Lookup, root: bytes) -> list[Entry]:
     """Return the entries that decide a linked work's age and author (disputes.md, DS1)."""
     query = Query(frozenset([root]), _SUBJECT, types=_WORKS | _PINS | {WeightFingerprint.type_uri()})
-    searches = (query, Query(query.digests, types=frozenset([TrainingSegment.type_uri()])))
+    searches = (query, Query(query.digests, types=_SEGMENTS))
     found = [entry for each in searches for entry in islice(lookup.read_earliest(each, lookup.size), 1)]
     # A sponsor's publishers share an allowance, which one of them may have spent already.
     found += lookup.limit_to((), []).sample_publishers(query)[0][:1]

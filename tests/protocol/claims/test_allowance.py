@@ -10,7 +10,6 @@ import pytest
 from glasslog.claims import Outcome, check_claims
 from glasslog.claims.index import allowance
 from glasslog.claims.index.allowance import ALLOWANCE
-from glasslog.claims.index.run_segments import SegmentNumbers
 from glasslog.claims.rules.check_dependencies import RecordingChecker
 from glasslog.claims.rules.rule_engine import Case
 from glasslog.claims.rules.single_pass import SinglePass
@@ -18,7 +17,6 @@ from glasslog.claims.rules.verdicts import list_rules
 from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Period, Resource
 from glasslog.predicates.registry import BY_TYPE, read_statement
-from glasslog.predicates.training import TrainingSegment
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import fixes, subject
 from support.floods import JUDGED, KINDS, OWN, Flood, Works, collect, draw_floods, list_floods, tell_story
@@ -218,17 +216,6 @@ def test_a_copy_of_terms_does_not_hide_their_breach():
     terms = KINDS["terms"](Works(), 1)
     use = like("tuned", subject(TENSORS, "use"), base_model=(cite(like("tuned")),))
     assert judge("licence-forbids", [(LAB, terms), (OTHER_LAB, use), (OTHER_LAB, terms)]).outcome is Outcome.FAIL
-
-
-def test_segments_in_any_order_are_counted_as_they_were_at_each_log_index():
-    numbers = random.Random(0).choices(range(1, 20), k=30)
-    segments = list(collect((LAB, like("tune-1", number=number)) for number in numbers).every(TrainingSegment))
-    indexed = SegmentNumbers(segments[::-1])
-    for before in range(segments[-1].index + 2):
-        logged = {each.predicate.number for each in segments if each.index < before}
-        assert indexed.find_highest(before) == max(logged, default=0)
-        for highest in range(21):
-            assert indexed.count_with_steps(before, highest) == sum(number <= highest for number in logged)
 
 
 def test_a_result_does_not_depend_on_what_was_checked_before():

@@ -193,8 +193,7 @@ def test_third_parties_cause_no_failure_and_no_gap(data: st.DataObject) -> None:
     story, _ = tell(number)
     inserted = data.draw(intrusions(story))
     before, after = judge_alone(number), judge(number, inserted)
-    assert after.failed <= before.failed
-    assert before.failed - after.failed <= {"data-committed-late"}, "only an earlier commitment removes a failure"
+    assert after.failed == before.failed
     assert before.status != 0 or after.status == 0
     assert judge(number, [(len(story.steps), author, statement) for _, author, statement in inserted]) == before
 

@@ -42,7 +42,9 @@ def test_assessment_lineage_and_report_give_the_coverage() -> None:
     [
         lambda s: s.drop("tune-1"),
         lambda s: s.change("tune-1", coverage=None),
-        lambda s: s.change("tune-2", closed="checkpoint"),
+        lambda s: s.change("tune-2", closed="checkpoint", params_root=fixes(TENSORS, "other")).about(
+            "tune-2", told.subject(HEAD, "tune-2")
+        ),
     ],
 )
 def test_a_part_of_a_run_is_not_given_as_the_whole(edit) -> None:

@@ -199,8 +199,9 @@ DISHONEST: tuple[History, ...] = (
     History("an examiner finds a model derived from another, and nobody declared it", "undeclared-derivation",
               lambda s: s.add("foreign", Step(OTHER_LAB, told.model("foreign")), after="corpus").add(
                   "finding", Step(told.EXAMINER, told.evidence("tuned", "foreign"))), "tuned finding"),
-    History("a dataset is committed to after the run on it began", "data-committed-late",
-              lambda s: s.move("corpus", after="tuned"), "base-run tune-run corpus"),
+    History("a run names one of its datasets without committing to the records", "data-committed-late",
+            lambda s: s.change("tune-run", datasets=(names(RECORDS, "corpus"), Resource(name="web"))), "tune-run",
+            is_gap=True),
     History("a model is trained on data whose terms forbid it", "licence-forbids", other_terms, "no base-run tune-run"),
     History("a model is fine-tuned by a lab that its terms exclude", "licence-forbids",
               lambda s: other_terms(s, action="finetune", target=(names(TENSORS, "base"),),

@@ -6,15 +6,15 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from glasslog.claims.disputes.examiners import Weight
-from glasslog.claims.disputes.replay_weighing import WeighedReplay
+from glasslog.claims.disputes.replay_weighing import WeighedReplay, covers
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.examiner_checks import list_replays
 from glasslog.claims.index.logged_releases import LoggedRelease
-from glasslog.claims.index.run_segments import list_outputs, list_segments
+from glasslog.claims.index.run_history import Stage, find_first_parent, list_outputs
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.weight_derivations import derive_start, derives
 from glasslog.claims.index.weights_attribution import list_producing_runs, resolve
-from glasslog.claims.rules.training import find_break
+from glasslog.claims.lineage.training_stages import list_concerning_weights
 from glasslog.claims.verdict.objections import name_work
 from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog.predicates.model import Model
@@ -22,7 +22,7 @@ from glasslog.predicates.training import TrainingRun
 from glasslog.publishers.statements import sponsor_of
 from glasslog.text.quoting import quote_name
 from glasslog_api.verify.result import Reason
-from glasslog_api.verify.start.facts import list_runs
+from glasslog_api.verify.start.facts import list_own_stages, list_runs
 
 _NO_RUN = "the release comes from no recorded training run of its publisher"
 _STEPS_MAX = 64  # models without a run between a release and its runs
@@ -33,12 +33,12 @@ class RunOrigin:
     """The runs that some weights come from.
 
     Attributes:
-        runs: The runs.
+        stages: The runs, as far as they led to the weights, oldest first.
         unchecked: The steps from the runs to the weights that nobody has checked, in words.
         problem: Why the runs do not count, even if those steps are accepted; None if they do.
     """
 
-    runs: Sequence[Claim[TrainingRun]] = ()
+    stages: Sequence[Stage] = ()
     unchecked: Sequence[str] = ()
     problem: str | None = None
 
@@ -48,7 +48,8 @@ class RunOrigin:
             return Reason("no-run", self.problem, f"do not load it; ask the publisher for it{or_search}")
         if not self.unchecked or allows_self_reported:
             return None
-        runs = ", ".join(dict.fromkeys(f"{quote_name(run.predicate.name)} by {run.author}" for run in self.runs))
+        named = (f"{quote_name(stage.run.predicate.name)} by {stage.run.author}" for stage in self.stages)
+        runs = ", ".join(dict.fromkeys(named))
         fact = f"its lineage leads back to recorded training ({runs}), but {' and '.join(self.unchecked)}"
         return Reason("no-run", fact, "do not load it, unless you accept that; then add --allow-self-reported")
 
@@ -58,7 +59,7 @@ def find_origin(claims: Claims, released: LoggedRelease) -> RunOrigin:
     own = claims.effective().by(released.author)
     if (runs := list_runs(own, released)) and released.root is not None:
         return _check_runs(own, runs, released.root)
-    runs, unchecked, waiting = list[Claim[TrainingRun]](), list[str](), [(own, released.model)]
+    stages, unchecked, waiting = list[Stage](), list[str](), [(own, released.model)]
     for view, model in waiting:  # grows during the loop
         if not model.predicate.base_model or len(waiting) > _STEPS_MAX:
             return RunOrigin(problem=_NO_RUN)
@@ -75,9 +76,9 @@ def find_origin(claims: Claims, released: LoggedRelease) -> RunOrigin:
             origin = _check_runs(base_view, base_runs, resolved.digest)
             if origin.problem is not None:
                 return RunOrigin(problem=f"{_NO_RUN}; for its base {name_work(claims, base)}, {origin.problem}")
-            runs += origin.runs
+            stages += origin.stages
             unchecked += origin.unchecked
-    return RunOrigin(runs, unchecked)
+    return RunOrigin(stages, unchecked)
 
 
 def _describe_step(claims: Claims, base: Claim[Model], model: Claim[Model]) -> str:
@@ -95,44 +96,62 @@ def _check_runs(own: Claims, runs: Sequence[Claim[TrainingRun]], root: bytes) ->
         return RunOrigin(
             problem="the release cites a run, but no checked derivation leads from that run to these weights"
         )
-    for run in runs:
-        states = (run.predicate.parent, run.predicate.initial_weights)
-        if all(digest_of(state, TENSORS) for state in states) and derive_start(own, run) is None:
-            fact = "its run fails the custody rule parent-mismatch: it does not begin with its parent's weights"
-            return RunOrigin(problem=fact)
-        if (found := find_break(run, list_segments(own, run))) is not None:
-            return RunOrigin(problem=f"its run does not pass the custody rule step-gap: {found.fact}")
-    return RunOrigin(runs, path.doubts)
+    stages = list_own_stages(own, runs, root)
+    for stage in stages:
+        problem = _find_problem(own, stage)
+        if problem is None and not stage.ends and stage.run not in runs:
+            problem = "has withdrawn the segment from which the training continued"
+        if problem is not None:
+            subject = "its run" if stage.run in runs else f"its earlier run {quote_name(stage.run.predicate.name)}"
+            return RunOrigin(problem=f"{subject} {problem}")
+    return RunOrigin(stages, path.doubts)
+
+
+def _find_problem(own: Claims, stage: Stage) -> str | None:
+    run = stage.run
+    if not own.counts(run):
+        return "was withdrawn as an error"
+    parent, first = digest_of(run.predicate.parent, TENSORS), digest_of(run.predicate.initial_weights, TENSORS)
+    if parent and first and derive_start(own, run) is None and find_first_parent(own, run) != parent:
+        return "fails the custody rule parent-mismatch: it does not begin with its parent's weights"
+    if (found := stage.find_break()) is not None:
+        return f"does not pass the custody rule step-gap: {found.fact}"
+    return None
 
 
 def check_replays(claims: Claims, released: LoggedRelease, origin: RunOrigin, or_search: str) -> Reason | None:
-    """Return why the replay requirement is unmet; None if another member successfully replayed each run.
+    """Return why the replay requirement is unmet; None if another member successfully replayed each stage.
 
     Anybody can become a publisher, so other publishers' replays count neither way. A sponsor is not independent (PB11).
     A reader who names its examiners accepts only a replay that counts.
     """
-    runs = origin.runs or list_runs(claims, released)
-    for run in runs:
+    own = claims.effective().by(released.author)
+    stages = origin.stages or list_own_stages(own, list_runs(claims, released), released.root)
+    weights = list_concerning_weights(own, Model, released.model.weights or b"")
+    for stage in stages:
+        run = stage.run
         name, sponsors = quote_name(run.predicate.name), _list_sponsors(claims, run)
         view = claims.effective().trusting([run.author])
-        replays = [WeighedReplay(view, replay, run) for replay in list_replays(view, run.digest(HEAD))]
+        replays = [WeighedReplay(view, replay, run, weights) for replay in list_replays(view, run.digest(HEAD))]
         if diverged := [replay.claim.author for replay in replays if replay.flags]:
             fact = f"{diverged[0]} replayed run {name} and got a different result"
             step = f"do not load it; ask the publisher and {diverged[0]} to explain the difference"
             return Reason("no-replay", fact, step)
-        matching = {
-            replay.claim.author
+        matching = [
+            replay
             for replay in replays
-            if replay.matches and replay.fault is None and (replay.weight is Weight.COUNTS or not claims.examiners)
-        }
-        if not matching - {run.author, *sponsors}:
+            if replay.matches and replay.fault is None and replay.claim.author not in (run.author, *sponsors)
+            if replay.weight is Weight.COUNTS or not claims.examiners
+        ]
+        if not covers(matching, stage):
             excluded = "the publisher's sponsors" if sponsors else "the publisher"
             who = "validator or trusted examiner" if claims.examiners else "member"
             fact = f"no {who} other than {excluded} attests a matching replay of run {name}"
+            fact += " that was drawn from the segments that led to this release" if matching else ""
             step = f"do not load it yet; ask the publisher to have an independent member replay the run{or_search}"
             return Reason("no-replay", fact, step)
     step = f"do not load it; ask the publisher for a release from a recorded run{or_search}"
-    return None if runs else Reason("no-replay", "there is no run that could have been replayed", step)
+    return None if stages else Reason("no-replay", "there is no run that could have been replayed", step)
 
 
 def _list_sponsors(claims: Claims, run: Claim[TrainingRun]) -> set[str]:

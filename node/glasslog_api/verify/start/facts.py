@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.logged_pins import LoggedPin, list_pins_of_commit
 from glasslog.claims.index.logged_releases import LoggedRelease
-from glasslog.claims.index.run_segments import find_coverage
+from glasslog.claims.index.run_history import Stage, find_predecessor, find_stage
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.weights_attribution import (
+    add_continued_runs,
     find_cited,
     list_claimants,
     list_conflicts,
@@ -35,6 +38,14 @@ def list_runs(claims: Claims, released: LoggedRelease) -> list[Claim[TrainingRun
     own = claims.effective().by(released.author)
     heads = dict.fromkeys(digest_of(run, HEAD) for run in cited)
     return [run for head in heads for run in own.of(TrainingRun, HEAD, head)]
+
+
+def list_own_stages(own: Claims, runs: Sequence[Claim[TrainingRun]], root: bytes | None) -> list[Stage]:
+    """Return the stages of some runs that produced a content root, and of the runs that they continue, oldest first."""
+    runs = add_continued_runs(own, runs)
+    starts = (found.weights for run in runs if (found := find_predecessor(own, run)) is not None)
+    weights = frozenset(filter(None, (root, *starts)))
+    return [find_stage(own, run, weights) for run in runs]
 
 
 def list_evaluations(claims: Claims, released: LoggedRelease) -> list[Evaluation]:
@@ -69,7 +80,9 @@ def list_weights_claims(claims: Claims, released: LoggedRelease) -> tuple[tuple[
 def summarize(claims: Claims, released: LoggedRelease) -> ReleaseFacts:
     """Return the release and its direct lineage."""
     claims = claims.effective()
-    release, model, runs = released.release, released.model.predicate, list_runs(claims, released)
+    release, model, cited = released.release, released.model.predicate, list_runs(claims, released)
+    stages = list_own_stages(claims.by(released.author), cited, released.root)
+    runs = [stage.run for stage in stages]
     bases: list[tuple[Claim[Predicate], Resource]] = [
         (run, run.predicate.parent) for run in runs if run.predicate.parent
     ]
@@ -77,10 +90,10 @@ def summarize(claims: Claims, released: LoggedRelease) -> ReleaseFacts:
     # A model may cite by id the base that its run names only by root. The later reference then says more.
     logged_bases = {describe_reference(base): _find_base(claims, by, base) for by, base in bases}
     datasets = (_describe_dataset(claims, run, dataset) for run in runs for dataset in run.predicate.datasets)
-    step = f", step {model.recorded[0].step:,}" if model.recorded and len(runs) == 1 else ""
+    step = f", step {model.recorded[0].step:,}" if model.recorded and len(cited) == 1 else ""
     if any(operation.repeated == "no" for operation in model.operations):
         step += " (self-reported link)"
-    coverage = (find_coverage(claims.by(released.author), run) for run in runs)
+    coverage = (stage.find_coverage() for stage in stages)
     credit = release.credit
     return ReleaseFacts(
         publisher=released.author,
@@ -95,7 +108,7 @@ def summarize(claims: Claims, released: LoggedRelease) -> ReleaseFacts:
         logged_bases=tuple(filter(None, logged_bases.values())),
         pinned_bases=_describe_pinned_bases(claims.trusting([released.author]), [base for _, base in bases]),
         datasets=tuple(dict.fromkeys(datasets)),
-        runs=tuple(dict.fromkeys(quote_name(run.predicate.name) + step for run in runs)),
+        runs=tuple(dict.fromkeys(quote_name(run.predicate.name) + (step if run in cited else "") for run in runs)),
         evaluations=tuple(map(describe_evaluation, list_evaluations(claims, released))),
         coverage=tuple(dict.fromkeys(each.describe() for each in coverage if each is not None)),
         publisher_id=None if credit is None else credit.publisher.hex(),

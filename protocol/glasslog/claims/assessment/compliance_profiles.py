@@ -12,7 +12,6 @@ from enum import Enum
 from typing import TypeAlias
 
 from glasslog.claims.index.attestation_index import Claims
-from glasslog.claims.index.run_segments import list_segments
 from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.index.weights_attribution import find_cited
 from glasslog.claims.lineage.lineage import Lineage
@@ -125,11 +124,7 @@ def _licence(claims: Claims, lineage: Lineage) -> RequirementResult:
 
 
 def _training(claims: Claims, lineage: Lineage) -> RequirementResult:
-    open_runs = [
-        run.predicate.name
-        for run in lineage.runs.values()
-        if not (segments := list_segments(claims, run)) or segments[-1].predicate.closed not in ("finished", "aborted")
-    ]
+    open_runs = [stage.run.predicate.name for stage in lineage.list_run_stages(claims) if not stage.has_ended]
     note = f"not closed: {', '.join(sorted(open_runs))}" if open_runs else ""
     missing = note if lineage.runs else "no training run is attested for this model"
     return _up_to_pins(lineage, _answer(lineage.runs.values(), missing))
@@ -152,7 +147,7 @@ def _compute(claims: Claims, lineage: Lineage) -> RequirementResult:
     found = [claim for claim in _summaries(claims, lineage) if claim.predicate.compute is not None]
     if found:
         return _answer(found)
-    segments = [list_segments(claims, run) for run in lineage.runs.values()]
+    segments = [stage.segments for stage in lineage.list_run_stages(claims)]
     counted = [claim for of_run in segments for claim in of_run if claim.predicate.flop is not None]
     is_whole = bool(segments) and all(segments) and len(counted) == sum(map(len, segments))
     missing = "" if is_whole else "neither a content summary nor every training segment states the compute"

@@ -16,12 +16,13 @@ from glasslog.claims.disputes.finding_descriptions import Examination, list_exam
 from glasslog.claims.disputes.headline import Headline, write_headline
 from glasslog.claims.disputes.result_weighing import WeighedResults, find_model, weigh_for_headline
 from glasslog.claims.index.attestation_index import Claims
-from glasslog.claims.index.run_segments import list_outputs, list_segments
+from glasslog.claims.index.run_history import find_stage, list_outputs
 from glasslog.claims.index.typed_attestation import Claim, list_mentions
 from glasslog.claims.index.weight_derivations import derive_start, derives
 from glasslog.claims.index.weights_attribution import find_cited
 from glasslog.claims.lineage.lineage import Lineage, Node, follow, trace
 from glasslog.claims.lineage.lineage_parts import PartKind
+from glasslog.claims.lineage.training_stages import list_concerning_weights
 from glasslog.claims.lineage.usage_terms import Terms, list_terms
 from glasslog.claims.rules.rule_engine import Case
 from glasslog.claims.rules.verdicts import ClaimsResult, Judgement, check_cases
@@ -207,10 +208,11 @@ def _list_cases(own: Claims, report: Report, lineage: Lineage, results: WeighedR
     """Return the sets of attestations to check: the publisher's in the lineage, and each cited author's (Q6)."""
     scopes: dict[tuple[str | None, int | None], tuple[dict[int, Claim[Predicate]], ...]] = {}
     logged = follow(own.logged, lineage.root) if own.has_errors else None
+    weights = list_concerning_weights(own, Model, lineage.root)
     for traced in filter(None, (lineage, logged)):
         for node, view in traced.cited:
             scope, history = scopes.setdefault((view.author, view.before), ({}, {}))
-            found = {claim.index: claim for claim in _list_about(view, node, traced)}
+            found = {claim.index: claim for claim in _list_about(view, node, traced, weights)}
             history |= found
             scope |= found if traced is lineage else {}
     # A result that flags the model may be about a work that the drawn lineage lacks, such as replaced weights.
@@ -221,7 +223,7 @@ def _list_cases(own: Claims, report: Report, lineage: Lineage, results: WeighedR
             scopes.setdefault((work.author, None), ({}, {}))[1][work.index] = work
     counted = results.counted
     return [
-        Case(own.everyone.by(*key), report, _in_log_order(scope), _in_log_order(history), counted)
+        Case(own.everyone.by(*key), report, _in_log_order(scope), _in_log_order(history), counted, weights)
         for key, (scope, history) in scopes.items()
         if history
     ]
@@ -231,7 +233,7 @@ def _in_log_order(by_index: Mapping[int, Claim[Predicate]]) -> list[Claim[Predic
     return [by_index[index] for index in sorted(by_index)]
 
 
-def _list_about(view: Claims, node: Node, lineage: Lineage) -> Iterator[Claim[Predicate]]:
+def _list_about(view: Claims, node: Node, lineage: Lineage, weights: frozenset[bytes]) -> Iterator[Claim[Predicate]]:
     """Yield one author's attestations about a lineage node, and those linked to them by id.
 
     Attestations of the node's other uses are omitted.
@@ -248,7 +250,7 @@ def _list_about(view: Claims, node: Node, lineage: Lineage) -> Iterator[Claim[Pr
         for reference in claim.predicate.evaluations if isinstance(claim.predicate, Release) else ():
             yield from filter(None, [find_cited(view, claim, Evaluation, reference)])
     for run in view.of(TrainingRun, HEAD, node.digest) if node.kind is PartKind.RUN else ():
-        yield from list_segments(view, run)
+        yield from find_stage(view, run, weights).segments
         output = derives(view, list_outputs(view, run), lineage.root, authors={run.author})
         for path in filter(None, (derive_start(view, run), output)):
             yield from filter(None, map(view.at, path.indices))

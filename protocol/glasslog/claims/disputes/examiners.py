@@ -26,6 +26,7 @@ class Weight(Enum):
     COMMON_BASE = "common-base"
     UNORDERED = "unordered"
     UNCITED = "uncited"  # it is about a work that the lineage does not cite
+    ELSEWHERE = "elsewhere"  # it is about segments that did not lead to the model
     COUNTS = "counts"
 
 

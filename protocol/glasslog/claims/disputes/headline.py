@@ -13,6 +13,7 @@ from glasslog.claims.disputes.examiners import QUOTED, Weight
 from glasslog.claims.disputes.finding_weighing import WeighedFinding
 from glasslog.claims.disputes.headline_points import Point, PointList, ReplayedRun, is_claim, is_explained
 from glasslog.claims.disputes.replay_coverage import RecordedRun, find_shortfall, list_recorded_runs
+from glasslog.claims.disputes.replay_weighing import WeighedReplay
 from glasslog.claims.disputes.result_sentences import (
     explain_weight,
     join_names,
@@ -87,7 +88,7 @@ def write_headline(claims: Claims, model: LoggedWork, results: WeighedResults, d
     runs, writer = list_recorded_runs(own, model.digest), _Writer(own, model, results)
     replayed = _match_replays(own, model.digest, results, runs)
     kind, sentences, examiner = writer.state_adverse() or writer.state_undecided(runs, replayed)
-    diverged = [each for each in results.replays if each.outcome == "diverged"]
+    diverged = [each for each in results.replays if _questions(each)]
     is_disputed = kind in POINTING or bool(writer.disputes or diverged)
     if model.author is None and sentences:
         sentences.append(say("headline.unclaimed", model=name_work(model)))
@@ -113,6 +114,11 @@ def _match_replays(own: Claims, root: bytes, results: WeighedResults, runs: Sequ
             base = None if run.base is None else tested.get(run.base.digest, run.base)
             replayed.append(ReplayedRun(replay, replace(run, base=base), find_shortfall(own, root, run, replay)))
     return sorted(replayed, key=lambda each: each.shortfall is not None)
+
+
+def _questions(replay: WeighedReplay) -> bool:
+    """Return whether a replay reports a divergence that may concern the model, whether or not it counts."""
+    return replay.outcome == "diverged" and replay.weight is not Weight.ELSEWHERE
 
 
 _Decision: TypeAlias = tuple[Kind, list[str], str | None]
@@ -222,7 +228,7 @@ class _Writer:
     def _state_divergence(self) -> list[str]:
         """State the first diverged replay, which does not count."""
         for replay in self._results.replays:
-            if replay.outcome == "diverged":
+            if _questions(replay):
                 run = name_work(LoggedWork.of(b"", replay.run))
                 claimed = say("headline.diverged.claimed", author=replay.claim.author, run=run)
                 return [claimed, *mark_former(self._results, replay), *explain_weight(replay)]

@@ -9,11 +9,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal, TypeAlias, cast
 
-from glasslog.claims.disputes.replay_weighing import WeighedReplay
+from glasslog.claims.disputes.replay_weighing import WeighedReplay, covers
 from glasslog.claims.index.attestation_index import Claims
-from glasslog.claims.index.run_segments import is_closed, list_segments
+from glasslog.claims.index.run_history import Stage, find_stage
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.lineage.declared_bases import LoggedWork, list_weight_links
+from glasslog.claims.lineage.training_stages import list_concerning_weights
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS
 from glasslog.predicates.model import Model
@@ -24,31 +25,35 @@ Shortfall: TypeAlias = Literal["partial", "inexact", "gap", "start", "end", "dat
 
 @dataclass(frozen=True, slots=True)
 class RecordedRun:
-    """A run that led to the model, with its segments by number and the base and data that it declares.
+    """A run, as far as it led to the model, with the base and data that it declares.
 
     ``logged`` also has the segments that were withdrawn as errors, because a withdrawal must not hide a gap.
     """
 
     claim: Claim[TrainingRun]
-    segments: Sequence[Claim[TrainingSegment]]
-    logged: Sequence[Claim[TrainingSegment]]
+    stage: Stage
+    logged: Stage
     base: LoggedWork | None
     datasets: Sequence[LoggedWork]
 
     @property
+    def segments(self) -> Sequence[Claim[TrainingSegment]]:
+        """The leading segments, by number."""
+        return self.stage.segments
+
+    @property
     def gaps(self) -> list[tuple[Claim[TrainingSegment], Seam]]:
-        """The gaps that the recorder declared."""
-        return [(segment, seam) for segment in self.logged for seam in segment.predicate.seams if seam.kind == "gap"]
+        """The gaps that the recorder declared in the steps that led to the model."""
+        stages = (self.logged, self.stage)
+        found = [(segment, seam) for stage in stages for segment in stage.segments for seam in segment.predicate.seams]
+        found += [(gap.segment, gap.seam) for stage in stages for gap in stage.late_gaps]
+        return [(segment, seam) for segment, seam in dict.fromkeys(found) if seam.kind == "gap"]
 
     @property
     def unlinked(self) -> Claim[TrainingSegment] | None:
-        """The first segment that does not continue the one before it in the log."""
-        head = self.claim.digest(HEAD)
-        for number, segment in enumerate(self.segments, 1):
-            if segment.predicate.number != number or digest_of(segment.predicate.previous_head, HEAD) != head:
-                return segment
-            head = digest_of(segment.predicate.head, HEAD)
-        return None
+        """The first segment that does not continue the one before it in the log, or that another contradicts."""
+        tree = self.stage.tree
+        return next((each for each in self.segments if not tree.is_linked(each) or tree.list_contradicting(each)), None)
 
     @property
     def outputs(self) -> set[bytes | None]:
@@ -60,16 +65,17 @@ def list_recorded_runs(own: Claims, root: bytes) -> list[RecordedRun]:
     """Return the runs that an author names for a model and for its own earlier models in the lineage, nearest first."""
     links, runs = list_weight_links(own, root), dict[bytes, RecordedRun]()
     links += list_weight_links(own.logged, root) if own.has_errors else []
+    weights = list_concerning_weights(own, Model, root)
     parents = {link.by.index: link for link in reversed(links) if link.source.kind is Model}
     for link in links:
         if link.source.kind is TrainingRun and link.by.author == own.author and link.source.digest not in runs:
             run = cast("Claim[TrainingRun]", link.source.attestations[0])
             base = LoggedWork.of_base(parents[run.index]) if run.index in parents else None
-            segments = list_segments(own.everyone, run)
-            logged = list_segments(own.everyone.logged, run) if own.has_errors else segments
+            stage = find_stage(own.everyone, run, weights)
+            logged = find_stage(own.everyone.logged, run, weights) if own.has_errors else stage
             datasets = [each for each in links if each.by.index == run.index and each.source.kind is Dataset]
             named = list(dict.fromkeys(map(LoggedWork.of_base, datasets)))
-            runs[link.source.digest] = RecordedRun(run, segments, logged, base, named)
+            runs[link.source.digest] = RecordedRun(run, stage, logged, base, named)
     return list(runs.values())
 
 
@@ -81,8 +87,8 @@ def find_shortfall(own: Claims, root: bytes, run: RecordedRun, weighed: WeighedR
     used = {digest_of(each, RECORDS) for each in replay.data_roots}
     declared = {digest_of(each, RECORDS) for each in run.claim.predicate.datasets} - {None}
     conditions: dict[Shortfall, bool] = {
-        "gap": is_closed(run.segments) and not run.gaps and run.unlinked is None,
-        "partial": was_logged and _is_complete(run, weighed),
+        "gap": run.stage.has_ended and not run.gaps and run.unlinked is None,
+        "partial": was_logged and covers([weighed], run.stage) and _is_complete(run, weighed),
         "inexact": replay.worst_outcome == "exact",
         "start": _starts_at_base(own, run),
         "end": root in run.outputs or _is_converted_output(own, root, run),

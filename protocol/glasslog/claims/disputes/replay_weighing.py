@@ -11,7 +11,9 @@ from glasslog.claims.disputes.examiners import Weight, contests, is_on_side_of
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.compromised_keys import find_enough_validators
 from glasslog.claims.index.examiner_checks import list_replays
-from glasslog.claims.index.run_segments import SegmentNumbers, list_segments, summarise_segments
+from glasslog.claims.index.run_history import Stage, find_stage, find_tree
+from glasslog.claims.index.run_segments import list_segments
+from glasslog.claims.index.segment_tree import Segment, SegmentTree
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.examiner_results import Replay, ReplayedSegment
@@ -24,10 +26,15 @@ Fault: TypeAlias = Literal["segment", "count", "beacon"]
 
 
 class WeighedReplay:
-    """A replay that is not withdrawn, judged against one author's run. Withdrawn segments still belong to the run."""
+    """A replay that is not withdrawn, judged against one author's run. Withdrawn segments still belong to the run.
 
-    def __init__(self, claims: Claims, claim: Claim[Replay], run: Claim[TrainingRun]) -> None:
-        self._claims = claims.effective().everyone
+    With the ``weights`` of a lineage, it is judged for the part of the run that led to them.
+    """
+
+    def __init__(
+        self, claims: Claims, claim: Claim[Replay], run: Claim[TrainingRun], weights: frozenset[bytes] = frozenset()
+    ) -> None:
+        self._claims, self._weights = claims.effective().everyone, weights
         self.claim, self.run = claim, run
         self.outcome = claim.predicate.worst_outcome
 
@@ -46,37 +53,62 @@ class WeighedReplay:
         """Whether it counts. A wrong count or beacon removes its credit, but not the divergence of a logged segment."""
         claims, claim, is_adverse = self._claims, self.claim, self.outcome == "diverged"
         if is_adverse and claim.author == self.run.author:
-            return Weight.COUNTS
+            return Weight.ELSEWHERE if self._is_elsewhere else Weight.COUNTS
         if not is_adverse and is_on_side_of(claims, claim, self.run.author):
             return Weight.PARTY
         if not claims.is_examiner(claim):
             return Weight.UNTRUSTED
-        if not self._diverged if is_adverse else self.fault is not None:
+        if not self._worst_heads if is_adverse else self.fault is not None:
             return Weight.FAULTY
         if any(since < claim.index for since in _list_contested(claims, claim.author, self.run)):
             return Weight.PARTY
+        if self._is_elsewhere:
+            return Weight.ELSEWHERE
         if is_adverse and all(find_enough_validators(claims.epoch_history, each) for each in self.opposed):
             return Weight.OUTVOTED
         return Weight.COUNTS
 
-    @cached_property
+    @property
     def fault(self) -> Fault | None:
-        """How it contradicts the log. It is judged against the segments that were logged at its beacon."""
-        replay = self.claim.predicate
-        sampled = [self._find_segment(each) for each in replay.sampled]
-        if not sampled or any(segment is None or segment.index > self.claim.index for segment in sampled):
-            return "segment"
-        logged = summarise_segments(self._claims.logged, self.run, SegmentNumbers)
-        last = max(segment.predicate.number for segment in filter(None, sampled))
-        is_too_few = (replay.eligible or replay.segments) < logged.count_with_steps(self.claim.index, replay.segments)
-        if is_too_few or not last <= replay.segments <= logged.find_highest(self.claim.index):
-            return "count"
-        if self.beacon_size is None:
-            return None
-        at_beacon = logged.find_highest(min(self.beacon_size, self.claim.index))
-        if at_beacon < replay.segments or any(each.index >= self.beacon_size for each in filter(None, sampled)):
-            return "beacon"
-        return "count" if at_beacon > replay.segments else None
+        """How it contradicts the log. It is judged against the segments of its branch at the time of its beacon."""
+        return self._draw[0]
+
+    @property
+    def last_drawn(self) -> Sequence[Segment]:
+        """The last of the segments from which the sample was drawn; none if it has a fault.
+
+        Branches of equal length give the same sample, so one in their common part was drawn from each of them.
+        """
+        return self._draw[1]
+
+    def was_drawn_from(self, segment: Segment) -> bool:
+        """Return whether the sample was drawn from segments that include this one."""
+        own = self._tree.find_head(digest_of(segment.predicate.head, HEAD))
+        return own is not None and any(self._tree.leads_to(own, last) for last in self.last_drawn)
+
+    @cached_property
+    def _draw(self) -> tuple[Fault | None, Sequence[Segment]]:
+        replay, tree, at = self.claim.predicate, self._tree, self.claim.index
+        sampled = list(filter(None, map(self._find_segment, replay.sampled)))
+        if not sampled or len(sampled) < len(replay.sampled) or any(segment.index > at for segment in sampled):
+            return "segment", ()
+        nodes = list(filter(None, (tree.find_head(digest_of(each.predicate.head, HEAD)) for each in sampled)))
+        latest = max(nodes, key=lambda segment: segment.predicate.number)
+        ends = [
+            last
+            for last in tree.list_descendants(latest, replay.segments)
+            if last.index < at and tree.add_up([last]).with_steps <= (replay.eligible or replay.segments)
+        ]
+        if not ends or not all(tree.leads_to(segment, latest) for segment in nodes):
+            return "count", ()
+        if self.beacon_size is None:  # any later branch may have been logged after the beacon
+            return None, [min(ends, key=lambda segment: segment.index)]
+        size = min(self.beacon_size, at)
+        ends = [last for last in ends if last.index < size]
+        if not ends or any(segment.index >= size for segment in sampled):
+            return "beacon", ()
+        ends = [last for last in ends if not tree.was_continued(last, size)]
+        return None if ends else "count", ends
 
     @cached_property
     def beacon_size(self) -> int | None:
@@ -85,17 +117,16 @@ class WeighedReplay:
 
     @cached_property
     def total(self) -> int:
-        """The number of the run's segments with steps, whether the log or the examiner counts more."""
-        replay = self.claim.predicate
-        return max(
-            replay.eligible or replay.segments, summarise_segments(self._claims.logged, self.run, _count_with_steps)
-        )
+        """The number of segments with steps from which it drew, or that led to the weights if those are more."""
+        replay, stage = self.claim.predicate, self._stages[0]
+        logged = stage.totals.with_steps if stage.ends else stage.tree.most_with_steps
+        return max(replay.eligible or replay.segments, logged)
 
     @property
     def opposed(self) -> list[Sequence[Claim[Replay]]]:
-        """For each segment that diverged, other examiners' exact replays of it that count."""
-        exact = _index_exact_replays(self._claims, self.run)
-        return [[each for each in exact.get(head, ()) if each.author != self.claim.author] for head in self._diverged]
+        """For each segment that diverged and led to the weights, other examiners' exact replays of it that count."""
+        exact, heads = _index_exact_replays(self._claims, self.run), filter(self._is_leading, self._worst_heads)
+        return [[each for each in exact.get(head, ()) if each.author != self.claim.author] for head in heads]
 
     def list_heads(self, *outcomes: str) -> list[bytes | None]:
         """Return the distinct heads of the logged segments that were sampled with one of these outcomes."""
@@ -103,18 +134,38 @@ class WeighedReplay:
         return list(dict.fromkeys(digest_of(each.predicate.head, HEAD) for each in filter(None, sampled)))
 
     @property
-    def _diverged(self) -> list[bytes | None]:
-        """If only the overall outcome reports a divergence, it may be in any sampled segment."""
+    def _worst_heads(self) -> list[bytes | None]:
+        """The segments with the worst outcome. If only the overall outcome reports it, that may be any sampled one."""
         outcomes = {each.outcome for each in self.claim.predicate.sampled}
-        return self.list_heads("diverged") if "diverged" in outcomes else self.list_heads(*outcomes)
+        return self.list_heads(self.outcome) if self.outcome in outcomes else self.list_heads(*outcomes)
+
+    @property
+    def _is_elsewhere(self) -> bool:
+        """Whether it diverged or could not run only in logged segments that did not lead to the weights."""
+        heads = [] if self.matches else self._worst_heads
+        return bool(heads) and not any(map(self._is_leading, heads))
+
+    def _is_leading(self, head: bytes | None) -> bool:
+        return any((segment := stage.tree.find_head(head)) and stage.includes(segment) for stage in self._stages)
+
+    @cached_property
+    def _stages(self) -> list[Stage]:
+        """The stage as it was logged, and without withdrawn segments, so that a withdrawal hides no divergence."""
+        views = [self._claims.logged, *([self._claims] if self._claims.has_errors else [])]
+        return [find_stage(view, self.run, self._weights) for view in views]
+
+    @cached_property
+    def _tree(self) -> SegmentTree:
+        return find_tree(self._claims.logged, self.run)
 
     def _find_segment(self, sampled: ReplayedSegment) -> Claim[TrainingSegment] | None:
         cited = digest_of(sampled.segment, HEAD) or digest_of(sampled.segment, STATEMENT) or b""
         return _index_segments(self._claims.logged, self.run).get(cited)
 
 
-def _count_with_steps(segments: Sequence[Claim[TrainingSegment]]) -> int:
-    return len({each.predicate.number for each in segments if each.predicate.has_steps})
+def covers(replays: Sequence[WeighedReplay], stage: Stage) -> bool:
+    """Return whether each segment at which a stage ends is among those from which one of these replays drew."""
+    return bool(replays) and all(any(each.was_drawn_from(end.segment) for each in replays) for end in stage.ends)
 
 
 @cached

@@ -26,6 +26,7 @@ from glasslog.claims.index.typed_attestation import Claim, key_title
 from glasslog.claims.index.withdrawals import stands
 from glasslog.claims.lineage.declared_bases import LoggedWork, find_work, name_entry
 from glasslog.claims.lineage.lineage_parts import Part, list_parts
+from glasslog.claims.lineage.training_stages import list_concerning_weights
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examiner_results import Finding, GradedFinding, Replay
 from glasslog.predicates.field_types import TENSORS
@@ -152,9 +153,14 @@ class _Weighing:
         for part in sorted(parts, key=lambda part: not part.is_cited):
             # Anybody can attest a run again without its segments, so each author's run is weighed.
             author = part.attestations[0].author if part.kind is TrainingRun and part.attestations else ""
-            if (part.kind, part.digest, author) in self._seen or not (part.attestations or part is parts[0]):
+            key = part.kind, part.digest, author
+            if not (part.attestations or part is parts[0]):
                 continue
-            self._seen.add((part.kind, part.digest, author))
+            if key in self._seen:
+                if part.kind is TrainingRun and part.is_cited and is_cited and start is not self._work:
+                    self._weigh_for_replaced(part, start)
+                continue
+            self._seen.add(key)
             for result in self._weigh_part(part, start):
                 if start is not self._work:
                     if result.outcome in ("exact", "within-tolerance", "not-linked"):
@@ -167,15 +173,27 @@ class _Weighing:
                 else:
                     self._results.findings.append(result)
 
+    def _weigh_for_replaced(self, part: Part, replaced: LoggedWork) -> None:
+        """Let a divergence follow the name, if it concerns replaced weights from another part of the same run."""
+        replays, weights = self._results.replays, self._list_weights(replaced)
+        for place, replay in enumerate(replays):
+            former = WeighedReplay(self._claims, replay.claim, replay.run, weights)
+            if replay.run == part.attestations[0] and replay.weight is Weight.ELSEWHERE and former.flags:
+                replays[place], self._results.former[replay.claim.index] = former, replaced
+
     def _weigh_part(self, part: Part, start: LoggedWork) -> Iterator[WeighedFinding | WeighedReplay]:
         claims = self._claims
         if part.kind is TrainingRun:
             run = cast("Claim[TrainingRun]", part.attestations[0])
             replays = self._limit_quoted(list_replays(claims, part.digest), run.author)
-            yield from (WeighedReplay(claims, replay, run) for replay in replays)
+            weights = self._list_weights(start) if replays else frozenset[bytes]()
+            yield from (WeighedReplay(claims, replay, run, weights) for replay in replays)
         elif findings := list_findings(claims, part.digest):
             work = name_entry(claims, part.digest, part.attestations[0]) if part.attestations else start
             yield from self._weigh_findings(findings, work, start)
+
+    def _list_weights(self, start: LoggedWork) -> frozenset[bytes]:
+        return list_concerning_weights(self._own, Dataset if start.is_dataset else Model, start.digest)
 
     def _weigh_findings(
         self, findings: Sequence[AnyFinding], work: LoggedWork, start: LoggedWork

@@ -35,13 +35,31 @@ class Break(NamedTuple):
 
 
 class Totals(NamedTuple):
-    """Sums over some segments: their number, those with steps, those that state no FLOP, the missing ones, and FLOP."""
+    """The FLOP of some segments, and how many of them have each property. ``missing`` ones are not in the log."""
 
     segments: int = 0
-    with_steps: int = 0
-    without_flop: int = 0
     missing: int = 0
+    with_steps: int = 0
     flop: int = 0
+    without_flop: int = 0
+    with_batches: int = 0
+    lacking_batches: int = 0
+    shuffled: int = 0
+
+    @classmethod
+    def of(cls, segment: TrainingSegment, missing: int) -> Totals:
+        """Return the values of one segment, which follows ``missing`` ones."""
+        batches = 0 if segment.consumed is None else segment.consumed.batches
+        return cls(
+            segments=1,
+            missing=missing,
+            with_steps=segment.has_steps,
+            flop=int(segment.flop or 0),
+            without_flop=segment.flop is None,
+            with_batches=segment.consumed is not None,
+            lacking_batches=segment.coverage is not None and segment.coverage.steps > batches,
+            shuffled=bool(segment.consumed and segment.consumed.shuffled),
+        )
 
     def add(self, other: Totals, sign: int = 1) -> Totals:
         """Return the sum of both, or with a ``sign`` of -1 their difference."""
@@ -93,10 +111,13 @@ class SegmentTree:
         self._parents[segment] = parent
         self._children[parent].append(segment)
         missing = max(0, stated.number - 1 - (0 if parent is None else parent.predicate.number))
-        own = Totals(1, stated.has_steps, stated.flop is None, missing, int(stated.flop or 0))
-        self._totals[segment] = self._totals[parent].add(own)
+        self._totals[segment] = self._totals[parent].add(Totals.of(stated, missing))
 
     # --- structure ---
+
+    def has(self, segment: Segment) -> bool:
+        """Return whether an attestation is in the tree."""
+        return segment in self._parents
 
     def find_head(self, head: bytes | None) -> Segment | None:
         """Return the first segment with this head."""
@@ -110,15 +131,24 @@ class SegmentTree:
         """Return the continuations of a segment; for None, those of the run's start."""
         return self._children.get(segment, ())
 
+    def was_continued(self, segment: Segment, before: int) -> bool:
+        """Return whether the first continuation of a segment was logged before a log index."""
+        return any(child.index < before for child in self.list_children(segment)[:1])
+
     @cached_property
     def leaves(self) -> Sequence[Segment]:
         """The last segment of each branch."""
         return [segment for segment in self.segments if not self.list_children(segment)]
 
     @cached_property
+    def open_leaves(self) -> Sequence[Segment]:
+        """The last segments of the branches that do not end with a close."""
+        return [leaf for leaf in self.leaves if leaf.predicate.closed not in ("finished", "aborted")]
+
+    @property
     def is_closed(self) -> bool:
         """Whether the run has segments, and every branch ends with a close."""
-        return bool(self.leaves) and all(leaf.predicate.closed in ("finished", "aborted") for leaf in self.leaves)
+        return bool(self.leaves) and not self.open_leaves
 
     def list_path(self, ends: Iterable[Segment]) -> list[Segment]:
         """Return the segments from the run's start up to any of these, sorted by number and log index."""
@@ -152,6 +182,11 @@ class SegmentTree:
     def totals(self) -> Totals:
         """The sums over all branches."""
         return self.add_up(self.leaves)
+
+    @cached_property
+    def most_with_steps(self) -> int:
+        """The largest number of segments with steps on one branch."""
+        return max((self._totals[leaf].with_steps for leaf in self.leaves), default=0)
 
     def _locate(self, segment: Segment) -> int:
         return self._spans[segment].start

@@ -13,7 +13,8 @@ from typing import Any, Generic, TypeVar, cast
 
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.root_commitments import group_commitments, only_dates
-from glasslog.claims.index.run_segments import find_runs, is_first_state, list_outputs
+from glasslog.claims.index.run_history import Predecessor, find_predecessor, list_outputs
+from glasslog.claims.index.run_segments import find_runs, is_first_state
 from glasslog.claims.index.typed_attestation import Claim, P, P_co, digest_of
 from glasslog.claims.index.withdrawals import list_all_withdrawals
 from glasslog.predicates.base import Predicate
@@ -178,9 +179,11 @@ def list_run_references(own: Claims, root: bytes) -> list[tuple[object, Claim[Pr
 
     That attestation is a segment, a release, or a model whose recorded state the run reached.
     """
-    named: list[tuple[object, Claim[Predicate]]] = [
-        (seg.predicate.run, seg) for seg in own.of(TrainingSegment, TENSORS, root)
-    ]
+    named: list[tuple[object, Claim[Predicate]]] = []
+    for segment in own.of(TrainingSegment, TENSORS, root):
+        runs = own.of(TrainingRun, HEAD, digest_of(segment.predicate.run, HEAD))[:1]
+        if not any(digest_of(run.predicate.initial_weights, TENSORS) == root for run in runs):  # saved before training
+            named.append((segment.predicate.run, segment))
     releases = own.of(Release, TENSORS, root)
     named += [(run, release) for release in releases for run in release.predicate.runs]
     for model in own.of(Model, TENSORS, root):
@@ -203,6 +206,31 @@ def list_producing_runs(own: Claims, root: bytes) -> Sequence[tuple[Resolution[T
         if run.candidates and (isinstance(by.predicate, Release) or run.candidates[0].author == by.author):
             found.setdefault(run.candidates[0].attestations[0].digest(HEAD), (run, by))
     return list(found.values())
+
+
+def find_continued_run(claims: Claims, run: Claim[TrainingRun]) -> Predecessor | None:
+    """Return a run's predecessor, unless the parent model that the run declares already leads there (Q18)."""
+    if (found := find_predecessor(claims, run)) is None or run.predicate.parent is None:
+        return found
+    parent = resolve(claims, run, Model, run.predicate.parent)
+    if not (parent.binds and parent.digest == found.weights and parent.candidates[0].author == run.author):
+        return found
+    producing = list_producing_runs(claims.by(run.author), found.weights)
+    return None if any(each.digest == found.run.digest(HEAD) for each, _ in producing) else found
+
+
+def add_continued_runs(claims: Claims, runs: Iterable[Claim[TrainingRun]]) -> list[Claim[TrainingRun]]:
+    """Return these runs, each after the earlier runs that it continues. Withdrawn attestations are included."""
+    ordered, visited = list[Claim[TrainingRun]](), set[Claim[TrainingRun]]()
+    for last in runs:
+        chain, run = list[Claim[TrainingRun]](), last
+        while run not in visited:
+            visited.add(run)
+            chain.append(run)
+            if (found := find_continued_run(claims, run)) is not None:
+                run = next(iter(claims.by(run.author).of(TrainingRun, HEAD, found.run.digest(HEAD))), found.run)
+        ordered += reversed(chain)
+    return ordered
 
 
 # --- competing claims on the same weights ---

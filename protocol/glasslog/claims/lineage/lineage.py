@@ -8,17 +8,19 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Generic, NamedTuple, TypeAlias
+from typing import Generic, NamedTuple, TypeAlias, cast
 
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.logged_releases import find_version
-from glasslog.claims.index.run_segments import RunCoverage, find_coverage
+from glasslog.claims.index.run_history import Stage, find_stage
+from glasslog.claims.index.run_segments import RunCoverage
 from glasslog.claims.index.typed_attestation import Claim, P_co
 from glasslog.claims.index.weights_attribution import (
     Basis,
     Candidate,
     Claimant,
     Resolution,
+    find_continued_run,
     list_claimants,
     list_conflicts,
     list_producing_runs,
@@ -34,6 +36,7 @@ from glasslog.claims.lineage.lineage_values import (
     name_reference,
 )
 from glasslog.claims.lineage.publisher_records import PublisherFacts, Unweighed, list_publishers, list_unweighed
+from glasslog.claims.lineage.training_stages import list_lineage_weights
 from glasslog.ledger.timestamps import DateOf
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
@@ -227,6 +230,11 @@ class Lineage:
         own = (self.root, self.publisher)
         return [node for node, _ in self.cited if node.withdrawals and (node.digest, node.author) != own]
 
+    def list_run_stages(self, claims: Claims) -> list[Stage]:
+        """Return the part of each run that led to the model, in the order of ``runs``."""
+        weights = list_lineage_weights(claims.by(self.publisher or ""), Model, self.root)
+        return [find_stage(claims, run, weights) for run in self.runs.values()]
+
     def find_source(self, edge: Derivation) -> Node:
         """Return an edge's source node as its cited author attested it; ``nodes`` has only the first author's."""
         node, found = self.nodes[edge.source], edge.attestation
@@ -330,8 +338,7 @@ def trace(claims: Claims, root: bytes, *, publisher: str | None = None) -> Linea
     lineage.publisher, lineage.claimants = publisher, claimants
     lineage.is_contested = bool(list_conflicts(list_contesting(claims, claimants, publisher)))
     _mark_withdrawn(own, lineage)
-    found = (find_coverage(claims.trusting([run.author]), run) for run in lineage.runs.values())
-    lineage.coverage = list(filter(None, found))
+    lineage.coverage = list(filter(None, (stage.find_coverage() for stage in lineage.list_run_stages(claims))))
     lineage.releases = [
         AttestationStatus(release, next(iter(list_withdrawals(own, release)), None))
         for release in own.of(Release, TENSORS, root)
@@ -488,6 +495,11 @@ class _Walk:
                 yield PartKind.MODEL, key, work, model, resolve(view, work, Model, model)
             for key, dataset in datasets:
                 yield PartKind.DATASET, key, work, dataset, resolve(view, work, Dataset, dataset)
+            if node.kind is PartKind.RUN and (earlier := find_continued_run(view, cast("Claim[TrainingRun]", work))):
+                continued = resolve(view, work, TrainingRun, earlier.segment.predicate.run)
+                if continued.basis is not Basis.OWN:  # it was withdrawn as an error, and no copy takes its place
+                    continued = replace(continued, basis=Basis.NONE, candidates=())
+                yield PartKind.RUN, "continued-from", work, None, continued
         for run, by in list_producing_runs(view, node.digest) if node.kind is PartKind.MODEL else ():
             head = run.candidates[0].attestations[0].digest(HEAD)
             yield PartKind.RUN, "trained-by", by, None, replace(run, digest=head)
@@ -562,7 +574,7 @@ class _Walk:
         if node.leaf is not None or node.pin is not None or node.digest in self._filled:
             return
         everyone, values = self._own.everyone.with_publishers, {"digest": node.digest.hex()[:16]}
-        about = (everyone.logged.of(kind, node.kind.algorithm, node.digest) for kind in (Model, Dataset))
+        about = (everyone.logged.of(kind, node.kind.algorithm, node.digest) for kind in (Model, Dataset, TrainingRun))
         entered = sorted((claim for found in about for claim in found), key=lambda claim: claim.index)
         author = next((edge.author for edge in lineage.edges if edge.index == visit.named_at), self._own.author)
         if node.candidates:

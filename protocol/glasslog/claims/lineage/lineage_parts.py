@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from enum import Enum
 from functools import partial
-from typing import TypeAlias
+from typing import TypeAlias, cast
 
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.typed_attestation import Claim
@@ -19,6 +19,7 @@ from glasslog.claims.index.weights_attribution import (
     ALGORITHMS,
     Basis,
     Resolution,
+    find_continued_run,
     list_run_references,
     resolve,
 )
@@ -160,6 +161,8 @@ def _list_references(
                 models, datasets = predicate.generated_by, predicate.derived_from
         yield from ((work, Model, model) for model in models if model is not None)
         yield from ((work, Dataset, dataset) for dataset in datasets)
+        if target.kind is TrainingRun and (earlier := find_continued_run(view, cast("Claim[TrainingRun]", work))):
+            yield work, TrainingRun, earlier.segment.predicate.run
     if target.kind is Model:
         yield from ((by, TrainingRun, run) for run, by in list_run_references(view, target.digest))
         if is_start and not works:  # the author releases another author's model

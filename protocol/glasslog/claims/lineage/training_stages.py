@@ -42,6 +42,12 @@ def list_lineage_weights(own: Claims, kind: type[Model | Dataset], digest: bytes
     return add_sources(own, frozenset(weights - {b""}))
 
 
+def list_concerning_weights(own: Claims, kind: type[Model | Dataset], digest: bytes) -> frozenset[bytes]:
+    """Like ``list_lineage_weights``, with what was withdrawn as an error, because that erases no replay (Q14)."""
+    weights = list_lineage_weights(own, kind, digest)
+    return weights | list_lineage_weights(own.logged, kind, digest) if own.has_errors else weights
+
+
 def _order_runs(root: bytes, links: Iterable[Link]) -> Iterator[Claim[TrainingRun]]:
     """Yield each run once, after all the runs that it builds on."""
     inputs = defaultdict[bytes, list[Link]](list)

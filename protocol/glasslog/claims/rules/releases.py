@@ -2,22 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from functools import partial
 
 from glasslog.claims.index.attestation_index import Claims
-from glasslog.claims.index.run_segments import (
-    is_closed,
-    lacks_segments,
-    list_outputs,
-    list_segments,
-    summarise_segments,
-)
+from glasslog.claims.index.run_history import Stage, find_stage, find_tree, list_outputs
 from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.index.weight_derivations import derives
 from glasslog.claims.index.weights_attribution import Candidate, resolve
 from glasslog.claims.lineage.lineage import Lineage, follow
 from glasslog.claims.lineage.lineage_parts import PartKind
+from glasslog.claims.lineage.training_stages import list_lineage_weights
 from glasslog.claims.rules.rule_engine import (
     Case,
     Outcome,
@@ -33,8 +28,9 @@ from glasslog.claims.rules.rule_engine import (
 )
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import RECORDS, TENSORS
+from glasslog.predicates.model import Model
 from glasslog.predicates.release import ContentSummary, Release, Source
-from glasslog.predicates.training import TrainingRun, TrainingSegment
+from glasslog.predicates.training import TrainingRun
 
 THRESHOLDS = {
     10**23: "10^23, above which a model counts as general-purpose",
@@ -79,8 +75,8 @@ def _check_output(
 def _check_run(
     claims: Claims, release: Claim[Release], root: bytes, view: Claims, run: Claim[TrainingRun]
 ) -> RuleInstance:
-    segments, outputs = list_segments(view, run), list_outputs(view, run)
-    at = (release.index, run.index, *(segment.index for segment in segments[-1:]))
+    tree, outputs = find_tree(view, run), list_outputs(view, run)
+    at = (release.index, run.index, *(segment.index for segment in tree.segments[-1:]))
     path = derives(claims, outputs, root, authors={release.author})
     path = path or derives(view, outputs, root, authors={run.author, release.author})
     if path is not None and not path.doubts and not path.new_parameters:
@@ -88,9 +84,9 @@ def _check_run(
     if path is not None:
         why = path.doubts[0] if path.doubts else f"{path.describe_new()} and come from no state of the run"
         return undetermined(why, *at, *path.indices)
-    if not is_closed(segments):
+    if not tree.is_closed:
         return undetermined("the run is not closed, so its final weights are not in the log", *at)
-    if summarise_segments(view, run, lacks_segments):
+    if tree.totals.missing:
         return undetermined("a segment of the run is not in the log, and may state these tensors", *at)
     if not outputs:
         return undetermined("the run's segments state no parameters", *at)
@@ -98,25 +94,25 @@ def _check_run(
 
 
 def count_flop(claims: Claims, lineage: Lineage) -> tuple[int, list[str]]:
-    """Return the total FLOP in the cited runs' segments, and the reasons why that total may be incomplete."""
+    """Return the total FLOP in the cited runs' leading segments, and the reasons why that total may be incomplete."""
     total, gaps = 0, [fact for fact, _ in lineage.missing]
     gaps += [f"the compute of the Hub base {pin.base} is not in the log" for pin in lineage.pins]
-    limits = {node.digest: view.before for node, view in reversed(lineage.cited) if node.kind is PartKind.RUN}
-    for head, run in lineage.runs.items():
-        if head not in limits:
-            continue
-        flop, gap = summarise_segments(claims.by(None, limits[head]), run, _add_flop)
-        total += flop
-        if gap is not None:
-            gaps.append(f"run {run.predicate.name} {gap}")
+    for stage in _list_cited_stages(claims, lineage):
+        totals, name = stage.totals, stage.run.predicate.name
+        total += totals.flop
+        if not totals.segments or totals.missing or totals.without_flop:
+            gaps.append(f"run {name} does not state the FLOP of every segment")
+        elif not stage.has_ended:
+            gaps.append(f"run {name} is not closed")
     return total, gaps
 
 
-def _add_flop(segments: Sequence[Claim[TrainingSegment]]) -> tuple[int, str | None]:
-    total = sum(int(segment.predicate.flop) for segment in segments if segment.predicate.flop is not None)
-    if not segments or lacks_segments(segments) or any(segment.predicate.flop is None for segment in segments):
-        return total, "does not state the FLOP of every segment"
-    return total, None if is_closed(segments) else "is not closed"
+def _list_cited_stages(claims: Claims, lineage: Lineage) -> list[Stage]:
+    """Return the stages of the cited runs, each as it was logged when another author cited it."""
+    limits = {node.digest: view.before for node, view in reversed(lineage.cited) if node.kind is PartKind.RUN}
+    weights = list_lineage_weights(claims.by(lineage.publisher or ""), Model, lineage.root)
+    cited = ((run, limits[head]) for head, run in lineage.runs.items() if head in limits)
+    return [find_stage(claims.by(None, limit), run, weights) for run, limit in cited]
 
 
 @rule(
@@ -148,12 +144,14 @@ def _check_compute(claims: Claims, summary: Claim[ContentSummary], lineage: Line
         return failed(f"the lineage has {total} FLOP, but only {declared} are declared", *at)
     if gaps:
         return undetermined(f"{gaps[0]}: {total} FLOP are stated so far, {declared} declared", *at)
-    if declared * _TOLERANCE > total * (_TOLERANCE + 1):
+    # The declared compute may include the runs' later segments and other branches.
+    spent = sum(stage.tree.totals.flop for stage in _list_cited_stages(claims, lineage))
+    if declared * _TOLERANCE > spent * (_TOLERANCE + 1):
         if any(not node.cited and node.kind is not PartKind.DATASET for node in lineage.nodes.values()):
             return passed(
-                *at, note=f"{declared - total} of the declared FLOP may come from sources that are not cited by id"
+                *at, note=f"{declared - spent} of the declared FLOP may come from sources that are not cited by id"
             )
-        return failed(f"the lineage has only {total} FLOP, but {declared} are declared", *at)
+        return failed(f"the lineage has only {spent} FLOP, but {declared} are declared", *at)
     return passed(*at)
 
 

@@ -148,6 +148,7 @@ class Case:
     With a ``scope``, which is in log order, only those attestations are checked. ``history`` then adds the ones
     withdrawn as errors and their inputs, because replays, findings and thresholds outlast a withdrawal.
     ``counted`` are the log indices of the replays and findings that count, if the case is that of one model.
+    ``weights`` are then the content roots in its lineage, so that a run is read only as far as it led to them.
     """
 
     claims: Claims
@@ -155,6 +156,7 @@ class Case:
     scope: Sequence[Claim[Predicate]] | None = None
     history: Sequence[Claim[Predicate]] = ()
     counted: Container[int] | None = None
+    weights: frozenset[bytes] = frozenset()
     _checked: dict[object, list[Claim[Any]]] = field(default_factory=dict[object, list[Claim[Any]]], init=False)
 
     def covers(self, claim: Claim[Predicate]) -> bool:
@@ -173,7 +175,9 @@ class Case:
         if not self.admits(replay):
             return []
         heads = dict.fromkeys([digest_of(replay.predicate.run, HEAD), *replay.digests(HEAD)])
-        return [WeighedReplay(self.claims, replay, run) for head in heads for run in self.checked(TrainingRun, head)]
+        runs = (run for head in heads for run in self.checked(TrainingRun, head))
+        # A replay that counts may concern weights that the model has replaced, so it is not weighed again for these.
+        return [WeighedReplay(self.claims, replay, run) for run in runs]
 
     def all(self) -> Iterable[Claim[Predicate]]:
         """Return the attestations to check."""

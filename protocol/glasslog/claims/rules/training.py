@@ -7,11 +7,11 @@ from dataclasses import replace
 from functools import partial
 
 from glasslog.claims.disputes.examiners import Weight
-from glasslog.claims.disputes.replay_weighing import WeighedReplay
+from glasslog.claims.disputes.replay_weighing import WeighedReplay, covers
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.attestation_reader import ORDER_KEY
 from glasslog.claims.index.examiner_checks import list_replays
-from glasslog.claims.index.run_segments import is_closed, list_segments, summarise_segments
+from glasslog.claims.index.run_history import Stage, find_first_parent, find_stage
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.weight_derivations import derive_start
 from glasslog.claims.index.weights_attribution import Basis, Candidate, Resolution, resolve
@@ -31,11 +31,10 @@ from glasslog.claims.rules.rule_engine import (
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examiner_results import Replay
-from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, TENSORS, Resource
+from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
-from glasslog.predicates.training import Seam, TrainingRun, TrainingSegment
-from glasslog.text.plurals import count_of
+from glasslog.predicates.training import TrainingRun
 
 
 @rule(
@@ -55,6 +54,8 @@ def parent_mismatch(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstanc
     if parent is None or first is None:
         missing = "its parent's content root" if parent is None else "its initial weights"
         yield undetermined(f"the run does not state {missing}", run.index)
+    elif parent != first and parent == find_first_parent(case.claims, run):  # an earlier stage started from it
+        yield passed(run.index)
     elif (path := derive_start(case.claims, run)) is None:
         yield failed(f"the run starts from {first.hex()[:16]}, but its parent is {parent.hex()[:16]}", run.index)
     elif path.doubts:
@@ -69,7 +70,7 @@ def parent_mismatch(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstanc
 @rule(
     "step-gap",
     Severity.CRITICAL,
-    holds="a run's segments must be consecutive from start to close, with no update missing",
+    holds="a run's segments must be consecutive from its start to its close or to the model, with no update missing",
     cites="specs/protocol/custody.md C4 to C6",
     shows="The run's segments contradict each other. Missing segments and lost updates leave it undetermined.",
     does_not_show="The events between the segments.",
@@ -77,56 +78,17 @@ def parent_mismatch(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstanc
 @for_each(TrainingRun)
 def step_gap(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstance]:
     """Check that a run's segments chain by number, head and step, allowing for declared resumes and rollbacks."""
-    segments = list_segments(case.claims, run)
-    at = (run.index, *(segment.index for segment in segments[-1:]))
-    if (found := summarise_segments(case.claims, run, _find_break)) is not None:
-        yield replace(found, indices=(run.index, *found.indices))
-    elif is_closed(segments):
+    stage = find_stage(case.claims, run, case.weights)
+    at = (run.index, *(segment.index for segment in stage.last_segments[-1:]))
+    if (found := stage.find_break()) is not None:
+        yield (failed if found.is_contradiction else undetermined)(found.fact, run.index, found.segment.index)
+    elif stage.has_ended:
         yield passed(*at)
     else:
-        step = segments[-1].predicate.last_step if segments else 0
-        yield undetermined(f"the run is not closed after step {step}: more may follow or be missing", *at)
-
-
-def find_break(run: Claim[TrainingRun], segments: Sequence[Claim[TrainingSegment]]) -> RuleInstance | None:
-    """Return the first contradiction between a run's segments, else the first gap in them, else None."""
-    found = _find_break(segments)
-    return found and replace(found, indices=(run.index, *found.indices))
-
-
-def _find_break(segments: Sequence[Claim[TrainingSegment]]) -> RuleInstance | None:
-    if not segments:
-        return None
-    number, head, step = 0, digest_of(segments[0].predicate.run, HEAD), 0
-    gaps: list[RuleInstance] = []
-    for segment in segments:
-        current, at = segment.predicate, (segment.index,)
-        lost = next((seam for seam in current.seams if seam.kind == "gap"), None)
-        if current.number == number:
-            return failed(f"the run has two different segments with number {number}", *at)
-        if current.number != number + 1:
-            gaps.append(undetermined(f"segment {number + 1} is not in the log, but segment {current.number} is", *at))
-        elif digest_of(current.previous_head, HEAD) != head:
-            return failed(f"segment {current.number} does not continue the previous segment's hash chain", *at)
-        elif lost is not None:
-            gaps.append(undetermined(f"segment {current.number} declares {_describe_gap(lost)}", *at))
-        elif current.first_step > step + 1:
-            return failed(
-                f"segment {current.number} skips from step {step} to step {current.first_step}",
-                *at,
-            )
-        elif current.first_step <= step and current.records and not current.seams and current.last_step > step:
-            return failed(
-                f"segment {current.number} repeats step {current.first_step} without declaring a rollback", *at
-            )
-        number, head, step = current.number, digest_of(current.head, HEAD), current.last_step
-    return gaps[0] if gaps else None
-
-
-def _describe_gap(gap: Seam) -> str:
-    if gap.lost:
-        return f"{count_of(gap.lost, 'update')} before step {gap.step} as lost"
-    return f"a gap before step {gap.step}, in which the weights may have changed outside training"
+        last = stage.tree.open_leaves[-1:]
+        step = last[0].predicate.last_step if last else 0
+        fact = f"the run is not closed after step {step}: more may follow or be missing"
+        yield undetermined(fact, run.index, *(segment.index for segment in last))
 
 
 @rule(
@@ -155,15 +117,15 @@ def undeclared_data(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstanc
     if order is not None and not is_own_order:
         other = _find_ordered(claims.by(run.author), order)
     is_own_order = is_own_order or other is not None
-    segments = summarise_segments(claims, run, _select_by_batches)
+    stage = find_stage(claims, run, case.weights)
     if hidden:
         yield failed(f"dataset {hidden[0].hex()[:16]} is a dependency of the run but is not declared", *at)
     elif other is not None and roots.isdisjoint(other.digests(RECORDS)):
         yield failed("the run's data order belongs to a dataset that it does not declare", run.index, other.index)
-    elif is_own_order and any(segment.consumed and segment.consumed.shuffled for segment in segments):
+    elif is_own_order and stage.totals.shuffled:
         yield undetermined("the run declares its dataset's own order, but its rows were shuffled", *at)
-    elif any(segment.consumed for segment in segments):
-        yield _check_consumed(claims, run, roots - {None}, segments, at)
+    elif stage.totals.with_batches:
+        yield _check_consumed(case, stage, roots - {None}, at)
     elif order is None:
         yield undetermined("the run did not commit to a data order, so its training data cannot be checked", *at)
     elif is_own_order:
@@ -172,20 +134,6 @@ def undeclared_data(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstanc
         yield undetermined(
             "the run's data order matches no dataset in the log; checking it needs the run's journal", *at
         )
-
-
-def _select_by_batches(segments: Sequence[Claim[TrainingSegment]]) -> Sequence[TrainingSegment]:
-    """Return one segment for each way in which a run's segments commit to their batches."""
-    stated = (segment.predicate for segment in segments)
-    return list(
-        {(each.consumed and bool(each.consumed.shuffled), _lacks_batches(each)): each for each in stated}.values()
-    )
-
-
-def _lacks_batches(segment: TrainingSegment) -> bool:
-    return segment.coverage is not None and segment.coverage.steps > (
-        segment.consumed.batches if segment.consumed else 0
-    )
 
 
 def _order_of(dataset: Claim[Dataset]) -> bytes | None:
@@ -209,42 +157,43 @@ def _find_ordered(own: Claims, order: bytes) -> Claim[Dataset] | None:
 
 
 @cached
-def _list_counting(everyone: Claims, run: Claim[TrainingRun]) -> Sequence[Claim[Replay]]:
-    weighed = (WeighedReplay(everyone, replay, run) for replay in list_replays(everyone, run.digest(HEAD)))
-    return [replay.claim for replay in weighed if replay.weight is Weight.COUNTS]
+def _list_counting(everyone: Claims, run: Claim[TrainingRun], weights: frozenset[bytes]) -> Sequence[WeighedReplay]:
+    weighed = (WeighedReplay(everyone, replay, run, weights) for replay in list_replays(everyone, run.digest(HEAD)))
+    return [replay for replay in weighed if replay.weight is Weight.COUNTS]
 
 
-def _check_consumed(
-    claims: Claims,
-    run: Claim[TrainingRun],
-    declared: set[bytes | None],
-    segments: Sequence[TrainingSegment],
-    at: tuple[int, ...],
-) -> RuleInstance:
-    """Pass a run once a replay that counts has reproduced sampled batches from the ``declared`` datasets."""
-    if any(map(_lacks_batches, segments)):
+def _check_consumed(case: Case, stage: Stage, declared: set[bytes | None], at: tuple[int, ...]) -> RuleInstance:
+    """Pass a stage once a replay that counts has reproduced sampled batches from the ``declared`` datasets."""
+    claims, run = case.claims, stage.run
+    if stage.totals.lacking_batches:
         return undetermined("some of the run's steps commit to no batch, so their data cannot be checked", *at)
     if not run.predicate.datasets:
         return undetermined("order committed, but the run declares no dataset to compare it with", *at)
     first = next(iter(claims.by(run.author).logged.of(TrainingRun, HEAD, run.digest(HEAD))), run)
-    replays = _list_counting(claims.everyone, first)
-    for replay in replays:
-        if replay.predicate.worst_outcome == "diverged":
-            return undetermined(f"order committed, but the replay by {replay.author} diverged", *at, replay.index)
-    matched = [replay for replay in replays if replay.predicate.batches and replay.predicate.worst_outcome != "unable"]
-    for replay in matched:
-        if (used := {digest_of(root, RECORDS) for root in replay.predicate.data_roots}) and used <= declared:
-            note = (
-                f"{replay.author} reproduced the batches of “{run.predicate.name}” from the declared datasets, in the "
-                "segments that it replayed"
-            )
-            return passed(*at, replay.index, note=note)
-    if matched:
-        fact = f"{matched[0].author} reproduced the batches, but did not show that they come from the declared datasets"
-        return undetermined(fact, *at, matched[0].index)
+    replays = _list_counting(claims.everyone, first, case.weights)
+    for claim in (replay.claim for replay in replays if replay.flags):
+        return undetermined(f"order committed, but the replay by {claim.author} diverged", *at, claim.index)
+    matched = [replay for replay in replays if replay.matches and replay.claim.predicate.batches]
+    confirming = [replay for replay in matched if _read_only(replay.claim.predicate, declared)]
+    if covers(confirming, stage):
+        claim = next((each for each in confirming if covers([each], stage)), confirming[0]).claim
+        note = (
+            f"{claim.author} reproduced the batches of “{run.predicate.name}” from the declared datasets, in the "
+            "segments that it replayed"
+        )
+        return passed(*at, claim.index, note=note)
+    if covers(matched, stage):
+        claim = next(replay for replay in matched if replay not in confirming).claim
+        fact = f"{claim.author} reproduced the batches, but did not show that they come from the declared datasets"
+        return undetermined(fact, *at, claim.index)
     return undetermined(
         "order committed, not examined: no independent examiner's replay has reproduced its batches", *at
     )
+
+
+def _read_only(replay: Replay, declared: set[bytes | None]) -> bool:
+    """Return whether a replay names the data that it read, and all of it is declared."""
+    return bool(replay.data_roots) and all(digest_of(root, RECORDS) in declared for root in replay.data_roots)
 
 
 @rule(
@@ -304,19 +253,23 @@ def beacon_early(case: Case, replay: Claim[Replay]) -> Iterator[RuleInstance]:
 @rule(
     "data-committed-late",
     Severity.MAJOR,
-    holds="a dataset must be attested before a run trains on it",
-    cites="specs/protocol/attestations.md V9, predicate dataset",
-    shows="The dataset's records were committed only after the run was attested.",
-    does_not_show="Any change to the records between the two attestations.",
+    holds="a run must commit to the records of each of its datasets",
+    cites="specs/protocol/attestations.md V9, predicates dataset and training-run",
+    shows="This rule never fails. It is undetermined if a run gives a dataset only by name, which commits to nothing.",
+    does_not_show="The time of the training. A run that names a records root has committed to that data by itself.",
 )
 @for_each(TrainingRun)
 def data_committed_late(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstance]:
-    """Check that each dataset was logged before the run that uses it. A correction keeps the original's date."""
-    for root in filter(None, (digest_of(reference, RECORDS) for reference in run.predicate.datasets)):
-        if earlier := case.claims.citing(run).by(None, run.index).logged.of(Dataset, RECORDS, root):
+    """Check that a run names each dataset by its records root or by an id, and note a description that came later."""
+    for reference in run.predicate.datasets:
+        if (root := digest_of(reference, RECORDS)) is None:
+            if digest_of(reference, STATEMENT) is None:
+                yield undetermined("the run names a dataset without its records root", run.index)
+        elif earlier := case.claims.citing(run).by(None, run.index).logged.of(Dataset, RECORDS, root):
             yield passed(run.index, earlier[0].index)
         elif later := case.claims.by(run.author).logged.of(Dataset, RECORDS, root):
-            yield failed(f"dataset {root.hex()[:16]} was attested after the run", run.index, later[0].index)
+            note = f"the run committed to dataset {root.hex()[:16]}, whose source and licence were attested later"
+            yield passed(run.index, later[0].index, note=note)
 
 
 @rule(

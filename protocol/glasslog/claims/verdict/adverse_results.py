@@ -33,6 +33,7 @@ _UNCOUNTED = {
     Weight.COMMON_BASE: "both declare a base that the test did not exclude",
     Weight.UNORDERED: "the log does not show that either came from the other",
     Weight.UNCITED: "the lineage does not cite that attestation",
+    Weight.ELSEWHERE: "those segments did not lead to this model",
 }
 
 

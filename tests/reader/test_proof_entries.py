@@ -1,0 +1,67 @@
+"""Q20: a proof file and a search have the stages that led to a release, and a proof has no unneeded segment."""
+
+import pytest
+
+from explorer.mirrors import write_mirror
+from glasslog.claims.index.logged_releases import list_releases
+from glasslog.claims.verdict.release_status import release_status
+from glasslog_api.parts.runs import check_training
+from glasslog_reader._entry_claims import make_claims
+from glasslog_reader._log_view import open_lookup
+from glasslog_reader._proof_entries import list_proof_entries
+from glasslog_reader._status_search import search_status
+from support.audit_ledger import LAB
+from support.claims_ledger import root
+from support.training_stories import Training, gap, resume, train_twice
+
+
+def open_story(story, folder):
+    (folder / "policy").write_text(write_mirror(story.grow(), folder / "site")["policy"])
+    return open_lookup(folder / "site", folder / "policy")
+
+
+def prove(story, weights, folder):
+    """Return the steps in the proof, and the requirements that it does not meet offline."""
+    with open_story(story, folder) as lookup:
+        entries = list_proof_entries(lookup, [], root(weights), LAB)
+    claims, indices = make_claims(entries), {entry.index for entry in entries}
+    (released,) = list_releases(claims.by(LAB))
+    unmet = check_training(claims, released, "", allows_self_reported=False, needs_replay=True)
+    return {name for name, index in story.indices.items() if index in indices}, {reason.code for reason in unmet}
+
+
+@pytest.mark.parametrize("closed", ["checkpoint", "continues"])
+def test_a_proof_has_the_earlier_stage_up_to_the_weights_that_were_continued(closed, tmp_path):
+    story = train_twice(closed).train("unused", "one").train("later", "two", seams=resume(11))
+    steps, unmet = prove(story, "two", tmp_path)
+    assert (set(story.steps) - steps, unmet) == ({"unused", "later"}, {"no-replay"})
+
+
+@pytest.mark.parametrize(
+    ("later", "needed", "unmet"),
+    [
+        (lambda s: s.train("c", "b", seams=gap(25)), set(), {"no-replay"}),
+        (
+            lambda s: s.train("c", "b", seams=gap(25, "w, within the last 20 steps")),
+            {"b", "c"},
+            {"no-run", "no-replay"},
+        ),
+        (lambda s: s.train("c", "first"), {"c"}, {"no-run", "no-replay"}),
+        (lambda s: s.train("c", "first", seams=resume(1)), set(), {"no-replay"}),
+        (lambda s: s.replay("b", "a").train("c", "b"), {"b"}, set()),
+    ],
+)
+def test_a_proof_has_later_segments_only_if_they_decide_something(later, needed, unmet, tmp_path):
+    story = later(Training().start("first", "noise", "books").train("a", "first").train("b", "a"))
+    steps, found = prove(story.publish("a", "first"), "a", tmp_path)
+    assert (steps & {"b", "c"}, found) == (needed, unmet)
+
+
+@pytest.mark.parametrize("closed", ["checkpoint", "continues"])
+def test_a_search_finds_the_withdrawal_of_the_first_stages_data(closed, tmp_path):
+    story = train_twice(closed).withdraw_data("books")
+    with open_story(story, tmp_path) as lookup:
+        works = [lookup.entry(story.indices[name]) for name in ("model two", "release two")]
+        claims = search_status(lookup, works, LAB).claims
+    (released,) = list_releases(claims.by(LAB))
+    assert "source-withdrawn" in {each.code.value for each in release_status(claims, released.release).objections}
