@@ -1,4 +1,4 @@
-"""Choose the log entries that go into a release's proof file (claims.md, Q20)."""
+"""Choose the log entries that go into a release's proof file (claims.md, Q23)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Q20: a proof file and a search have the stages that led to a release, and a proof has no unneeded segment."""
+"""Q23: a proof file and a search have the stages that led to a release, and a proof has no unneeded segment."""
 
 import pytest
 

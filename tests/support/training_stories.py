@@ -1,4 +1,4 @@
-"""Stories of a lab that trains in several jobs, for tests of stages, branches and replays (Q16 to Q20)."""
+"""Stories of a lab that trains in several jobs, for tests of stages, branches and replays (Q19 to Q23)."""
 
 from glasslog.predicates.examiner_results import ReplayedSegment
 from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, TENSORS, Resource

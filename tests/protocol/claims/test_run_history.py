@@ -1,4 +1,4 @@
-"""Q16 to Q19: a lineage follows the weights from run to run, and a release is judged by the training that led to it."""
+"""Q19 to Q22: a lineage follows the weights from run to run, and a release is judged by the training that led to it."""
 
 import random
 

@@ -1,4 +1,4 @@
-"""Find the training that led to some weights: a run's leading segments, and its predecessor (claims.md, Q17 and Q18).
+"""Find the training that led to some weights: a run's leading segments, and its predecessor (claims.md, Q20 and Q21).
 
 ``segment_tree`` arranges a run's segments, and ``lineage.training_stages.list_stages`` lists a model's stages in order.
 """

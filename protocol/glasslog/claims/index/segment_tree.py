@@ -1,4 +1,4 @@
-"""Arrange a training run's segments as a tree, and find where their chain is broken (claims.md, Q16).
+"""Arrange a training run's segments as a tree, and find where their chain is broken (claims.md, Q19).
 
 An author can log any number of segments in any order, so no query here walks the tree unless it returns a path.
 """

@@ -209,7 +209,7 @@ def list_producing_runs(own: Claims, root: bytes) -> Sequence[tuple[Resolution[T
 
 
 def find_continued_run(claims: Claims, run: Claim[TrainingRun]) -> Predecessor | None:
-    """Return a run's predecessor, unless the parent model that the run declares already leads there (Q18)."""
+    """Return a run's predecessor, unless the parent model that the run declares already leads there (Q21)."""
     if (found := find_predecessor(claims, run)) is None or run.predicate.parent is None:
         return found
     parent = resolve(claims, run, Model, run.predicate.parent)

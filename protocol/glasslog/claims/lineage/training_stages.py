@@ -1,4 +1,4 @@
-"""List the stages of a model's training in order: each run in its lineage, as far as it led to the model (Q19)."""
+"""List the stages of a model's training in order: each run in its lineage, as far as it led to the model (Q22)."""
 
 from __future__ import annotations
 
