@@ -16,7 +16,7 @@ from glasslog_lab.recorder import Recorder
 from glasslog_lab.recorder._artifact_locations import add_inputs, read_inputs
 from glasslog_lab.recorder._checkpoint_files import hash_file
 from glasslog_lab.recorder._kit import Kit
-from glasslog_lab.recorder._replay.kit_staging import list_data_files
+from glasslog_lab.recorder._replay.kit_staging import find_inputs, list_data_files
 from lab.recorder.test_replay_processes import BEACON, honest, state
 from support.command_line import run_cli
 
@@ -125,7 +125,8 @@ def test_the_examiner_decides_what_is_not_data_and_not_the_names_in_the_kit(
         (tmp_path / name).write_text(name)
     inputs = {theirs: hash_file(tmp_path / name) for name, theirs in names.items()}
     kit = Kit("00", ("python",), "/lab", "/lab/python", (), {}, inputs, {}, {}, (1, 1))
-    found = list_data_files(kit, [tmp_path / "base"], [tmp_path / "given"])
+    models, data = [tmp_path / "base"], [tmp_path / "given"]
+    found = list_data_files(find_inputs(kit, [*models, *data]).items(), models, data)
     assert sorted(path.name for path in found) == ["hidden.json", "other.safetensors", "rows.csv", "rows.py"]
 
 
@@ -134,3 +135,22 @@ def test_a_replay_with_a_function_attests_the_data_that_the_examiner_names(journ
     assert "dataRoots" not in run_cli(*words).json["predicate"]
     (found,) = run_cli(*words, "--data", journal.parents[1] / "train.jsonl").json["predicate"]["dataRoots"]
     assert found["digest"] == {RECORDS: read_inputs(journal).datasets[0].root.hex()}
+
+
+@pytest.mark.parametrize("options", [(), ("--plain",), ("--format", "lines")], ids=["blinded", "plain", "format"])
+def test_a_dataset_that_was_attested_beforehand_is_confirmed_with_its_index(
+    tmp_path: Path, options: tuple[str]
+) -> None:
+    (rows := tmp_path / "rows.jsonl").write_text('{"a": 1}\n')
+    (indexes := tmp_path / "indexes").mkdir()
+    done = run_cli("attest", "dataset", rows, "--index", indexes / "rows.records", "--source", "synthetic", *options)
+    root = bytes.fromhex(done.json["predicate"]["recordsRoot"]["digest"][RECORDS])
+    with Recorder(tmp_path / "records", strict=True, dataset=root).begin(state(0)) as recorder:
+        recorder.step(state(1))
+    journal = tmp_path / "records/run.journal"
+    roots, note = match(journal, "rows.jsonl")
+    assert (roots, f"into the folder {journal.parent / 'datasets'}" in note) == ((), True)
+    indexes.rename(journal.parent / "datasets")
+    assert match(journal, "rows.jsonl")[0] == (root,)
+    rows.write_text('{"a": 2}\n')
+    assert match(journal, "rows.jsonl")[0] == ()

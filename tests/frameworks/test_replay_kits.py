@@ -16,6 +16,7 @@ from glasslog.custody import EventKind, Record
 from glasslog_lab.recorder._checkpoint_files import find_checkpoint
 from glasslog_lab.recorder._journal import read_journal, read_start
 from glasslog_lab.recorder._kit import Kit, kit_path, read_kit
+from glasslog_lab.recorder._replay.job_kits import JobKits
 from glasslog_lab.recorder._replay.kit_staging import stage_kit
 from glasslog_lab.recorder._replay.sandbox import BUBBLEWRAP, wrap
 from support.bubblewrap import require_bubblewrap
@@ -136,14 +137,16 @@ def test_the_kit_trains_the_same_weights_in_the_sandbox_from_other_paths(lab: Pa
     assert (staged.cwd / weights).read_bytes() == (lab / "project" / weights).read_bytes()
 
 
-def test_a_resumed_run_keeps_its_kit_and_warns_of_changed_code(tmp_path: Path) -> None:
+def test_a_resumed_job_commits_to_its_own_kit_and_the_first_kit_stays(tmp_path: Path) -> None:
     (tmp_path / "train.py").write_text(LOOP)
     record(tmp_path, "--", sys.executable, "train.py")
     journal = tmp_path / "glasslog-records/run.journal"
     first = load(journal)
     (tmp_path / "train.py").write_text(f"{LOOP}\n")
-    assert "train.py' was changed since the run began" in record(tmp_path, "--", sys.executable, "train.py", "resume")
+    assert "RECORD-" not in record(tmp_path, "--", sys.executable, "train.py", "resume")
     assert (load(journal), read_journal(journal).counts.resumes) == (first, 1)
+    _, second = JobKits(journal, read_journal(journal)).kits.values()
+    assert (second.command[-1], second.files[str(tmp_path / "train.py")]) == ("resume", f"{LOOP}\n".encode())
 
 
 def test_every_rank_has_a_kit_and_rank_0_commits_to_the_files_of_all(tmp_path: Path) -> None:

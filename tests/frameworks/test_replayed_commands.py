@@ -18,6 +18,7 @@ from glasslog_lab.recorder._artifact_locations import read_inputs
 from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._kit import kit_path, read_kit
 from glasslog_lab.recorder._replay.command import CommandReplay
+from glasslog_lab.recorder._replay.job_kits import JobKits, JobSetup
 from glasslog_lab.recorder._replay.segments import draw_sample
 from support.bubblewrap import find_obstacle
 from support.command_line import run_cli
@@ -203,10 +204,12 @@ def test_an_honest_run_that_cannot_be_reproduced_is_unable_and_never_diverged(tm
     assert (found["outcome"], found["reason"].endswith("two replays also differ from each other")) == ("unable", True)
 
     journal = read_journal(path)
-    kit = read_kit(kit_path(path), journal.chain.start)
+    kits = JobKits(path, journal)
+    kit = kits.setups[1].kit
+    kits.setups[1] = JobSetup(replace(kit, versions={**kit.versions, "typing_extensions": "0.1"}))
     elsewhere = CommandReplay(
-        path=path, journal=journal, kit=replace(kit, versions={**kit.versions, "typing_extensions": "0.1"}), inputs=(),
-        checkpoints=(), sandbox=None, timeout=600, tolerance=0, from_start=False, on_note=print,
+        path=path, journal=journal, kits=kits, inputs=(),
+        sandbox=None, timeout=600, tolerance=0, from_start=False, on_note=print,
     )  # fmt: skip
     (verdict,) = elsewhere.replay(0)
     assert (verdict.state, verdict.reason.endswith("in a different environment")) == ("unable", True)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -19,6 +21,7 @@ from glasslog_lab.recorder._artifact_locations import RunInputs
 from glasslog_lab.recorder._environment import DATASETS
 from glasslog_lab.recorder._exit_report import DEFAULT_FOLDER
 from glasslog_lab.recorder._launch import check_command, launch, read_options
+from glasslog_lab.recorder._resume_words import parse_resume_words
 
 _BudgetOption = Annotated[
     float | None,
@@ -41,11 +44,19 @@ _DatasetOption = Annotated[
     list[str] | None,
     typer.Option(envvar="GLASSLOG_RUN_DATASETS", help="A training dataset, by attestation or records root."),
 ]
+_ResumeOption = Annotated[
+    str | None,
+    typer.Option(
+        metavar="ARGUMENTS",
+        help="The arguments that make the command start from a checkpoint, such as '--load {}', where {} is its folder "
+        "or file. A replay then starts at the nearest one.",
+    ),
+]
 
 
 @with_headings(
     {
-        "Recording": "folder name budget level every seconds gradients optimizer_state gather publish_loss",
+        "Recording": "folder name budget level every seconds gradients optimizer_state gather publish_loss resume_with",
         "Inputs of the run": "base data dataset data_order seed hyperparameter",
     }
 )
@@ -68,6 +79,7 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
         typer.Option("--gather", help="Record sharded weights at level 2; all ranks wait at every step."),
     ] = False,
     publish_loss: _LossOption = False,
+    resume_with: _ResumeOption = None,
     name: Annotated[str, typer.Option(envvar="GLASSLOG_RUN_NAME", help="The name of the run and its journal.")] = "run",
     dataset: _DatasetOption = None,
     data_order: Annotated[
@@ -100,6 +112,7 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     options |= {"seed": seed, "hyperparameters": _parse_pairs(hyperparameter), "publish_loss": publish_loss}
     _check_start(folder, name, options | _make_data_options(dataset, data_order))
     check_command(command)
+    resume_words = None if resume_with is None else parse_resume_words(resume_with, command)
     inputs = RunInputs()
     if base is not None or data:
         from glasslog_api.attest.run_input_hashing import measure_inputs
@@ -108,12 +121,20 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
             inputs = measure_inputs(
                 base, data or (), folder, on_progress, lambda line: print_error(f"glasslog: {line}")
             )
+    inputs = replace(inputs, index_folders=_list_index_folders(dataset or ()))
     options |= _make_data_options(dataset, data_order, [measured.root for measured in inputs.datasets])
     _check_start(folder, name, options)
     launch(command, {
         **options, "folder": str(folder.absolute()), "shared_name": name, "gradients": gradients,
         "optimizer_state": optimizer_state, "gather": gather, "inputs": inputs.to_value(folder.absolute()),
+        "resume_with": resume_words,
     }, _list_undeclared(inputs))  # fmt: skip
+
+
+def _list_index_folders(datasets: Sequence[str]) -> tuple[str, ...]:
+    """Return where `attest dataset` has probably written the datasets' indexes: beside their attestations, or here."""
+    folders = [Path(word).absolute().parent for word in datasets if os.path.isfile(word)]  # noqa: PTH113  it raises nothing
+    return tuple(dict.fromkeys(map(str, [*folders, Path.cwd()]))) if datasets else ()
 
 
 def _list_undeclared(inputs: RunInputs) -> list[str]:

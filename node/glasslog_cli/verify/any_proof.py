@@ -45,7 +45,7 @@ _CHECKPOINT_BODY = re.compile(rb"\d(?:[\s>]|\\n){1,40}[A-Za-z0-9+/ ]{43}=")  # a
 _CHECKPOINT_START_BYTES = 4_096
 _LABEL_BYTES_MAX = 64
 _JOURNAL_MAGIC = b"glasslog journal v1\n"
-_RECORDER_SUFFIXES = {".journal", ".states", ".inputs", ".order", ".kit", ".checkpoints"}
+_RECORDER_SUFFIXES = {".journal", ".states", ".inputs", ".order", ".kit", ".kits", ".checkpoints"}
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import posixpath
 import shlex
+from collections.abc import Collection
 from dataclasses import dataclass
 from decimal import ROUND_DOWN, Context
 from itertools import groupby
@@ -25,9 +26,11 @@ from glasslog_lab.recorder._environment import KEYS, SAME_RUN, describe_environm
 from glasslog_lab.recorder._journal import Journal, list_journals, read_journal, read_start
 from glasslog_lab.recorder._replay.plan import UnableError
 from glasslog_lab.recorder._replay.segments import ReplayOutcome, draw_sample, load_function, replay_run, replay_sample
+from glasslog_lab.recorder._resume_words import add_resume_words
 
 if TYPE_CHECKING:
     from glasslog_lab.recorder._kit import Kit
+    from glasslog_lab.recorder._replay.job_kits import JobKits
 
 EXIT_DIVERGED = 1
 _TIMEOUT_SECONDS = 86_400
@@ -55,17 +58,20 @@ class _Options:
         str | None, typer.Option(metavar="PATH|URL", help="The log that has the run. Default: the node's.")
     ] = None
     policy: Annotated[Path | None, typer.Option(help="The trust policy for that log.")] = None
-    kit: Annotated[Path | None, typer.Option(help="The run's replay kit. Default: the one beside the journal.")] = None
+    kit: Annotated[
+        Path | None, typer.Option(help="The first job's replay kit. Default: the one beside the journal.")
+    ] = None
     base: Annotated[list[str] | None, location_option("The base model. Default: your Hugging Face cache.")] = None
     data: Annotated[list[str] | None, location_option("A training dataset, or another input.", dataset=True)] = None
     checkpoints: Annotated[
         list[Path] | None, typer.Option(help="A folder with the lab's checkpoints. Default: where the run saved them.")
     ] = None
     from_start: Annotated[
-        bool, typer.Option("--from-start", help="Replay from the run's first step instead of a checkpoint.")
+        bool, typer.Option("--from-start", help="Replay from the job's first step, not the nearest checkpoint.")
     ] = False
     run_code: Annotated[
-        str | None, typer.Option(metavar="KIT_DIGEST", help="Consent to running the code of the kit with this digest.")
+        str | None,
+        typer.Option(metavar="KIT_DIGEST", help="Consent to running the code of the run's kits, by their digest."),
     ] = None
     sandbox: Annotated[
         str | None, typer.Option(metavar="bubblewrap|COMMAND", help="The sandbox in which the lab's code runs.")
@@ -198,25 +204,27 @@ def _choose_beacon(
 def _replay_command(
     path: Path, journal: Journal, given: bytes | None, options: _Options, to: Destination
 ) -> tuple[ReplayOutcome, Sameness, tuple[bytes, ...]]:
-    from glasslog_api.replay.datasets import match_datasets
-    from glasslog_lab.recorder._kit import kit_path, read_kit
+    from glasslog_api.replay.datasets import find_copies, list_roots
     from glasslog_lab.recorder._replay.command import CommandReplay
+    from glasslog_lab.recorder._replay.job_kits import JobKits
     from glasslog_lab.recorder._replay.kit_staging import list_data_files
     from glasslog_lab.recorder._replay.sandbox import check_sandbox
 
     if options.sandbox is not None and options.no_sandbox:
         refuse("REPLAY-08", "--sandbox and --no-sandbox contradict each other", "give only one")
-    folder = options.kit or kit_path(path)
-    kit = read_kit(folder, journal.chain.start)
-    is_allowed = options.run_code == kit.digest and (options.sandbox is not None or options.no_sandbox)
+    kits = JobKits(path, journal, options.kit, options.checkpoints or ())
+    is_allowed = options.run_code == kits.digest and (options.sandbox is not None or options.no_sandbox)
     if not is_allowed:
-        _print_kit(kit, folder)
+        _print_kits(kits)
     beacon = _choose_beacon(journal, given, options, to, is_strict=True)
     sampled = draw_sample(journal, beacon, options.count)
     models, data = _resolve_models(options), _resolve_data(options)
-    roots = match_datasets(path, data, print_error, list_data_files(kit, models, data))
+    found = kits.find_inputs([*models, *data], print_error)
+    copies = find_copies(path, data, print_error, list_data_files(found, models, data))
+    for copy in copies:
+        kits.add_shards(found, copy.place, copy.files)
     replayer = CommandReplay(
-        path=path, journal=journal, kit=kit, inputs=[*models, *data], checkpoints=options.checkpoints or (),
+        path=path, journal=journal, kits=kits, inputs=[*models, *data],
         sandbox=options.sandbox, timeout=options.timeout or _TIMEOUT_SECONDS, tolerance=options.tolerance,
         from_start=options.from_start, on_note=print_error,
     )  # fmt: skip
@@ -228,13 +236,14 @@ def _replay_command(
                 _print_reason(f"segment {index + 1} would be unable: {error.reason}", error.detail)
         fact = "a replay runs the lab's code, and needs your consent"
         if options.run_code is not None:
-            is_other = options.run_code != kit.digest
-            fact = "--run-code is not this kit's digest" if is_other else "consent needs --sandbox or --no-sandbox"
-        step = f"read the kit's files, then run `{_format_next(path, kit, options, to)}`"
+            is_other = options.run_code != kits.digest
+            fact = "--run-code is not the digest shown above" if is_other else "consent needs --sandbox or --no-sandbox"
+        step = f"read the kit's files, then run `{_format_next(path, kits.digest, options, to)}`"
         refuse("REPLAY-07", f"nothing was run: {fact}", step)
     check_sandbox(options.sandbox)
     outcome = replay_sample(journal, replayer.replay, beacon, options.count, options.tolerance)
-    return outcome, "unknown" if replayer.different is None else "different" if replayer.different else "same", roots
+    same = "unknown" if replayer.different is None else "different" if replayer.different else "same"
+    return outcome, same, list_roots(copies)
 
 
 def _resolve_models(options: _Options) -> list[Path]:
@@ -249,12 +258,12 @@ def _resolve_data(options: _Options) -> list[Path]:
     return [resolve(where, "dataset").require_path(_NEEDS_FILES) for where in options.data or ()]
 
 
-def _format_next(path: Path, kit: Kit, options: _Options, to: Destination) -> str:
+def _format_next(path: Path, digest: str, options: _Options, to: Destination) -> str:
     """Return this command with consent added."""
     named: dict[str, Any] = {
         name: getattr(options, name) for name in _Options.__annotations__ if getattr(options, name)
     }
-    named |= {"count": None if options.count == 1 else options.count, "run_code": kit.digest}
+    named |= {"count": None if options.count == 1 else options.count, "run_code": digest}
     named["sandbox"] = None if options.no_sandbox else options.sandbox or "bubblewrap"
     named |= {name: getattr(to, name) for name in ("output", "spool", "node", "token_file", "wait", "author", "as_is")}
     named |= {"json": to.as_json, "dry_run": to.show_public, "waive": to.waive}
@@ -262,15 +271,31 @@ def _format_next(path: Path, kit: Kit, options: _Options, to: Destination) -> st
     return format_command("replay", path, **named)
 
 
-def _print_kit(kit: Kit, folder: Path) -> None:
-    print_error(f"kit      {folder}")
-    print_error(f"digest   {kit.digest}")
+def _print_kits(kits: JobKits) -> None:
+    """Print all that can run. For a later job, a file or input is listed only if no earlier job had that content."""
+    shown = set[object]()
+    for folder, kit in kits.kits.items():
+        print_error(f"kit      {folder}")
+        if len(kits.kits) == 1:
+            print_error(f"digest   {kits.digest}")
+        _print_kit(kit, shown)
+        shown |= {*kit.files.items(), *kit.inputs.items()}
+    if len(kits.kits) > 1:
+        print_error(f"The digest covers all {len(kits.kits)} kits. Later ones list only their new and changed files.")
+        print_error(f"digest   {kits.digest}")
+
+
+def _print_kit(kit: Kit, shown: Collection[object]) -> None:
     print_error(f"command  {shlex.join(kit.command)}")
+    if kit.resume_with:
+        print_error(f"resume   {shlex.join(add_resume_words(kit.command, kit.resume_with, 'FOLDER/CHECKPOINT'))}")
     for name, value in kit.environment.items():
         print_error(f"variable {name}={shlex.quote(value)}")
     for name, data in kit.files.items():
-        print_error(f"file     {name} ({len(data):,} bytes)")
-    for parent, group in groupby(sorted(kit.inputs, key=posixpath.split), posixpath.dirname):
+        if (name, data) not in shown:
+            print_error(f"file     {name} ({len(data):,} bytes)")
+    inputs = [name for name, file in kit.inputs.items() if (name, file) not in shown]
+    for parent, group in groupby(sorted(inputs, key=posixpath.split), posixpath.dirname):
         sizes = {name: kit.inputs[name].size for name in group}
         is_long = len(sizes) > _NAMES_MAX
         if is_long:
@@ -280,7 +305,7 @@ def _print_kit(kit: Kit, folder: Path) -> None:
                 print_error(f"code     {name} ({size:,} bytes) is an input, not in the kit: read your copy too")
             elif not is_long:
                 print_error(f"input    {name} ({size:,} bytes)")
-    for name in kit.unbound:
+    for name in (name for name in kit.unbound if (name, kit.inputs.get(name)) not in shown):
         print_error(
             f"unbound  {name}: {'only its name and size are' if name in kit.inputs else 'it is not'} in the kit"
         )

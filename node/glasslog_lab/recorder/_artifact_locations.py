@@ -42,12 +42,14 @@ class RunInputs:
     """A run's base model, datasets and ``outputs``: the folders it saved to, oldest first.
 
     ``late`` are files that it read only after its replay kit was fixed, so that a replay does not have them.
+    ``index_folders`` may hold the indexes and secrets of the datasets that ``record --dataset`` named.
     """
 
     base: BaseInput | None = None
     datasets: tuple[DatasetInput, ...] = ()
     outputs: tuple[str, ...] = ()
     late: tuple[str, ...] = ()
+    index_folders: tuple[str, ...] = ()
 
     def to_value(self, folder: Path) -> dict[str, Any]:
         """Return the JSON value. Indexes and secrets are relative to the records ``folder``, so that it can move."""
@@ -67,6 +69,7 @@ class RunInputs:
             ],
             "outputs": list(self.outputs),
             **({"late": list(self.late)} if self.late else {}),
+            **({"index_folders": list(self.index_folders)} if self.index_folders else {}),
         }  # fmt: skip
 
     @classmethod
@@ -85,7 +88,8 @@ class RunInputs:
             )
             for item in value["datasets"]
         )
-        return cls(base, datasets, tuple(map(_text, value["outputs"])), tuple(map(_text, value.get("late", ()))))
+        late, index_folders = (tuple(map(_text, value.get(name, ()))) for name in ("late", "index_folders"))
+        return cls(base, datasets, tuple(map(_text, value["outputs"])), late, index_folders)
 
 
 def inputs_path(journal_path: Path) -> Path:
@@ -134,6 +138,7 @@ def add_inputs(journal_path: Path, added: RunInputs) -> None:
     merged = replace(
         stored, base=stored.base or added.base, datasets=stored.datasets or added.datasets,
         outputs=outputs[-OUTPUTS_MAX:], late=stored.late or added.late,
+        index_folders=tuple(dict.fromkeys((*stored.index_folders, *added.index_folders))),
     )  # fmt: skip
     if merged != stored:
         run, folder = read_start(journal_path).run, journal_path.absolute().parent

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import os
 import platform
+import re
 import subprocess
 import sys
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from functools import lru_cache
 from importlib import import_module, metadata
@@ -104,6 +105,19 @@ def _git_commit() -> str | None:
     except (OSError, subprocess.SubprocessError):
         return None
     return done.stdout.strip() if done.returncode == 0 else None
+
+
+def list_dataset_roots(start: RunStart) -> list[bytes]:
+    """Return the records roots of the datasets that a run's start commits to."""
+    named = start.environment.get(DATASETS, "").split()
+    roots = [bytes.fromhex(root) for root in named if re.fullmatch("[0-9a-f]{64}", root)]
+    return [*roots, *filter(None, [start.dataset])]
+
+
+def read_kit_digest(environment: Mapping[str, str]) -> bytes | None:
+    """Return the digest of the replay kit that an environment commits to; None if it has no valid one."""
+    text = environment.get(KIT, "")
+    return bytes.fromhex(text) if re.fullmatch("[0-9a-f]{64}", text) else None
 
 
 def describe_counts(counts: Counts) -> str:

@@ -1,4 +1,4 @@
-"""Collect the replay kit of a run under ``glasslog record`` (specs/protocol/custody.md, C17).
+"""Collect the replay kit of a job under ``glasslog record`` (specs/protocol/custody.md, C17).
 
 An audit hook sees the files that Python opens. Weights and Arrow tables are read by native code, so they are inferred
 from the description that is read beside them.
@@ -13,6 +13,7 @@ import re
 import secrets
 import sys
 import time
+import traceback
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -21,8 +22,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs
-from glasslog_lab.recorder._checkpoint_files import FileDigest, describe_difference, hash_file, list_entries
-from glasslog_lab.recorder._environment import KIT
+from glasslog_lab.recorder._checkpoint_files import FileDigest, hash_file, list_entries
+from glasslog_lab.recorder._environment import KIT, describe_environment
 from glasslog_lab.recorder._exit_report import print_warning
 from glasslog_lab.recorder._kit import (
     FILE_BYTES_MAX,
@@ -30,9 +31,8 @@ from glasslog_lab.recorder._kit import (
     HUB_FILE,
     SOURCE,
     VARIABLES,
+    JobFacts,
     Kit,
-    kit_path,
-    read_kit,
     write_kit,
 )
 
@@ -88,10 +88,16 @@ def _list_model(folder: Path) -> list[Path]:
 
 
 class KitCapture:
-    """Watches what this process reads, and writes a kit for each run that begins. A failure is a warning."""
+    """Watches what this process reads, and writes a kit for each run that it begins or resumes.
 
-    def __init__(self, launch: Path, records: str) -> None:
-        self._records, self._launch = records, b""
+    A failure is a warning. ``resume_with`` are the words of ``record --resume-with``, and ``has_datasets`` says whether
+    the run names datasets by their roots.
+    """
+
+    def __init__(self, launch: Path, records: str, resume_with: Sequence[str] | None, *, has_datasets: bool) -> None:
+        self._records, self._launch, self._has_datasets = records, b"", has_datasets
+        self._resume_with = None if resume_with is None else tuple(resume_with)
+        self._loaded = set[str]()
         with suppress(OSError):  # read now: the script may empty its output folder
             self._launch = launch.read_bytes()
         self._opened = set[str]()
@@ -123,6 +129,11 @@ class KitCapture:
 
         module.resolve_pattern = resolve_pattern
 
+    def note_loaded(self, path: str) -> None:
+        """Note a file or folder from which tensors were loaded, perhaps by native code."""
+        if len(self._loaded) < OPENED_MAX:
+            self._loaded.add(path)
+
     def commit(self) -> dict[str, str]:
         """Collect the kit, and return the environment key that commits to it."""
         self._kit = None
@@ -130,26 +141,21 @@ class KitCapture:
             kit = self._collect()
             digest, self._kit = kit.digest, kit
         except Exception as error:  # noqa: BLE001  a training goes on without a kit
-            self._warn(f"RECORD-17 the run has no replay kit: {type(error).__name__}: {error}")
+            self._warn(f"RECORD-17 this job has no replay kit: {type(error).__name__}: {error}")
             return {}
         return {KIT: digest}
 
     def store(self, recorder: Recorder) -> None:
-        """Write the kit beside the journal. A resumed run keeps the kit that its start commits to."""
-        kit, start = self._kit, recorder.start
-        if kit is None or KIT not in start.environment:
+        """Write the kit beside the journal, whose start or resume record commits to it."""
+        if (kit := self._kit) is None:
             return
-
-        def compare(journal_path: Path) -> None:
-            first = read_kit(kit_path(journal_path), start).files
-            if change := describe_difference(first, {**first, **{n: kit.files[n] for n in first if n in kit.files}}):
-                self._warn(f"RECORD-17 {change} since the run began. A replay uses the first version, and may diverge.")
+        is_resumed = recorder.start.environment.get(KIT) != kit.digest
 
         def write(journal_path: Path) -> None:
-            write_kit(kit, journal_path)
+            write_kit(kit, journal_path, is_resumed=is_resumed)
             self._stored = kit, journal_path
 
-        recorder.write_beside(write if start.environment[KIT] == kit.digest else compare)
+        recorder.write_beside(write)
 
     def note_late_inputs(self) -> None:
         """Note beside the latest journal which files the command read only after the kit was fixed."""
@@ -190,7 +196,8 @@ class KitCapture:
             if key not in self._hashed:
                 self._hashed[key] = hash_file(Path(name)) if hashed <= HASHED_BYTES_MAX else FileDigest(size, None)
             inputs[name] = self._hashed[key]
-            if inputs[name].digest is None and name not in models:  # the run's roots commit to weights
+            is_weights = name in models or not self._loaded.isdisjoint((name, str(Path(name).parent)))
+            if inputs[name].digest is None and not (is_weights or self._has_datasets):  # other roots commit to those
                 self._warn(f"RECORD-17 the replay kit has only the size of {name}. Next: name large files with --data.")
         files |= _read_hub_references(inputs)
         folders = dict.fromkeys(os.path.abspath(entry) for entry in sys.path)  # noqa: PTH100  links are kept
@@ -199,9 +206,21 @@ class KitCapture:
         kit = Kit(
             secrets.token_hex(32), tuple(command), cwd, os.path.normpath(sys.executable), search, files, inputs,
             _list_versions(), variables, (torch.get_num_threads(), torch.get_num_interop_threads()),
-            (*self._list_lacking(others, files.values()), *sorted(private)),
+            (*self._list_lacking(others, files.values()), *sorted(private)), self._describe_job(),
         )  # fmt: skip
         return self._redact(kit)
+
+    def _describe_job(self) -> JobFacts:
+        from glasslog_lab.recorder._pytorch.batches import Inputs
+        from glasslog_lab.recorder.torch import find_ranks
+
+        callers = (frame.f_globals.get("__name__") for frame, _ in traceback.walk_stack(None))
+        return JobFacts(
+            world_size=find_ranks().get("world_size", 1),
+            environment=describe_environment() | Inputs().describe(),
+            resume_with=self._resume_with,
+            is_trainer="transformers.trainer" in callers,
+        )
 
     def _list_lacking(self, others: Iterable[str], texts: Iterable[bytes]) -> list[str]:
         """Return the variables outside the kit that its files name. Their values could be secrets."""
@@ -220,7 +239,7 @@ class KitCapture:
         for script in (Path(cwd, word) for word in words[:2] if word.endswith(".sh")):
             with suppress(OSError, ValueError):
                 words += re.findall(r"[\w./-]+", script.read_text()[:FILE_BYTES_MAX])
-        names = {os.path.normpath(Path(cwd, word)) for word in words} | self._opened
+        names = {os.path.normpath(Path(cwd, word)) for word in words} | self._opened | self._loaded
         for module in list(sys.modules.values()):
             with suppress(Exception):  # asking a lazy module for an attribute may import it
                 names.add(os.path.abspath(object.__getattribute__(module, "__dict__")["__file__"]))  # noqa: PTH100  links are kept
@@ -249,7 +268,7 @@ class KitCapture:
         inside = name.removeprefix(f"{self._records}/")
         return (
             inside != name
-            and re.match(r"[^/]*\.(journal$|inputs$|order$|(states|kit|checkpoints)/)", inside) is not None
+            and re.match(r"[^/]*\.(journal$|inputs$|order$|(states|kits?|checkpoints)/)", inside) is not None
         )
 
     def _holds_secret(self, name: str, data: bytes) -> bool:
@@ -268,7 +287,7 @@ class KitCapture:
     def _redact(self, kit: Kit) -> Kit:
         from glasslog.gate.secret_scan import search
 
-        words, variables = list(kit.command), dict(kit.environment)
+        words, variables = [*kit.command, *(kit.resume_with or ())], dict(kit.environment)
         for (place, *_), found in list(search(words)):
             option = re.match(r"[\w.-]+=(?=.)|", words[int(place)])
             words[int(place)] = f"{option[0] if option else ''}REDACTED"
@@ -278,7 +297,9 @@ class KitCapture:
         for (name, *_), found in list(search(variables)):
             variables.pop(str(name), None)
             self._warn(f"RECORD-18 the variable {name} seems to be {found.kind}, so it is not in the replay kit.")
-        return replace(kit, command=tuple(words), environment=variables)
+        command, resume_with = tuple(words[: len(kit.command)]), tuple(words[len(kit.command) :])
+        job = replace(kit.job, resume_with=resume_with) if kit.job is not None and resume_with else kit.job
+        return replace(kit, command=command, environment=variables, job=job)
 
     def _warn(self, line: str) -> None:
         if line not in self._warned:

@@ -25,26 +25,29 @@ from typing import TYPE_CHECKING, Any, NoReturn
 import glasslog
 import glasslog_lab
 from glasslog_host.errors import OperatingError
-from glasslog_lab.recorder._artifact_locations import RunInputs
-from glasslog_lab.recorder._exit_report import NOTES, note, open_notes, report, take_notes, watch
+from glasslog_lab.recorder._artifact_locations import RunInputs, find_base
+from glasslog_lab.recorder._exit_report import NOTES, note, open_notes, print_warning, report, take_notes, watch
 from glasslog_lab.recorder._job_failure import watch_exit_status
 from glasslog_lab.recorder._kit_capture import KitCapture, describe_launch
+from glasslog_lab.recorder._pytorch.loaded_weights import LOADERS, LoadedWeights
 
 if TYPE_CHECKING:
+    from glasslog_lab.recorder._recording import Recorder
     from glasslog_lab.recorder.torch import Attached
 
 OPTIONS = "GLASSLOG_RECORD"
 SEARCH = "GLASSLOG_RECORD_PATH"
 _HUGGING_FACE = "transformers.trainer_callback", "transformers.modeling_utils", "peft.peft_model"
 _SAVERS = "safetensors.torch", "torch.onnx", "torch.distributed.checkpoint.state_dict_saver"
+_OWN_OPTIONS = "launch", "replay", "resume_with"  # the others are the recorder's
 _OTHERS = {"jax": "JAX", "tensorflow": "TensorFlow"}
 
 
 def launch(command: Sequence[str], options: Mapping[str, Any], undeclared: Sequence[str] = ()) -> NoReturn:
     """Exec ``command`` with recording enabled; raise RECORD-06 if it cannot be run.
 
-    ``options`` are ``folder``, ``inputs`` and those of ``torch.attach``. ``undeclared`` are the facts, ``source`` and
-    ``license``, that a publication will still need about the datasets.
+    ``options`` are ``folder``, ``inputs``, ``resume_with`` and those of ``torch.attach``. ``undeclared`` are the facts,
+    ``source`` and ``license``, that a publication will still need about the datasets.
     """
     notes = open_notes(Path(options["folder"]))
     inputs = RunInputs.from_value(options["inputs"], Path(options["folder"]))
@@ -115,11 +118,7 @@ def install() -> None:
     watch_exit_status()
     sys.meta_path.insert(0, imports)
     attached: list[Attached] = []
-    kit = (
-        KitCapture(Path(os.environ[NOTES], "launch"), options["folder"])
-        if "launch" in options and NOTES in os.environ
-        else None
-    )
+    kit = _capture_kit(options)
     imports.add("torch", lambda _: attached.append(_attach(options, kit)))
     for name in _HUGGING_FACE:  # registered now, since one of them may be the first to import torch
         imports.add(name, partial(_watch_hugging_face, attached))
@@ -127,10 +126,37 @@ def install() -> None:
         imports.add(name, partial(_watch_saver, attached))
     if kit is not None:
         imports.add("datasets.data_files", kit.watch_datasets)
+        loaded = LoadedWeights(kit.note_loaded)
+        for name in LOADERS:
+            imports.add(name, loaded.watch)
+        imports.add("torch", lambda _: attached[0].after_begin.append(partial(_report_origin, attached[0], loaded)))
     if "replay" in options:
         from glasslog_lab.recorder._replay_child import install_replay
 
         install_replay(options["replay"], imports.add, attached)
+
+
+def _capture_kit(options: Mapping[str, Any]) -> KitCapture | None:
+    """Start collecting the replay kit, unless this process is itself a replay."""
+    if "launch" not in options or NOTES not in os.environ:
+        return None
+    launched = Path(os.environ[NOTES], "launch")
+    has_datasets = bool(options.get("inputs", {}).get("index_folders"))
+    return KitCapture(launched, options["folder"], options.get("resume_with"), has_datasets=has_datasets)
+
+
+def _report_origin(attached: Attached, loaded: LoadedWeights, recorder: Recorder) -> None:
+    """Say where the weights of a run that has just begun come from, unless it resumes its own journal."""
+    from glasslog_lab.recorder._start_origin import describe_origin
+
+    loaded.stop()
+    if recorder.start.rank or recorder.steps or recorder.path is None:
+        return
+    with suppress(Exception):  # only a message is lost
+        model = next(training.model for training in attached.trainings if training.recorder is recorder)
+        source, has_base = loaded.find_source(model.parameters()), bool(attached.inputs.base or find_base(model))
+        if line := describe_origin(recorder.path, recorder.start.initial_params, source, has_base=has_base):
+            print_warning(line)
 
 
 def _watch_hugging_face(attached: Sequence[Attached], module: ModuleType) -> None:
@@ -250,7 +276,7 @@ def _attach(options: dict[str, Any], kit: KitCapture | None) -> Attached:
     note("torch")
     options = read_options(options)
     folder, inputs = options.pop("folder"), options.pop("inputs", None)
-    attached = attach(folder, **{name: value for name, value in options.items() if name not in ("launch", "replay")})
+    attached = attach(folder, **{name: value for name, value in options.items() if name not in _OWN_OPTIONS})
     if kit is not None:
         attached.before_begin.append(kit.commit)
         attached.after_begin.append(kit.store)

@@ -29,7 +29,14 @@ from glasslog_lab.recorder._digests import (
     hash_tensors,
     root_of,
 )
-from glasslog_lab.recorder._environment import BUDGET, LOSS_CURVE, describe_claim, describe_counts, describe_environment
+from glasslog_lab.recorder._environment import (
+    BUDGET,
+    LOSS_CURVE,
+    describe_claim,
+    describe_counts,
+    describe_environment,
+    read_kit_digest,
+)
 from glasslog_lab.recorder._exit_report import note, print_warning
 from glasslog_lab.recorder._job_failure import has_failed
 from glasslog_lab.recorder._journal import Journal, JournalFile
@@ -440,7 +447,7 @@ class Recorder:
         self._writer.form = None if self._state is None else self._state.form
         if resumed:
             self._writer.counts = resumed.counts
-            self._resume(resumed, root, first_step)
+            self._resume(resumed, root, first_step, read_kit_digest(environment))
         else:
             self._last_root = root
         self.save_state()
@@ -463,10 +470,10 @@ class Recorder:
         self._state = hashed if isinstance(hashed, State) else self._state
         return root_of(hashed)
 
-    def _resume(self, journal: Journal, root: bytes | None, first_step: int | None) -> None:
+    def _resume(self, journal: Journal, root: bytes | None, first_step: int | None, kit: bytes | None) -> None:
         event = describe_resume(journal.chain, journal.torn, root, first_step)
         self._step = event.step - 1
-        self._put(event.kind, event.step, count=event.count, params=event.params, reason=event.reason)
+        self._put(event.kind, event.step, count=event.count, params=event.params, rng=kit, reason=event.reason)
 
     def _put(self, kind: EventKind, step: int, **fields: Any) -> None:  # noqa: ANN401 - as ``Event`` takes it
         """Build an event and queue it for the writer. Any failure becomes a gap and a warning."""

@@ -31,7 +31,8 @@ RESULT, TENSORS = "result.json", "weights.bin"
 class Plan:
     """What the command must do: take ``steps`` steps from ``checkpoint``, or from its start.
 
-    ``weights`` and ``rank`` select the run.
+    ``weights`` and ``rank`` select the run. ``newest`` is the checkpoint that a ``Trainer`` gets if the script asks
+    for its newest one.
     """
 
     folder: str
@@ -39,6 +40,7 @@ class Plan:
     steps: int
     weights: str | None
     rank: int
+    newest: str | None = None
 
 
 def install_replay(
@@ -131,7 +133,7 @@ def _patch_trainer(plan: Plan, module: ModuleType) -> None:
         for callback in list(trainer.callback_handler.callbacks):
             if any(kind.__module__.startswith("transformers.integrations") for kind in type(callback).__mro__):
                 trainer.remove_callback(callback)
-        own = None if resume_from_checkpoint is True else resume_from_checkpoint  # the run may have begun from one
+        own = plan.newest if resume_from_checkpoint is True else resume_from_checkpoint  # the job may have used one
         return train(trainer, plan.checkpoint or own, *args, **kwargs)
 
     module.Trainer.__init__, module.Trainer.train = create_quietly, resume

@@ -147,6 +147,11 @@ class Event:
         return self.rng if self.kind is EventKind.CHECKPOINT else None
 
     @property
+    def kit(self) -> bytes | None:
+        """The digest of the replay kit of a job that resumes. A resume stores it in the place of a step's RNG state."""
+        return self.rng if self.kind is EventKind.RESUME else None
+
+    @property
     def averaged_copy(self) -> bytes | None:
         """The commitment to an averaged copy of the weights. A checkpoint stores it in the place of the gradients."""
         return self.gradients if self.kind is EventKind.CHECKPOINT else None

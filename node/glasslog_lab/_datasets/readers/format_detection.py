@@ -59,7 +59,7 @@ _BY_SUFFIX_V1: Mapping[str, RecordFormat] = {
 _SUFFIXES_V1 = {suffix for suffixes in SUFFIXES.values() for suffix in suffixes}
 Forms: TypeAlias = dict[str, RecordFormat | None]
 
-_RECORD_FORMS: Mapping[RecordFormat, str] = {
+RECORD_FORMS: Mapping[RecordFormat, str] = {
     "files": "file:bytes", "json": "jsonl:json", "lines": "line:bytes", "csv": "csv:json", "tsv": "tsv:json",
     "samples": "tar:sample", "members": "tar:bytes", "parquet": "parquet:json", "arrow": "arrow:json",
     "unzipped": "zip:bytes", "warc": "warc:bytes",
@@ -174,7 +174,7 @@ def plan_members(archive: ZipArchive, options: ReadOptions, notes: ReaderNotes) 
 
 def name_forms(planned: ReadPlan) -> str:
     """Return a dataset's record form, such as ``jsonl:json``: what a record is and how it is serialised (D3)."""
-    return "+".join(sorted({_RECORD_FORMS[form] for _, form in planned if form is not None})) or _RECORD_FORMS["files"]
+    return "+".join(sorted({RECORD_FORMS[form] for _, form in planned if form is not None})) or RECORD_FORMS["files"]
 
 
 class _Planner:

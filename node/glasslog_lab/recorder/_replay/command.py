@@ -9,7 +9,7 @@ import subprocess
 import threading
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, replace
 from importlib import metadata
 from pathlib import Path
 from tempfile import TemporaryFile
@@ -18,13 +18,16 @@ from glasslog.custody import Event, Level
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_lab.recorder._artifact_locations import list_late_inputs
-from glasslog_lab.recorder._checkpoint_files import find_checkpoint, stage_checkpoint
+from glasslog_lab.recorder._checkpoint_files import stage_checkpoint
+from glasslog_lab.recorder._digests import root_of
 from glasslog_lab.recorder._environment import BATCH_LINKS, KEYS, WEIGHTS
 from glasslog_lab.recorder._journal import Journal
-from glasslog_lab.recorder._kit import Kit
+from glasslog_lab.recorder._kit import JobFacts, Kit
 from glasslog_lab.recorder._launch import launch_environment
-from glasslog_lab.recorder._replay.kit_staging import stage_kit
-from glasslog_lab.recorder._replay.plan import History, Route, UnableError
+from glasslog_lab.recorder._replay.checkpoint_copies import CheckpointCopy
+from glasslog_lab.recorder._replay.job_kits import JobKits, JobSetup
+from glasslog_lab.recorder._replay.kit_staging import Staged, relocate, stage_kit
+from glasslog_lab.recorder._replay.plan import Job, Route, Starts, UnableError
 from glasslog_lab.recorder._replay.results import (
     BATCH,
     RANDOM_STATE,
@@ -37,39 +40,37 @@ from glasslog_lab.recorder._replay.results import (
 from glasslog_lab.recorder._replay.sandbox import wrap
 from glasslog_lab.recorder._replay.segments import Verdict
 from glasslog_lab.recorder._replay_child import RESULT, Plan
+from glasslog_lab.recorder._resume_words import add_resume_words, names_folder
 
 _TAIL_BYTES = 2_000
+_TRAINER_STATE = "trainer_state.json"
 _GRACE_SECONDS = 40  # torchrun kills its ranks, which have their own sessions, after 30
 _IGNORED = KEYS | {"git-commit", "OMP_NUM_THREADS", "MKL_NUM_THREADS", "torch-interop-threads"}  # see torch-threads
 
 
 @dataclass(slots=True, kw_only=True)
-class CommandReplay:
-    """Replays the segments of the ``journal`` at ``path``. Only ``replay`` runs the lab's code.
+class CommandReplay(Starts):
+    """Replays the segments of the ``journal`` at ``path`` with their jobs' kits. Only ``replay`` runs the lab's code.
 
-    ``inputs`` and ``checkpoints`` are places in which to look for those, and ``sandbox`` is as for ``wrap``.
-    ``different`` collects what differs from the run's environment; it is None until a replay has shown that.
+    ``inputs`` are places in which to look for those, and ``sandbox`` is as for ``wrap``. ``different`` collects what
+    differs from the jobs' environments; it is None until a replay has shown that.
     """
 
     path: Path
     journal: Journal
-    kit: Kit
+    kits: JobKits
     inputs: Sequence[Path]
-    checkpoints: Sequence[Path]
     sandbox: str | None
     timeout: float
     tolerance: float
     from_start: bool
     on_note: Callable[[str], None]
-    different: list[str] | None = None
-    _history: History = field(init=False)
+    different: set[str] | None = None
 
-    def __post_init__(self) -> None:
-        self._history = History(self.journal)
-
-    def prepare(self, index: int) -> Iterator[tuple[Route, Path | None]]:
+    def prepare(self, index: int) -> Iterator[tuple[Route, CheckpointCopy | None]]:
         """Yield a segment's routes, each with the verified checkpoint that it starts from; raises ``UnableError``."""
-        for route in self._history.list_routes(index, from_start=self.from_start, to_checkpoint=self.tolerance > 0):
+        history = self.kits.history
+        for route in history.list_routes(index, self, from_start=self.from_start, to_checkpoint=self.tolerance > 0):
             yield route, self._find_origin(route, f"segment {index + 1}")
 
     def replay(self, index: int) -> Iterator[Verdict]:
@@ -77,37 +78,71 @@ class CommandReplay:
         for route, checkpoint in self.prepare(index):
             yield self._judge(route, checkpoint)
 
-    def _find_origin(self, route: Route, label: str) -> Path | None:
-        origin = route.origin
-        checkpoint = None if origin is None else self._find(origin, ", or replay with --from-start")
+    def can_resume(self, job: Job, checkpoint: Event) -> bool:
+        """Return whether a job's command can be told to start from a checkpoint."""
+        if (setup := self.kits.setups.get(job.number)) is None or setup.kit.resume_with is not None:
+            return True  # a missing kit is reported there
+        files = self.kits.checkpoints.list_files(checkpoint) if setup.kit.job else ()
+        return setup.kit.is_trainer and (not files or _TRAINER_STATE in files)  # a callback may save the model too
+
+    def find_start(self, job: Job) -> Event | None:
+        """Return the checkpoint from which a job resumed.
+
+        If it is missing, a replay that would not start from a checkpoint anyway begins with an earlier job.
+        """
+        if (setup := self.kits.setups.get(job.number)) is None or setup.start is None:
+            return job.saved[0] if setup is None else None
+        if not self.from_start and self.can_resume(job, setup.start):
+            return setup.start
+        with suppress(UnableError):
+            return self._find([setup.start], setup.kit).event
+        return None
+
+    def _get_setup(self, route: Route) -> JobSetup:
+        if (setup := self.kits.setups.get(route.job.number)) is not None:
+            return setup
+        if route.job.kit is None:
+            raise UnableError(f"job {route.job.number} has no kit")
+        raise UnableError(f"the kit of job {route.job.number} is missing", "ask the lab for a complete pack")
+
+    def _find_origin(self, route: Route, label: str) -> CheckpointCopy | None:
+        origin, kit, checkpoint = route.origin, self._get_setup(route).kit, None
+        if origin is not None:
+            saves = None if route.starts_job else route.job.checkpoints.get((origin.step, origin.params))
+            checkpoint = self._find(saves or [origin], kit, ", or replay with --from-start")
         first = 1 if origin is None else origin.step + 1
-        self.on_note(f"{label}: steps {first:,} to {route.span.last:,}, from {checkpoint or 'the start'}")
+        job = f", with the kit of job {route.job.number}" if len(self.kits.kits) > 1 else ""
+        start = "the start" if checkpoint is None else checkpoint.path
+        self.on_note(f"{label}: steps {first:,} to {route.span.last:,}, from {start}{job}")
         return checkpoint
 
-    def _find(self, saved: Event, or_else: str = "") -> Path:
-        step = f"give the lab's checkpoints with --checkpoints FOLDER{or_else}"
+    def _find(self, saves: Sequence[Event], kit: Kit, or_else: str = "") -> CheckpointCopy:
+        step, hint = saves[0].step, f"give the lab's checkpoints with --checkpoints FOLDER{or_else}"
         try:
-            found = find_checkpoint(self.path, saved.step, saved.checkpoint_files or b"", self.checkpoints)
+            found = self.kits.checkpoints.find_fullest(saves, is_trainer=kit.is_trainer)
         except OperatingError as error:
-            reason = f"the checkpoint of step {saved.step} does not match its commitment"
-            raise UnableError(reason, f"{error.fact}; {step}") from error
+            reason = f"the checkpoint of step {step} does not match its commitment"
+            raise UnableError(reason, f"{error.fact}; {hint}") from error
         if found is None:
-            raise UnableError(f"the checkpoint of step {saved.step} is missing", step)
+            raise UnableError(
+                f"the checkpoint of step {step} is missing{'' if kit.is_trainer else ' or changed'}", hint
+            )
         return found
 
-    def _compare(self, route: Route, checkpoint: Path | None) -> tuple[Result, dict[int, list[str]]]:
+    def _compare(self, route: Route, checkpoint: CheckpointCopy | None) -> tuple[Result, dict[int, list[str]]]:
         """Run a route, and return the result with its differences from the journal, by place."""
         result, origin = self._run(route, checkpoint), route.origin
-        self.different = self._compare_environments(result)
+        self.different = {*(self.different or ()), *self._compare_environments(route, result)}
         wanted = self.journal.chain.start.initial_params if origin is None else origin.params
         hint = "the script must seed them" if origin is None else "try --from-start"
         if wanted is None or result.start.initial_params != wanted:
             raise UnableError("the replay did not start from the recorded weights", hint)
-        if origin is not None and origin.optimizer not in (None, result.optimizer[0]):
+        is_reset = route.starts_job and result.optimizer[0] == root_of(())  # a job may begin with a new optimizer
+        if origin is not None and origin.optimizer not in (None, result.optimizer[0]) and not is_reset:
             raise UnableError("the checkpoint did not restore the recorded optimizer state", hint)
         return result, dict(list_differences(route, result))
 
-    def _judge(self, route: Route, checkpoint: Path | None) -> Verdict:
+    def _judge(self, route: Route, checkpoint: CheckpointCopy | None) -> Verdict:
         """Call a replay diverged only if nothing but the lab's computation can explain the difference."""
         result, differences = self._compare(route, checkpoint)
         has_batches = all(step.batch is not None for step in route.steps.values())
@@ -117,7 +152,7 @@ class CommandReplay:
         place = min(differences)
         step = route.steps[place].step
         fact = f"step {step} differs in {', '.join(differences[place])}"
-        is_resized = result.start.world_size != self.journal.chain.start.world_size
+        is_resized = result.start.world_size != self._describe_job(route).world_size
         if self.tolerance and (is_resized or not any(BATCH in names for names in differences.values())):
             verdict = replace(verdict, bound=self._measure(route, result), batches=has_batches and not is_resized)
             if (verdict.bound or 0) <= self.tolerance:
@@ -136,18 +171,20 @@ class CommandReplay:
         self, route: Route, result: Result, differences: dict[int, list[str]]
     ) -> tuple[str, str] | None:
         """Return what else may explain the differences, as the end of a sentence and a detail; None if nothing does."""
-        if self.different:
-            hint = f"match the lab's {', '.join(self.different)}{'' if self.tolerance else ', or state a --tolerance'}"
+        if different := self._compare_environments(route, result):
+            hint = f"match the lab's {', '.join(different)}{'' if self.tolerance else ', or state a --tolerance'}"
             return ", in a different environment", hint
-        links = {start.environment.get(BATCH_LINKS) for start in (self.journal.chain.start, result.start)}
+        links = {facts.environment.get(BATCH_LINKS) for facts in (self._describe_job(route), result.start)}
         if len(links) > 1 and all({BATCH, ROW_COUNT}.issuperset(names) for names in differences.values()):
             hint = "replay it with the release that recorded it"
             return ", and another release of glasslog linked the run's steps to their batches", hint
         if route.seam is not None and route.seam <= min(differences):
             return ", after a declared gap, resume or rollback", ""
-        if route.origin is None and RANDOM_STATE in differences.get(1, ()):
+        if not route.job.has_own_kit:
+            return ", and the job that resumed there has no kit of its own", ""
+        if route.starts_job and RANDOM_STATE in differences.get(1, ()):
             return ": the script does not seed its random state", ""
-        if unbound := self.kit.unbound:
+        if unbound := self._get_setup(route).kit.unbound:
             return ", and the kit does not bind all inputs", ", ".join(unbound)
         return None
 
@@ -156,13 +193,17 @@ class CommandReplay:
 
         Return True if the differences recur, and False if only resuming caused them. Otherwise raise ``UnableError``.
         """
-        longer = route if route.origin is None else self._history.trace(route.span, before=route.origin.step)
+        longer = route
+        if route.origin is not None and not route.starts_job:
+            longer = self.kits.history.trace(route.span, self, before=route.origin.step)
         try:
             again, repeated = self._compare(longer, self._find_origin(longer, f"{fact}; checking with a second replay"))
         except UnableError as error:
             raise UnableError(f"no second replay confirms it: {error}", error.detail) from error
         if not repeated and longer is not route:
             return False
+        if longer.job != route.job:
+            raise UnableError("no second replay confirms it: the job's own first checkpoint is not available")
         shift = max(longer.steps) - max(route.steps)
         if again.state.root != result.state.root or repeated != {at + shift: differences[at] for at in differences}:
             raise UnableError("two replays also differ from each other", "try --from-start" if longer.origin else "")
@@ -172,41 +213,67 @@ class CommandReplay:
         saved = route.span.checkpoints.get(route.span.last)
         if saved is None or saved.checkpoint_files is None:
             raise UnableError("the replay is not exact, and no later checkpoint allows measuring the difference")
+        copy = self._find([saved], self._get_setup(route).kit)
+        files = [copy.folder / name for name in copy.names]
         try:
-            return measure_deviation(result, self.path, route.span.roots[saved.step], self._find(saved))
+            return measure_deviation(result, self.path, route.span.roots[saved.step], files)
         except OperatingError as error:
             raise UnableError(f"the weights recorded after step {saved.step} cannot be read", error.fact) from error
 
-    def _compare_environments(self, result: Result) -> list[str]:
+    def _describe_job(self, route: Route) -> JobFacts:
+        """Return how a route's job ran. A kit of version 1 belongs to a first job, which the run's start describes."""
         start = self.journal.chain.start
+        return self._get_setup(route).kit.job or JobFacts(start.world_size, start.environment)
+
+    def _compare_environments(self, route: Route, result: Result) -> list[str]:
+        start = self._describe_job(route)
         recorded, found = dict(start.environment), dict(result.start.environment)
         recorded["world size"], found["world size"] = str(start.world_size), str(result.start.world_size)
         providers = metadata.packages_distributions()
         imported = {_normalise(name) for module in result.modules for name in providers.get(module, ())}
-        for name, version in self.kit.versions.items():
+        for name, version in self._get_setup(route).kit.versions.items():
             if _normalise(name) in imported and not name.startswith("glasslog"):
                 found.setdefault(name, metadata.version(name))
                 recorded.setdefault(name, version)
         names = sorted(name for name in {*recorded, *found} - _IGNORED if recorded.get(name) != found.get(name))
         return [f"{name} ({recorded.get(name, 'none')}, here {found.get(name, 'none')})" for name in names]
 
-    def _run(self, route: Route, checkpoint: Path | None) -> Result:
-        start, is_shared = self.journal.chain.start, self.journal.chain.start.world_size > 1
+    def _stage(self, route: Route, checkpoint: CheckpointCopy | None, scratch: Path) -> tuple[Staged, Plan]:
+        """Lay out a route's command, and make it start from its checkpoint."""
+        start, setup = self.journal.chain.start, self._get_setup(route)
+        weights = None if self._describe_job(route).world_size > 1 else start.environment.get(WEIGHTS)
+        kit, root = setup.kit, scratch / "root"
+        plan = Plan(str(scratch / "replayed"), None, max(route.steps), weights, start.rank)
+        if checkpoint is None:
+            return stage_kit(kit, self.inputs, scratch), plan
+        is_as_recorded = route.starts_job and setup.start_folder is not None and not setup.lacking
+        if kit.is_trainer and kit.resume_with is None and not is_as_recorded:
+            staged, resumed = stage_kit(kit, self.inputs, scratch), stage_checkpoint(checkpoint.folder, scratch)
+            return replace(staged, readable=(*staged.readable, resumed)), replace(plan, checkpoint=str(resumed))
+        if route.starts_job and setup.start_folder is not None:
+            checkpoint = replace(checkpoint, saved_in=setup.start_folder)
+        staged, folder = stage_kit(kit, self.inputs, scratch, checkpoint), root / checkpoint.saved_in[1:]
+        if is_as_recorded or kit.resume_with is None:
+            return staged, replace(plan, newest=str(folder))
+        words = [relocate(word, kit, root) for word in kit.resume_with]
+        path = folder if names_folder(words) else folder / checkpoint.model_file
+        command = add_resume_words(staged.command, words, str(path))
+        return replace(staged, command=command), replace(plan, checkpoint=str(folder) if kit.is_trainer else None)
+
+    def _run(self, route: Route, checkpoint: CheckpointCopy | None) -> Result:
+        start, is_shared = self.journal.chain.start, self._describe_job(route).world_size > 1
         with (
             _ending_like_ctrl_c(),
             temporary_folder() as scratch,
         ):
-            staged = stage_kit(self.kit, self.inputs, Path(scratch))
-            folder = staged.scratch / "replayed"
-            resumed = () if checkpoint is None else (stage_checkpoint(checkpoint, staged.scratch),)
-            weights = None if is_shared else start.environment.get(WEIGHTS)
-            plan = Plan(str(folder), next(map(str, resumed), None), max(route.steps), weights, start.rank)
+            staged, plan = self._stage(route, checkpoint, Path(scratch).resolve())
+            folder = Path(plan.folder)
             environment = launch_environment(staged.environment, {
                 "folder": str(folder), "replay": asdict(plan), "shared_name": "run",
                 "gradients": "gradients" in start.commits, "optimizer_state": "optimizer" in start.commits,
                 "gather": is_shared and start.level is Level.L2,
             })  # fmt: skip
-            staged = replace(staged, environment=environment, readable=(*staged.readable, *resumed))
+            staged = replace(staged, environment=environment)
             status, output = _execute(wrap(self.sandbox, staged, hidden=[self.path]), self.timeout)
             if status is None:
                 raise UnableError(f"the replay did not end within {self.timeout:g} seconds", output)

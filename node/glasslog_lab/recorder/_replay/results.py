@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import mmap
 import stat
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from struct import pack
@@ -102,10 +102,10 @@ def _list_facts(event: Event) -> dict[str, bytes | None]:
     }  # fmt: skip
 
 
-def measure_deviation(result: Result, journal_path: Path, root: bytes, checkpoint: Path) -> float:
+def measure_deviation(result: Result, journal_path: Path, root: bytes, checkpoint: Sequence[Path]) -> float:
     """Return the largest absolute difference between a replay's weights and the recorded state ``root``.
 
-    That state's tensors are found in ``checkpoint`` by their digests, because an adapter is saved under other names.
+    That state's tensors are found in the files ``checkpoint`` by their digests, because an adapter's are renamed.
 
     Raises:
         UnableError: A tensor that differs is not in the checkpoint, or is not a finite number in both.
@@ -120,7 +120,7 @@ def measure_deviation(result: Result, journal_path: Path, root: bytes, checkpoin
     if recorded is None:
         raise UnableError("the list of the recorded tensors is missing", "ask the lab for the journal's .states folder")
     stored, largest = dict[bytes, StoredTensor](), 0.0
-    for path in sorted(checkpoint.glob("*.safetensors")):
+    for path in sorted(path for path in checkpoint if path.suffix == ".safetensors"):
         for found in find_tensors(path).values():
             hasher = new_hasher()
             for piece in found.read_bytes():
