@@ -5,13 +5,17 @@ import pytest
 from explorer.mirrors import write_mirror
 from glasslog.claims.index.logged_releases import list_releases
 from glasslog.claims.verdict.release_status import release_status
+from glasslog.predicates.field_types import TENSORS
 from glasslog_api.parts.runs import check_training
+from glasslog_api.publish.author_search import AuthorSearch
+from glasslog_api.publish.own_entries import OwnEntries
+from glasslog_api.withdraw.dependents import find_dependents
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._log_view import open_lookup
 from glasslog_reader._proof_entries import list_proof_entries
 from glasslog_reader._status_search import search_status
 from support.audit_ledger import LAB
-from support.claims_ledger import root
+from support.claims_ledger import names, root
 from support.training_stories import Training, gap, resume, train_twice
 
 
@@ -65,3 +69,13 @@ def test_a_search_finds_the_withdrawal_of_the_first_stages_data(closed, tmp_path
         claims = search_status(lookup, works, LAB).claims
     (released,) = list_releases(claims.by(LAB))
     assert "source-withdrawn" in {each.code.value for each in release_status(claims, released.release).objections}
+
+
+def test_the_dependents_of_a_base_include_the_models_of_later_stages(tmp_path):
+    story = Training().start("zero", "random", "code").train("noise", "zero").publish("noise", "zero")
+    story.start("first", "noise", "books", parent=names(TENSORS, "noise")).train("one", "first", "continues")
+    story.start("second", "one", "maths").train("two", "second").publish("two", "second")
+    with open_story(story, tmp_path) as lookup:
+        base = make_claims([lookup.entry(story.indices["model noise"])]).read(story.indices["model noise"])
+        found = find_dependents(AuthorSearch(OwnEntries(LAB, lookup)), [base], [base])
+    assert [(each.name, each.cites) for each in found] == [("two", True)]

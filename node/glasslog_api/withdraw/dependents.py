@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 
@@ -14,7 +15,7 @@ from glasslog.claims.index.withdrawals import Contents, identify_weights, list_w
 from glasslog.claims.lineage.lineage_parts import group_cited, list_parts
 from glasslog.claims.lineage.pinned_sources import digest_base, digest_names
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.field_types import GIT_COMMIT, TENSORS, Resource
+from glasslog.predicates.field_types import GIT_COMMIT, HEAD, TENSORS, Resource
 from glasslog.predicates.model import Model, list_with_ancestors, read_card
 from glasslog.predicates.pin import Pin, is_on_hub
 from glasslog.predicates.release import Release
@@ -23,7 +24,7 @@ from glasslog_api.publish.author_search import AuthorSearch, is_search_limit, li
 from glasslog_host.errors import OperatingError
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._pin_search import list_references
-from glasslog_reader._searching.log_entry import Entry
+from glasslog_reader._searching.log_entry import Entry, select
 from glasslog_reader._searching.query import Query
 from glasslog_reader._weights_search import split_keys
 
@@ -166,7 +167,7 @@ def _find_withdrawals(search: AuthorSearch, entries: Collection[Entry]) -> list[
 def _search_downward(search: AuthorSearch, start: Sequence[Entry]) -> list[Entry]:
     """Return these attestations, those that refer to them, those that refer to those in turn, and their withdrawals."""
     found = {entry.index: entry for entry in start}
-    waiting = list(found.values())
+    waiting, continuations = list(found.values()), dict[str, dict[bytes | None, list[Entry]]]()
     for entry in waiting:  # grows during the loop
         if len(waiting) > SEARCHES_MAX:
             search.is_complete = False
@@ -178,11 +179,29 @@ def _search_downward(search: AuthorSearch, start: Sequence[Entry]) -> list[Entry
                 frozenset(entry.content_digests), types=list_uris(TrainingSegment), author=entry.author_key
             )
             related += search.search(segments)
+        if isinstance(entry.predicate, TrainingRun):
+            if entry.author_key not in continuations:
+                continuations[entry.author_key] = _find_continuations(search, entry.author_key)
+            related += (each for head in entry.digests(HEAD) for each in continuations[entry.author_key].get(head, ()))
         for other in related:
             if other.index not in found and isinstance(other.predicate, _TYPES):
                 waiting.append(other)
             found[other.index] = other
     return [*found.values(), *_find_withdrawals(search, found.values())]
+
+
+def _find_continuations(search: AuthorSearch, author: str) -> dict[bytes | None, list[Entry]]:
+    """Return, for each run's head, the author's runs that start from its weights, and the linking segments."""
+    starting = defaultdict[bytes, list[Entry]](list)
+    for entry, run in select(search.search(Query(types=list_uris(TrainingRun), author=author)), TrainingRun):
+        if (root := digest_of(run.initial_weights, TENSORS)) is not None:
+            starting[root].append(entry)
+    query = Query(frozenset(starting), types=list_uris(TrainingSegment), author=author)
+    found = defaultdict[bytes | None, list[Entry]](list)
+    for entry, segment in select(search.search(query) if starting else [], TrainingSegment):
+        roots = {*entry.digests(TENSORS), digest_of(segment.params_root, TENSORS)}
+        found[digest_of(segment.run, HEAD)] += [entry, *(run for root in filter(None, roots) for run in starting[root])]
+    return found
 
 
 def _list_derived(
