@@ -11,6 +11,7 @@ from typing import Any
 from glasslog.audit import Report
 from glasslog.claims import Lineage, list_terms, trace
 from glasslog.claims.assessment.lineage_pins import PinOfPart, list_lineage_pins
+from glasslog.claims.assessment.training_summary import Training
 from glasslog.claims.assessment.weighed_examinations import weigh_examinations
 from glasslog.claims.disputes.finding_descriptions import Examination, list_examinations, list_links
 from glasslog.claims.disputes.result_weighing import find_model, weigh_for_headline
@@ -69,6 +70,7 @@ class LineageDetails:
     """The internal objects of a lineage as of log ``size``. ``tested`` are the links that tests found (Z8)."""
 
     lineage: Lineage
+    training: Training
     report: Report
     size: int
     terms: Mapping[bytes, Terms]
@@ -144,6 +146,7 @@ def _collect_details(
     statuses = tuple(list_statuses(claims, traced.publisher or "", traced.root))
     covered = [*traced.indices, *(link.index for link in tested), *(each.pin.index for each in pins), claims.size - 1]
     notes = note_former_authors(claims.epoch_history, claims.size, filter(None, [traced.publisher]))
+    training = Training(traced)
     value: dict[str, Any] = {
         "origin": report.origin,
         "size": claims.size,
@@ -153,6 +156,7 @@ def _collect_details(
         "release_status": [status.to_value() for status in statuses],
         "pins": [each.to_value(report.date) for each in pins],
         **traced.to_value(report.date),
+        "training": training.summary.to_value(),
         "tested": [link.to_value() for link in tested],
         "terms": {digest.hex(): term.to_value() for digest, term in terms.items()},
         "trust_policy": policy.to_value(),
@@ -162,7 +166,7 @@ def _collect_details(
     return LineageDetails(
         lineage=traced, report=report, size=claims.size, terms=terms, tested=tested, statuses=statuses, pins=pins,
         cautions=[*notes, *report.labels.cautions(covered), *view.list_limits()], listed=listed, policy=policy,
-        value=value,
+        training=training, value=value,
     )  # fmt: skip
 
 

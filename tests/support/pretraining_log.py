@@ -149,10 +149,11 @@ def _add_first_stage(story: Story) -> None:
     add_run(story, "pre", "noise", ["web-tokens", "books-tokens"])
     add_segment(story, "pre", 1, (1, 24), "step 24")
     add_segment(story, "pre", 2, (21, 40), "spike", seams=(Seam(kind="resume", step=21, lost=4),))
-    add_segment(story, "pre", 3, (41, 45), "abandoned", key="pre-other-3", closed="aborted")
     add_segment(story, "pre", 3, (31, 50), "step 50", seams=(Seam(kind="rollback", step=31, lost=10),))
     add_segment(story, "pre", 4, (51, 70), STEP_70)
     add_release(story, STEP_70, ["pre"])
+    resume = Seam(kind="resume", step=41, lost=0)  # in a copy of the records folder
+    add_segment(story, "pre", 3, (41, 45), "abandoned", key="pre-other-3", closed="aborted", seams=(resume,))
 
 
 def make_long_training(*, stages: int = 1, restarts: int = 0, datasets: int = 1, prefix: str = "") -> Story:
@@ -163,8 +164,8 @@ def make_long_training(*, stages: int = 1, restarts: int = 0, datasets: int = 1,
     story, data = make_empty(), [f"{prefix}part-{number}-tokens" for number in range(datasets)]
     for name in data:
         raw = name.removesuffix("-tokens") + "-raw"
-        story.add(raw, Step(LAB, dataset(raw), hours=0))
-        story.add(name, Step(LAB, dataset(name, derived_from=(names(RECORDS, raw),)), hours=0))
+        story.add(raw, Step(LAB, dataset(raw)))
+        story.add(name, Step(LAB, dataset(name, derived_from=(names(RECORDS, raw),))))
     for number in range(1, stages + 1):
         key, weights = f"{prefix}stage-{number}", CHAT if number == stages else f"after {number}"
         seams = tuple(Seam(kind="resume", step=step + 2, lost=1) for step in range(restarts if number == 1 else 0))

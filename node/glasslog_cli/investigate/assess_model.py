@@ -120,7 +120,9 @@ def _describe_in_full(assessment: Assessment, details: AssessDetails, search: st
             f"Next: {search}",
         ]
     lines += describe_answers(assessment.answers)
-    lineage = describe_lineage(assessment.lineage, assessment.terms, assessment.examinations, report.date)
+    lineage = describe_lineage(
+        assessment.lineage, assessment.training, assessment.terms, assessment.examinations, report.date
+    )
     said = {line for answer in assessment.answers for line in answer.more}
     lines += ["lineage", *(f"  {line}" for line in lineage if line not in said)]
     lines += ["pins", *(f"  {line}" for line in describe_pins(assessment.pins))] if assessment.pins else []

@@ -21,7 +21,7 @@ from glasslog.ledger.timestamps import format_timestamp
 from glasslog.report.document import ShownClaims
 from glasslog.report.summary import show_claims
 from glasslog.text.plurals import count_of
-from glasslog.text.quoting import quote_name, quote_title
+from glasslog.text.quoting import add_version, quote_name, quote_title
 from glasslog.text.sentences import format_log_indices, say
 from glasslog_cli.investigate.lineage_text import describe_unweighed, is_reported_missing, list_rows
 from glasslog_cli.output import format_row, printable
@@ -108,7 +108,7 @@ def summarise(assessment: Assessment) -> Iterator[str]:
         shown = [each for each in status.objections if each.level is not Level.NOTE or weighed.isdisjoint(each.indices)]
         yield from describe_statuses([replace(status, objections=tuple(shown))])
     yield from describe_withdrawn(lineage)
-    rows = [_Row(*row) for row in list_rows(lineage, assessment.terms)]
+    rows = [_Row(*row) for row in list_rows(lineage, assessment.training, assessment.terms)]
     for release in (each.claim for each in lineage.releases):
         if len(lineage.releases) > 1 or release.predicate.license != rows[0].text:  # otherwise all of it is shown
             text = f"{release.predicate.purl}, {release.predicate.license}{format_log_indices([release.index])}"
@@ -178,11 +178,11 @@ def _describe_findings(
     by_fact: dict[str, list[RuleInstance]] = {}
     for finding in findings:
         by_fact.setdefault(finding.fact, []).append(finding)
-    groups = list(by_fact.values())
+    groups, model = list(by_fact.values()), lineage.nodes[lineage.root]
     severity = f", {result.rule.severity.value}" if label == "FAILED" else ""
     for group in groups[:_SHOWN]:
         subjects = ", ".join(dict.fromkeys(filter(None, (_name_subject(each, lineage) for each in group))))
-        subjects = "" if subjects == f"model “{lineage.nodes[lineage.root].name}”" else subjects
+        subjects = "" if subjects == f"model “{add_version(model.name, model.version)}”" else subjects
         yield _Row(label, f"{_introduce(subjects, group[0].fact)} [{result.rule.name}{severity}]")
     if more := unlisted + sum(map(len, groups[_SHOWN:])):
         yield _Row(label, f"{more:,} more of {result.rule.name}; see --json", more)

@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import filterfalse
 from typing import NamedTuple
 
 from glasslog.claims.assessment.model_summary import describe_named
+from glasslog.claims.assessment.source_names import CITED, list_names
+from glasslog.claims.assessment.training_summary import NAMES_SHOWN, ShownDataset, ShownStage, Training
 from glasslog.claims.disputes.finding_descriptions import Examination, describe_link, list_links
 from glasslog.claims.index.weights_attribution import Basis
 from glasslog.claims.lineage.lineage import Derivation, Lineage, Node, describe_releases, describe_withdrawn
 from glasslog.claims.lineage.lineage_parts import PartKind
 from glasslog.claims.lineage.usage_terms import Terms
 from glasslog.ledger.timestamps import DateOf
-from glasslog.text.quoting import quote_name, quote_text, truncate
-from glasslog.text.sentences import format_log_indices
+from glasslog.text.plurals import count_of
+from glasslog.text.quoting import quote_name, quote_text, quote_title, truncate
+from glasslog.text.sentences import format_log_indices, say
 
 _LINES_MAX = 2_000  # the longest lineage that is printed; the output says if it is truncated
+_DATA_ROWS_MAX = 8  # in a summary, beyond which only the datasets with a remark or a gap have a row
 _ROW_LABELS = {"trained-by": "run", "trained-on": "data", "base": "base", "continued-from": "base", "finetune": "base"}
 
 
@@ -36,12 +41,17 @@ class _Step(NamedTuple):
 
 
 def describe_lineage(
-    lineage: Lineage, terms: Mapping[bytes, Terms], examinations: Iterable[Examination], date: DateOf
+    lineage: Lineage,
+    training: Training,
+    terms: Mapping[bytes, Terms],
+    examinations: Iterable[Examination],
+    date: DateOf,
 ) -> list[str]:
-    """Format the lineage tree, releases, detected derivations (Z8), withdrawals and gaps."""
+    """Format the lineage tree, the stages of training, releases, detected derivations (Z8), withdrawals and gaps."""
     return [
         *draw_text(lineage, terms, date),
-        *(each.describe() for each in lineage.coverage),
+        *(sentence for sentence, _ in (training.summary.describe() if training.summary.is_listed else ())),
+        *map(training.describe_coverage, lineage.coverage),
         *describe_releases(lineage, date),
         *(f"{describe_link(link)}{format_log_indices([link.index])}" for link in list_links(lineage, examinations)),
         *describe_withdrawn(lineage),
@@ -67,7 +77,7 @@ def _name(node: Node) -> str:
     if not node.name or (node.pin is not None and node.name == node.pin.base.repository):
         return node.kind.label
     quote = quote_text if node.name.lower() in node.kind.label.split() else quote_name
-    return f"{node.kind.label} {quote(node.name)}"
+    return f"{node.kind.label} {quote(node.name) if node.version is None else quote_title(node.name, node.version)}"
 
 
 def _list_remarks(node: Node) -> list[str]:
@@ -86,7 +96,7 @@ def _title(node: Node, date: DateOf) -> str:
 def _short_title(lineage: Lineage, node: Node, author_above: str) -> str:
     """Return a name without the date. It has the author only if the node above has another, and a digest if needed."""
     digest, facts = node.digest.hex()[:16], _list_remarks(node)
-    name = quote_name(node.name) if node.name else digest
+    name = quote_title(node.name, node.version) if node.name else digest
     if (pin := node.pin) is not None:
         facts.remove(str(pin))
         address = f"hf://{pin.base.repository}@{pin.base.commit[:12]}"
@@ -127,10 +137,16 @@ def draw_text(lineage: Lineage, terms: Mapping[bytes, Terms], date: DateOf) -> l
     return lines
 
 
-def list_rows(lineage: Lineage, terms: Mapping[bytes, Terms]) -> Iterator[tuple[str, str]]:
-    """Yield the lineage as labels and texts, with each run's coverage. The inputs of an input are indented."""
-    coverage = {each.run.index: each for each in lineage.coverage}
-    for step in _walk(lineage, terms):
+def list_rows(lineage: Lineage, training: Training, terms: Mapping[bytes, Terms]) -> Iterator[tuple[str, str]]:
+    """Yield the lineage as labels and texts, with each run's coverage, and then the stages of training.
+
+    The inputs of an input are indented. Many datasets are summarised, apart from those with a remark.
+    """
+    coverage, steps = {each.run.index: each for each in lineage.coverage}, list(_walk(lineage, terms))
+    is_summarised = (
+        bool(training.summary.is_listed and training.data) and sum(map(_is_plain_data, steps)) > _DATA_ROWS_MAX
+    )
+    for step in filterfalse(_is_plain_data, steps) if is_summarised else steps:
         node, edge, indent = step.node, step.edge, "  " * max(0, step.generation - 1)
         if node is None:
             yield f"{indent}source" if step.depth else "", step.text
@@ -142,7 +158,38 @@ def list_rows(lineage: Lineage, terms: Mapping[bytes, Terms]) -> Iterator[tuple[
                 text += " (see above)"
             elif node.leaf is not None and (stated := coverage.get(node.leaf)) is not None:
                 text += f": {stated.coverage.describe(is_partial=stated.is_partial)}"
-            yield indent + _ROW_LABELS.get(edge.key, edge.relation), text + step.facts
+                text += "; discarded steps are included" if training.has_discarded_steps(stated) else ""
+            is_earlier_run = node.kind is PartKind.RUN and edge.key == "continued-from"
+            label = "earlier run" if is_earlier_run else _ROW_LABELS.get(edge.key, edge.relation)
+            yield indent + label, text + step.facts
+    if training.summary.is_listed:
+        shown = training.summary.select()
+        yield from ((f"stage {stage.number}", _summarise_stage(stage, lineage.publisher)) for stage in shown)
+        yield from (("", note) for note in training.summary.describe_notes(shown))
+    if is_summarised:
+        yield "data", training.describe_terms()
+
+
+def _is_plain_data(step: _Step) -> bool:
+    """Return whether a line is about a cited dataset that is neither withdrawn nor has another remark."""
+    node, edge = step.node, step.edge
+    if node is None or edge is None or node.kind is not PartKind.DATASET:
+        return False
+    return edge.basis in CITED and not (node.withdrawals or _list_remarks(node))
+
+
+def _summarise_stage(stage: ShownStage, publisher: str | None) -> str:
+    run = quote_name(stage.run) + ("" if stage.author == publisher else f", attested by {stage.author}")
+    steps = say("model.stage.steps.unknown") if stage.steps is None else count_of(stage.steps, "step")
+    data = _name_datasets(stage.datasets, stage.datasets_count) or "unstated data"
+    sources = f"; raw sources: {_name_datasets(stage.raw_sources, stage.raw_sources_count)}"
+    return " ".join(
+        [f"{run}: {steps} on {data}{sources if stage.has_derived_data else ''}.", *stage.describe_history()]
+    )
+
+
+def _name_datasets(datasets: Sequence[ShownDataset], count: int) -> str:
+    return list_names([quote_name(dataset.name) for dataset in datasets], NAMES_SHOWN, count)
 
 
 def _walk(lineage: Lineage, terms: Mapping[bytes, Terms]) -> Iterator[_Step]:

@@ -100,7 +100,7 @@ def _render(form: Format, details: LineageDetails) -> str:
         case Format.TEXT:
             lines = [] if details.listed is None else details.listed.describe()
             lines += [*describe_claims(competing), *describe_statuses(details.statuses)]
-            described = describe_lineage(traced, terms, tested, report.date)
+            described = describe_lineage(traced, details.training, terms, tested, report.date)
             if pins and traced.publisher is None:  # the tree would have one node, and call it missing
                 described = [say("pin.unclaimed"), *(line for line in described[1:] if not line.startswith("missing:"))]
             lines += [*described, *describe_pins(pins), *([say("pin.limits")] if pins else [])]

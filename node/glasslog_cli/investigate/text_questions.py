@@ -9,6 +9,7 @@ from typing import Annotated, Any
 
 import typer
 
+from glasslog.bundle.encoding import is_bundle
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import RECORDS
@@ -24,8 +25,9 @@ from glasslog.records.text_lookup_messages import (
     parse_question,
 )
 from glasslog.text.plurals import count_of
+from glasslog_cli.investigate.answerable_sources import describe_sources, find_sources, read_head
 from glasslog_cli.options import JsonFlag
-from glasslog_cli.output import EXIT_UNCONFIRMED, print_json, print_line
+from glasslog_cli.output import EXIT_UNCONFIRMED, print_json, print_line, print_lines
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import read_small
@@ -45,7 +47,7 @@ _INDEXES = ("*.records", "datasets/*/*.records", "glasslog-records/datasets/*/*.
 
 def write_question(
     *,
-    statement: Annotated[Path, typer.Option(help="The dataset's attestation (JSON).")],
+    statement: Annotated[Path, typer.Option(help="The dataset's attestation, as JSON or a proof bundle.")],
     content: Annotated[Path | None, typer.Option(help="The file with your text.")] = None,
     text_url: Annotated[str | None, typer.Option(help="The URL at which the text was published.")] = None,
     output: Annotated[Path, typer.Option("--output", "-o", help="Where to write the question.")] = Path("question.txt"),
@@ -60,8 +62,10 @@ def write_question(
     digests = lookup.list_digests(dataset)
     write_output(output, encode_question(TextQuestion((root,), tuple(digests))))
     is_answerable = find_answerable(dataset) is not None
+    sources = find_sources(dataset, statement.parent)
     if json:
-        facts = {"asked": len(digests), "answerable": is_answerable, "contact": dataset.contact}
+        facts: dict[str, object] = {"asked": len(digests), "answerable": is_answerable, "contact": dataset.contact}
+        facts |= {"sources": [source.to_value() for source in sources]} if sources else {}
         print_json({"question": str(output), "root": root.hex(), **facts})
         return
     if not lookup.text.is_text:
@@ -70,7 +74,11 @@ def write_question(
         print_line("the dataset has no answerable index, so only complete records can be found")
     step = format_command("verify", "ANSWER", statement=statement, content=content, text_url=text_url)
     print_line(f"send {output} to {dataset.contact or 'the owner; the attestation declares no contact'}")
-    print_line(f"Next: {step}, where ANSWER is the file that comes back")
+    check = f"{step}, where ANSWER is the file that comes back"
+    if sources and lookup.text.is_text:
+        print_lines([f"check the answer with {check}", *describe_sources(dataset, sources, content, text_url)])
+    else:
+        print_line(f"Next: {check}")
 
 
 def answer_question(index: Path | None, path: Path, secret: Path | None, output: Path | None, *, json: bool) -> None:
@@ -197,19 +205,31 @@ def print_verdict(answer: TextAnswer, statement: Path, content: Path | None, url
         fields = {"verdict": verdict.outcome, "headline": verdict.headline, "says": verdict.says, "more": verdict.more}
         print_json({"verified": True, "status": status, "root": answer.root.hex(), **fields})
     else:
-        print_with_verdict((verdict.headline, verdict.says, *verdict.more), status)
+        sources = find_sources(dataset, statement.parent) if status and lookup.text.is_text else []
+        advice = describe_sources(dataset, sources, content, url)
+        print_with_verdict((verdict.headline, verdict.says, *verdict.more, *advice), status)
     raise typer.Exit(status)
 
 
 def _read_attested(statement: Path) -> tuple[Dataset, bytes]:
     try:
-        dataset = read_dataset(statement)
+        dataset = _read_bundled(statement) or read_dataset(statement)
     except ProtocolError as error:
         raise OperatingError("DATA-32", f"{statement} is not a dataset attestation: {error.fact}") from error
     root = dataset.records_root and dataset.records_root.digest.get(RECORDS)
     if not isinstance(root, bytes):
         refuse("DATA-32", f"{statement} has no records root")
     return dataset, root
+
+
+def _read_bundled(path: Path) -> Dataset | None:
+    """Return the dataset attestation in a proof bundle, without verifying the proof; None for any other file."""
+    if not (path.is_file() and is_bundle(read_head(path))):
+        return None
+    from glasslog_api.attest.attestation_lookup import read_file
+
+    found = read_file(str(path))
+    return Dataset.read(found[0]) if found else None
 
 
 def _read_lookup(content: Path | None, url: str | None) -> Lookup:

@@ -32,6 +32,7 @@ _BEND, _HEAD = 20, 7  # the lengths of a bend in a drawing across, and of an arr
 _LABEL_LINES, _LABEL_PITCH = 4, 12
 _NAME_LETTER, _SMALL_LETTER = 7.6, 5.5  # average widths
 _FAMILY_PARTS, _FAMILY_LAYERS, _FAMILY_ROW = 8, 4, 4  # the most declared sources in a family, with the model
+_COMPACT_ROW = 2
 _FAMILY_OTHERS = 3  # the most descendants; also the most sources that are only named or only found by a test
 _BREAKS = frozenset(" -./_,:@")
 _NAMED = "name:"  # key prefix of a node that has no digest
@@ -167,12 +168,13 @@ def lay_out(
     return _arrange(graph, texts, row_max, _DOWN, lineage.parts_count - len(lineage.parts[:parts_max]))
 
 
-def lay_out_family(lineage: ShownLineage, *, is_narrow: bool = False) -> Layout:
+def lay_out_family(lineage: ShownLineage, *, is_narrow: bool = False, is_compact: bool = False) -> Layout:
     """Lay out the model's nearest sources and descendants from left to right, or downwards if ``is_narrow`` (G13).
 
-    The declared sources are chosen first, so that no other author's attestation displaces one.
+    The declared sources are chosen first, so that no other author's attestation displaces one. ``is_compact`` draws
+    fewer of them, for a page that also has a long table of the stages and their data.
     """
-    graph = _choose_sources(lineage)
+    graph = _choose_sources(lineage, is_compact=is_compact)
     left_out = lineage.parts_count + len(lineage.named_only) - len(graph.parts)
     declared = {part.digest for part in lineage.parts}
     tests = _strongest([test for test in lineage.tested if test.part in graph.parts])
@@ -196,18 +198,19 @@ def lay_out_family(lineage: ShownLineage, *, is_narrow: bool = False) -> Layout:
     return _arrange(graph, texts, _FAMILY_ROW + _FAMILY_OTHERS, _ACROSS, left_out)
 
 
-def _choose_sources(lineage: ShownLineage) -> _Graph:
+def _choose_sources(lineage: ShownLineage, *, is_compact: bool) -> _Graph:
     """Return the graph of the most sources, nearest first, that fit a family's layers."""
-    parts = sorted(lineage.parts, key=lambda part: (part.depth, part.kind == PartKind.RUN.value))
+    last, row_max = (PartKind.DATASET, _COMPACT_ROW) if is_compact else (PartKind.RUN, _FAMILY_ROW)
+    parts = sorted(lineage.parts, key=lambda part: (part.depth, part.kind == last.value))
     for count in range(_FAMILY_PARTS, 0, -1):
         graph = _Graph(lineage.model, {part.digest: part for part in parts[:count]})
         for link in lineage.links:
             is_matched = link.is_matched or link.resolved_to is not None
             graph.link(link.source, link.target, *_name_edge(link.key, is_matched=is_matched))
-        for key, named in graph.add_named(lineage.named_only[:_FAMILY_OTHERS]):
+        for key, named in graph.add_named(lineage.named_only[: min(_FAMILY_OTHERS, row_max)]):
             graph.link(key, named.target, *_name_edge(named.key, is_matched=False))
         rows = _rows(list(graph.parts), list(graph.labels), len(graph.parts))
-        if max(rows.values()) < _FAMILY_LAYERS and max(Counter(rows.values()).values()) <= _FAMILY_ROW:
+        if max(rows.values()) < _FAMILY_LAYERS and max(Counter(rows.values()).values()) <= row_max:
             return graph
     raise AssertionError("the model and its named sources always fit")
 
@@ -258,7 +261,7 @@ def _strongest(tested: Sequence[TestedLink]) -> list[TestedLink]:
 def describe_lineage(lineage: ShownLineage, parts_max: int) -> str:
     """Describe the drawing in words, for screen readers."""
     stated = [
-        f"{show(part.name, 60) or part.digest[:16]} was attested by {show(part.author, 80)} on {part.date},"
+        f"{show(part.title, 60) or part.digest[:16]} was attested by {show(part.author, 80)} on {part.date},"
         f" {part.date_basis}."
         for part in lineage.parts[:parts_max]
         if part.date is not None
@@ -268,7 +271,7 @@ def describe_lineage(lineage: ShownLineage, parts_max: int) -> str:
 
 def describe_links(lineage: ShownLineage, parts_max: int) -> list[str]:
     """Return a safe sentence for each link of the nearest nodes. A test's link has its caveats (Z7)."""
-    names = {part.digest: show(part.name, 60) or part.digest[:16] for part in lineage.parts[:parts_max]}
+    names = {part.digest: show(part.title, 60) or part.digest[:16] for part in lineage.parts[:parts_max]}
     sentences = [
         f"{show(link.resolved_to, 160) + ',' if link.resolved_to else names[link.source]} went into"
         f" {names[link.target]} ({show(link.relation, 40)}, log index {link.index}"
@@ -284,12 +287,12 @@ def describe_links(lineage: ShownLineage, parts_max: int) -> list[str]:
     ]
     for test in lineage.tested:
         if test.part in names:
-            pair = {"suspect": names[test.part], "reference": show(test.other.name, 60) or test.other.digest[:16]}
+            pair = {"suspect": names[test.part], "reference": show(test.other.title, 60) or test.other.digest[:16]}
             grade = say(f"finding.grade.{test.grade}")
             words = say("finding.drawn.in-words", grade=grade, index=test.index, **pair)
             sentences.append(" ".join([words, *list_caveats(test.test)]))
     for child in lineage.derived:
-        pair = {"suspect": show(child.part.name, 60) or child.part.digest[:16], "reference": names[lineage.model]}
+        pair = {"suspect": show(child.part.title, 60) or child.part.digest[:16], "reference": names[lineage.model]}
         if child.grade is None:
             relation = f"{say(f'lineage.relation.{child.key}')}, log index {child.index}"
             relation += ", matched by digest" if child.is_matched else ""
@@ -422,7 +425,7 @@ def _wrap_box(above: str, part: ShownPart, name_lines: int, below: Iterable[str]
     letters, small = (int((spacing.width - 2 * _PADDING) / letter) for letter in (_NAME_LETTER, _SMALL_LETTER))
     return [
         *((line, False) for line in wrap(above, small, 3)),
-        *((line, True) for line in wrap(part.name or f"{part.digest[: letters - 1][:16]}…", letters, name_lines)),
+        *((line, True) for line in wrap(part.title or f"{part.digest[: letters - 1][:16]}…", letters, name_lines)),
         *((line, False) for text in below for line in wrap(text, small, 3)),
     ]
 

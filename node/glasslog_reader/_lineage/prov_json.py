@@ -77,6 +77,8 @@ def _label(node: Node, labels: EpochLabels | None) -> dict[str, str]:
 def _describe(node: Node, terms: Terms | None, date: DateOf) -> dict[str, Any]:
     attributes: dict[str, Any] = {"prov:label": node.name, "glasslog:digest": node.digest.hex()}
     attributes["glasslog:kind"] = node.kind.value
+    if node.version is not None:
+        attributes["glasslog:version"] = node.version
     if node.leaf is not None:
         stated = date(node.leaf, node.time)
         attributes |= {"glasslog:leaf": node.leaf, "glasslog:date": stated.moment, "glasslog:date_basis": stated.basis}

@@ -62,7 +62,7 @@ def draw_svg(
     more = f" {layout.left_out} more nodes are not shown." if layout.left_out else ""
     by_digest = {digest.hex(): stated for digest, stated in (terms or {}).items()}
     rights = "".join(
-        f" {show(box.part.name, 60) or box.part.digest[:16]}: {show(str(by_digest[box.part.digest]))}."
+        f" {show(box.part.title, 60) or box.part.digest[:16]}: {show(str(by_digest[box.part.digest]))}."
         for box in layout.boxes
         if box.part.digest in by_digest
     )
@@ -97,7 +97,7 @@ def _begin(layout: Layout, name: str, words: str, width: float, height: float) -
     look = {"class": name, "role": "img", "aria-labelledby": f"{name}-t {name}-d", "font-family": _FONT}
     svg = ET.Element("svg", {"xmlns": "http://www.w3.org/2000/svg"} | look | size)
     asked = layout.model
-    model = "the model" if asked is None else show(asked.name, 60) or asked.digest[:16]
+    model = "the model" if asked is None else show(asked.title, 60) or asked.digest[:16]
     ET.SubElement(svg, "title", {"id": f"{name}-t"}).text = f"Lineage of {model}"
     ET.SubElement(svg, "desc", {"id": f"{name}-d"}).text = words
     return svg

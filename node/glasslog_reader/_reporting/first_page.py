@@ -8,6 +8,7 @@ from dataclasses import replace
 from itertools import groupby
 
 from glasslog.claims.assessment.model_cards import Card
+from glasslog.claims.assessment.source_names import list_names
 from glasslog.claims.disputes.headline import POINTING, Headline
 from glasslog.claims.disputes.headline_points import SECTIONS
 from glasslog.detection.finding_text import list_caveats
@@ -17,9 +18,12 @@ from glasslog.text.sentences import format_log_indices, say
 from glasslog_reader._lineage.layout import BY_DIGEST, describe_lineage, lay_out_family
 from glasslog_reader._reporting import shared_wording as wording
 from glasslog_reader._reporting.blocks import Block, Bullets, Drawing, Panel, Row, Text, cite, quote
+from glasslog_reader._reporting.training_table import has_long_table, lay_out_stages
 
 _FINDINGS_MAX = 3  # on the first page; their section has all
 _CAUTIONS_MAX = 8  # on the first page; the sentence on what the log proves has all
+_INDICES_MAX = 4  # on a card; the JSON has all
+_VALUE_MAX, _DETAIL_MAX = 48, 100  # characters on a card that leave room for the stages and the family
 _GRADES = ("evidence", "lead")
 _LINK_TONES = {
     say("site.status.evidence"): "flagged",
@@ -49,9 +53,11 @@ def lay_out_summary(document: ReportDocument) -> Iterator[Block]:
         yield from _lay_out_points(summary.headline)
     yield from _list_notices(document)
     if summary.cards:
-        yield Row([_lay_out_card(card) for card in summary.cards])
+        training = summary.training if summary.training and summary.training.is_listed else None
+        yield Row([_lay_out_card(card, has_stages=training is not None) for card in summary.cards])
         if document.lineage is not None:
-            yield from _draw_family(document.lineage)
+            yield from lay_out_stages(training, document.lineage.parts[0].author) if training else ()
+            yield from _draw_family(document.lineage, is_compact=has_long_table(training))
     yield Text(say("page.relied-on"), "heading")
     if summary.cards:
         yield Row([_lay_out_verdict(answer, document) for answer in summary.answers])
@@ -170,7 +176,7 @@ def _describe_status(document: ReportDocument) -> tuple[str, str]:
     part = document.lineage.parts[0] if document.lineage else None
     if not summary.cards or part is None or not (part.author or summary.notices):
         return say("page.conclusion.unclaimed"), "missing"
-    names = {"name": quote(truncate(part.name or part.digest[:16])), "author": quote(part.author, 80)}
+    names = {"name": quote(truncate(part.title or part.digest[:16])), "author": quote(part.author, 80)}
     flags = [notice.title.lower() for notice in summary.notices]
     flags += [wording.title_verdict(signer).lower()] if signer.word not in _SOUND else []
     flags += [wording.title_verdict(claims).lower()] if is_contradictory and flags else []
@@ -221,7 +227,7 @@ def _name_model(document: ReportDocument) -> Iterator[Block]:
         yield Panel([Text(same.question, "label"), Text(same.says, "value"), *details], "missing")
         return
     part = document.lineage.parts[0] if document.lineage else None
-    yield Text(quote(part.name, 200) if part and part.name else say("model.heading"), "name")
+    yield Text(quote(part.title, 200) if part and part.title else say("model.heading"), "name")
     says, more = same.says.removeprefix("Yes. "), same.more
     if says != same.says and part and part.date:  # else the attestation is disowned, or is not a model's
         says, more = say("page.attested", author=part.author, date=f"{part.date}, {part.date_basis}"), more[1:]
@@ -313,25 +319,29 @@ def _describe_finding(test: ShownTest) -> Iterator[Text]:
     yield Text(quote(" ".join(test.caveats), 4000), "small")
 
 
-def _lay_out_card(card: Card) -> Panel:
-    is_gap = card.tone == "missing"
+def _lay_out_card(card: Card, *, has_stages: bool) -> Panel:
+    """Return a card. If the table of stages follows, the card on data leaves long details to that table."""
+    is_gap, is_long = card.tone == "missing", has_stages and len(card.value) > _VALUE_MAX
+    is_tabulated = has_stages and card.key == "data" and not is_gap
+    detail = [sentence for sentence in card.detail if not is_tabulated or len(sentence) <= _DETAIL_MAX]
     blocks = [
         Text(card.title, "label"),
-        Text(quote(card.value), "value", "missing" if is_gap else "plain"),
+        Text(quote(card.value), "small" if is_long else "value", "missing" if is_gap else "plain"),
     ]
-    blocks += [Text(" ".join(quote(sentence) for sentence in card.detail), "note")] if card.detail else []
+    blocks += [Text(" ".join(quote(sentence) for sentence in detail), "note")] if detail else []
     foot = [Text(card.tag, "tag", card.tone)] if card.tag else []
-    foot += [Text(say("what.place", indices=", ".join(map(str, card.indices))), "note")] if card.indices else []
+    indices = list_names([str(index) for index in card.indices], _INDICES_MAX)
+    foot += [Text(say("what.place", indices=indices), "note")] if indices else []
     return Panel(blocks, card.tone if is_gap or card.tone == "flagged" else "plain", foot=foot)
 
 
-def _draw_family(lineage: ShownLineage) -> Iterator[Block]:
-    layout, words = lay_out_family(lineage), describe_lineage(lineage, wording.DRAWN_MAX)
+def _draw_family(lineage: ShownLineage, *, is_compact: bool) -> Iterator[Block]:
+    layout, words = lay_out_family(lineage, is_compact=is_compact), describe_lineage(lineage, wording.DRAWN_MAX)
     if len(layout.boxes) == 1 and not layout.left_out:
         yield Panel([Text(say("site.family.title"), "label"), Text(say("lineage.alone"))], "missing")
         return
     heading = Text(say("site.family.title"), "heading")
-    yield Drawing("family", heading, layout, words, lay_out_family(lineage, is_narrow=True))
+    yield Drawing("family", heading, layout, words, lay_out_family(lineage, is_narrow=True, is_compact=is_compact))
     legend = [say("lineage.solid")] if any(arrow.head for arrow in layout.arrows) else []
     legend += [say("lineage.tested")] if not all(arrow.head for arrow in layout.arrows) else []
     if any(line.text == BY_DIGEST for arrow in layout.arrows for line in arrow.label):

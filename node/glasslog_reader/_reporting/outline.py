@@ -6,6 +6,7 @@ import json
 from collections.abc import Iterable, Iterator
 from string import ascii_uppercase
 
+from glasslog.claims.assessment.training_summary import TrainingSummary
 from glasslog.claims.lineage.lineage_parts import PartKind
 from glasslog.report.document import DerivedPart, ReliedKey, ReportDocument, ShownLineage, ShownPart
 from glasslog.text.sentences import format_log_indices, say
@@ -26,6 +27,7 @@ from glasslog_reader._reporting.blocks import (
 from glasslog_reader._reporting.first_page import explain_verdicts, lay_out_further_points, lay_out_summary
 from glasslog_reader._reporting.glossary import list_terms
 from glasslog_reader._reporting.safe_text import isolate, show, show_lines
+from glasslog_reader._reporting.training_table import has_long_table, lay_out_all_stages
 
 _SHOWN = 20  # instances of one rule; the JSON has up to a hundred
 
@@ -38,7 +40,7 @@ def lay_out_report(document: ReportDocument, signature: bytes | None) -> Outline
         "verdicts": explain_verdicts(document) if document.summary.cards else (),
         "tested": _describe_tests(document),
         "rules": _describe_violations(document),
-        "lineage": _describe_lineage(document.lineage) if document.lineage else (),
+        "lineage": _describe_lineage(document.lineage, document.summary.training) if document.lineage else (),
         "stated": _list_attestations(document),
         "not": _list_unchecked(document),
         "reply": _quote_reply(document),
@@ -124,9 +126,11 @@ def _describe_violations(document: ReportDocument) -> Iterator[Block]:
         yield Panel(blocks, tone, is_bar=True)
 
 
-def _describe_lineage(lineage: ShownLineage) -> Iterator[Block]:
+def _describe_lineage(lineage: ShownLineage, training: TrainingSummary | None) -> Iterator[Block]:
     """Yield the lineage in words and tables, and as a drawing if the first page's family leaves out a source."""
-    drawn = {box.part.digest for box in lay_out_family(lineage).boxes}
+    if training is not None and training.is_listed:
+        yield from lay_out_all_stages(training)
+    drawn = {box.part.digest for box in lay_out_family(lineage, is_compact=has_long_table(training)).boxes}
     if any(part.digest not in drawn for part in lineage.parts):
         layout = lay_out(lineage, parts_max=wording.DRAWN_MAX, row_max=wording.ABREAST_MAX)
         yield Drawing(
@@ -153,7 +157,7 @@ def _describe_part(part: ShownPart) -> tuple[str, str, str, str]:
     lines = [quote(part.author, 80) or "no attestation to follow"]
     lines += [quote(part.pin, 400)] if part.pin else []
     lines += [f"{wording.show_date(part.date)}, {part.date_basis}"] if part.date else []
-    return quote(part.name, 200) or "no name", PartKind(part.kind).label, "\n".join(lines), part.digest
+    return quote(part.title, 200) or "no name", PartKind(part.kind).label, "\n".join(lines), part.digest
 
 
 def _describe_child(child: DerivedPart) -> tuple[str, str, str, str]:

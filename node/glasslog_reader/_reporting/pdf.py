@@ -7,6 +7,7 @@ from collections.abc import Generator, Sequence
 from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime
 from importlib.resources import as_file, files
+from itertools import zip_longest
 from pathlib import Path
 from typing import NamedTuple
 
@@ -45,6 +46,8 @@ _PIXEL = 25.4 / 96
 _LEADING = 0.47  # a line's height for each point of its font
 _ROOM = 24  # needed for a heading and its first lines or table row
 _CAPTION = 8  # needed in addition before a table
+_HEADING = 12  # needed for the heading of a drawing or a row
+_SHRINK = 0.7  # the smallest scale at which a drawing stays on the current page, relative to its usual one
 _PADDING, _GAP = 2.4, 2.4  # inside and between panels
 _TAG = 1.2  # on either side of a tag's text
 _ENTRY = 5.2  # the height of an entry of the contents
@@ -140,9 +143,11 @@ class _ReportPdf(Typesetter):
         self.page, self.current_font_is_set_on_page = last, False
 
     def _write_all(self, blocks: Sequence[Block]) -> None:
-        for block in blocks:
+        for block, following in zip_longest(blocks, blocks[1:]):
             match block:
                 case Text():
+                    if block.style == "heading" and isinstance(following, Row):  # a row is never split
+                        self._need(_HEADING + self._height(following, self.epw) - _GAP)
                     self._write_text(block)
                 case Bullets():
                     self._write_bullets(block)
@@ -274,7 +279,9 @@ class _ReportPdf(Typesetter):
 
     def _write_drawing(self, drawing: Drawing) -> None:
         layout, scale = drawing.layout, self._scale(drawing.layout)
-        self._need(max(_ROOM, 12 + layout.height * scale))
+        fitting = (self.page_break_trigger - self.y - _HEADING - 0.1) / layout.height
+        scale = fitting if _SHRINK * scale <= fitting < scale else scale
+        self._need(max(_ROOM, _HEADING + layout.height * scale))
         self._write_text(drawing.heading)
         left, top = self.l_margin + (self.epw - layout.width * scale) / 2, self.y
 

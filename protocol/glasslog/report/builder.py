@@ -164,7 +164,7 @@ def _show_family(claims: Claims, assessment: Assessment, date: DateOf) -> ShownL
 
 def _part(node: Node, depth: int, date: DateOf) -> ShownPart:
     pin = None if node.pin is None else str(node.pin)
-    part = ShownPart(node.kind.value, node.digest.hex(), node.name, node.author, depth, pin=pin)
+    part = ShownPart(node.kind.value, node.digest.hex(), node.name, node.author, depth, pin=pin, version=node.version)
     if node.leaf is None:
         return part
     dated = date(node.leaf, node.time)

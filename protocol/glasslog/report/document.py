@@ -14,8 +14,10 @@ from typing import Any, cast
 from glasslog.audit.report import ClockFinding, Software
 from glasslog.claims.assessment import model_cards
 from glasslog.claims.assessment.model_summary import Answer
+from glasslog.claims.assessment.training_summary import TrainingSummary
 from glasslog.claims.disputes.headline import Headline
 from glasslog.ledger.independence import EpochLabels
+from glasslog.text.quoting import add_version
 from glasslog.text.sentences import say
 
 FORMAT = "glasslog-report/2"
@@ -114,6 +116,7 @@ class Summary:
     ``warning`` reports a fork and its signers, and is shown first. ``claims`` is set if several authors attested the
     weights. ``notices`` and ``cards`` are the model's status and summary, as in the explorer (G13), and ``headline``
     is the conclusion about its origin. ``unexamined`` counts the leaves that only another copy has (G10).
+    ``training`` has the stages that led to the model.
     """
 
     warning: tuple[str, ...]
@@ -126,6 +129,7 @@ class Summary:
     quotations: tuple[Quotation, ...] = ()
     headline: Headline | None = None
     unexamined: int = 0
+    training: TrainingSummary | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -359,6 +363,12 @@ class ShownPart:
     date: str | None = None
     date_basis: str | None = None
     pin: str | None = None
+    version: str | None = None
+
+    @property
+    def title(self) -> str:
+        """The name with a model's version; empty if there is no name."""
+        return self.name and add_version(self.name, self.version)
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from glasslog.claims import Claims
 from glasslog.claims.disputes.finding_descriptions import Examination
+from glasslog.claims.index.logged_releases import find_version
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.weights_attribution import Basis, resolve
 from glasslog.claims.lineage.lineage import Lineage, Node
@@ -92,10 +93,11 @@ def _share_places(named: Sequence[_Named]) -> list[_Named]:
 
 def _describe(weighed: Claims, lineage: Lineage, named: _Named) -> Descendant:
     claim = named.claim
-    resolved = resolve(weighed.trusting([claim.author]).by(claim.author), claim, Model, named.source)
+    own = weighed.trusting([claim.author]).by(claim.author)
+    resolved = resolve(own, claim, Model, named.source)
     is_cited = resolved.basis in (Basis.ID, Basis.OWN)
     is_cited &= any(candidate.author == lineage.publisher for candidate in resolved.candidates)
-    node = Node.of(named.kind, named.digest, claim)
+    node = replace(Node.of(named.kind, named.digest, claim), version=find_version(own, claim))
     return Descendant(node, named.key, claim.index, not is_cited, is_unweighed=not weighed.includes(claim.author))
 
 

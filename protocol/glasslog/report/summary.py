@@ -244,6 +244,7 @@ def summarize(judgement: Judgement, assessment: Assessment | None, *, linked_by:
         cards=assessment.cards,
         quotations=quotations,
         headline=assessment.headline,
+        training=assessment.training.summary if assessment.cards else None,
     )
 
 

@@ -218,7 +218,7 @@ def test_assess_shows_lineage_requirements_and_verdicts(place: Path) -> None:
     assert result.returncode == 0, result.stderr
     assert re.search(r"\n  n/a .*architecture, .*: exempt by Article 53\(2\)", result.stdout)
     for line in (
-        "  model tuned ",
+        "  model tuned@1 ",
         "  attested  ",
         "not assessed: the log cannot answer these",
         "only if the model has no systemic risk",
@@ -262,14 +262,14 @@ def test_what_is_no_model_is_called_what_it_is(place: Path, command: str) -> Non
 
 def test_lineage_in_every_format(place: Path) -> None:
     text = glasslog(place, "lineage", root("tuned").hex())
-    assert text.stdout.splitlines()[0].startswith("model tuned ")
+    assert text.stdout.splitlines()[0].startswith("model tuned@1 ")
     assert (
         text.stdout.count(": 1,000 records, crawled, CC-BY-4.0; terms to everybody by lab-1.example (log index ") == 1
     )
     assert glasslog(place, "lineage", "00" * 32).returncode == 4
     drawing = ET.fromstring(glasslog(place, "lineage", root("tuned").hex(), "--format", "svg").stdout)
     shown = {element.text for element in drawing.iter("{http://www.w3.org/2000/svg}text")}
-    assert {"tuned", "base", "base-run", "tune-run", "corpus", "continued from · 37"} <= shown
+    assert {"tuned@1", "base", "base-run", "tune-run", "corpus", "continued from · 37"} <= shown
     assert "dataset, crawled, CC-BY-4.0" in shown
     written = glasslog(place, "lineage", root("tuned").hex(), "--format", "prov-json", "-o", "lineage.json")
     assert (written.returncode, written.stdout) == (0, "")

@@ -13,11 +13,10 @@ from glasslog.claims.assessment.source_names import (
     Source,
     find_dataset,
     find_pin,
-    list_names,
     name_node,
     name_source,
 )
-from glasslog.claims.assessment.training_summary import Training, describe_categories
+from glasslog.claims.assessment.training_summary import Training
 from glasslog.claims.disputes.examiners import Weight
 from glasslog.claims.disputes.finding_descriptions import Examination
 from glasslog.claims.disputes.replay_weighing import WeighedReplay
@@ -354,11 +353,7 @@ def _add_data_terms(answer: Answer, training: Training) -> Answer:
     """Add the licences and source categories of all stages' data, because the other sentences name only some."""
     if not (training.summary.is_listed and training.data):
         return answer
-    sources = training.add_sources(training.data)
-    stated = (dataset and dataset.predicate.license for dataset in map(find_dataset, sources))
-    licences = dict.fromkeys(truncate(licence) if licence else say("model.claims.unstated") for licence in stated)
-    sentences = [say("model.right.stages", licences=list_names([*licences], _LISTED)), *describe_categories(sources)]
-    return replace(answer, more=(*answer.more, " ".join(sentences)))
+    return replace(answer, more=(*answer.more, training.describe_terms()))
 
 
 def _name_subject(claim: Claim[Predicate] | None, digest: bytes) -> str:

@@ -194,9 +194,16 @@ class Training:
 
     def describe_coverage(self, stated: RunCoverage) -> str:
         """Return a run's coverage, and say so if it counts discarded steps."""
-        return " ".join(
-            [stated.describe(), *([say("model.stage.chained")] if self.has_discarded_steps(stated) else [])]
-        )
+        note = [say("model.stage.chained")] if self.has_discarded_steps(stated) else []
+        return " ".join([stated.describe(), *note])
+
+    def describe_terms(self) -> str:
+        """Return the licences and source categories of all stages' data, and of the sources of that data."""
+        sources = self.add_sources(self.data)
+        stated = (dataset and dataset.predicate.license for dataset in map(find_dataset, sources))
+        licences = dict.fromkeys(truncate(licence) if licence else say("model.claims.unstated") for licence in stated)
+        sentence = say("model.right.stages", licences=list_names([*licences], NAMES_SHOWN))
+        return " ".join([sentence, *describe_categories(sources)])
 
     @cached_property
     def data(self) -> Sequence[Source]:

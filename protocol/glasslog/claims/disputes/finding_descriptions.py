@@ -13,6 +13,7 @@ from typing import NamedTuple
 from glasslog.claims.disputes.finding_weighing import find_key, marks_records
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.examiner_checks import list_watermark_tests
+from glasslog.claims.index.logged_releases import find_version
 from glasslog.claims.index.root_commitments import only_dates
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.weights_attribution import is_searchable
@@ -36,7 +37,7 @@ from glasslog.predicates.field_types import STATEMENT, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.watermark import WatermarkCommitment, WatermarkPlan
 from glasslog.predicates.weight_watermark import WeightWatermarkPlan
-from glasslog.text.quoting import truncate
+from glasslog.text.quoting import add_version, truncate
 from glasslog.text.sentences import say
 
 _WORDS_MAX = 1_000  # characters shown of the examiner's text
@@ -155,7 +156,9 @@ def describe_link(test: Examination) -> str:
 
 
 def _distinguish(one: NamedSide, other: NamedSide) -> tuple[str, str]:
-    """Return the names of both sides, with their authors if the names alone are equal."""
+    """Return the names of both sides, with their versions or authors if the names alone are equal."""
+    if (one.name, one.author) == (other.name, other.author) and one.version != other.version:
+        return add_version(one.name, one.version), add_version(other.name, other.version)
     if one.name != other.name or one.author == other.author or not (one.author and other.author):
         return one.name, other.name
     return f"{one.name} ({one.author})", f"{other.name} ({other.author})"
@@ -236,6 +239,7 @@ def _find_side(claims: Claims, finding: Claim[GradedFinding], resource: Resource
         name = own or (cited and cited.predicate.name) or (named and named.subjects[0].name) or resource.name or ""
         shown = cited or (entered[0] if len(entered) == 1 else None)
         node = Node(kind, digest, name) if shown is None else Node.of(kind, digest, shown)
+        node = node if shown is None else replace(node, version=find_version(claims.everyone.by(shown.author), shown))
         work = find_work(claims, digest, None if cited is None else cited.author, name)
         logged = NamedSide(work.name, work.author, work.version)
         return _Side(node, truncate(name) or f"{digest.hex()[:16]}…", logged, entered)

@@ -15,6 +15,7 @@ from glasslog.audit.report import Report, Verdict
 from glasslog.bundle.verifier import name_finalizers
 from glasslog.claims.index.allowance import LimitedClaims
 from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.logged_releases import find_version
 from glasslog.claims.index.run_segments import is_first_state, list_segments
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.rules import CUSTODY_RULES
@@ -34,8 +35,9 @@ from glasslog.ledger.timestamps import Date, format_timestamp
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog.predicates.model import Model
+from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
-from glasslog.text.quoting import truncate
+from glasslog.text.quoting import add_version, truncate
 from glasslog.text.sentences import say
 
 WORLD = "not assessed"
@@ -239,7 +241,7 @@ def attribute_instance(claims: Claims, instance: RuleInstance) -> RuleInstance:
     if (run := _find_run(claims.by(claim.author), claim)) is not None:
         subject = f"run “{truncate(run.predicate.name)}”"  # its last weights may not be the model that was asked about
     elif model is not None:
-        subject = f"model “{truncate(model)}”"
+        subject = f"model “{add_version(truncate(model), _find_version(claims.by(claim.author), claim))}”"
     else:
         subject = f"{claim.predicate.NAME} “{truncate(claim.subjects[0].called)}”"
     return replace(instance, author=claim.author, model=model, subject=subject)
@@ -250,6 +252,14 @@ def _find_run(own: Claims, claim: Claim[Predicate]) -> Claim[TrainingRun] | None
     if isinstance(claim.predicate, TrainingSegment):
         return next(iter(own.of(TrainingRun, HEAD, digest_of(claim.predicate.run, HEAD))), None)
     return cast("Claim[TrainingRun]", claim) if isinstance(claim.predicate, TrainingRun) else None
+
+
+def _find_version(own: Claims, claim: Claim[Predicate]) -> str | None:
+    """Return the version of a release, or of the model that an attestation is, or is about."""
+    if isinstance(claim.predicate, Release):
+        return claim.predicate.version
+    models = [claim] if isinstance(claim.predicate, Model) else own.of(Model, TENSORS, claim.weights)
+    return find_version(own, next(iter(models), None))
 
 
 def _name_model(own: Claims, claim: Claim[Predicate]) -> str | None:

@@ -1,0 +1,202 @@
+"""Assessments, lineages and reports show every stage of a pretraining run (claims.md, Q12; report.md, G13)."""
+
+from __future__ import annotations
+
+import json
+import re
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from glasslog.claims.assessment.model_assessment import Assessment, assess
+from glasslog.predicates.field_types import RECORDS, TENSORS, Resource
+from glasslog.report import ReportDocument
+from glasslog_reader._lineage.layout import lay_out_family
+from support.audit_ledger import LAB, OTHER_LAB, write_tiles_folder
+from support.claims_ledger import EXAMINER, Step, Story, dataset, names, root, withdrawal
+from support.command_line import run_cli
+from support.pretraining_log import (
+    BASE,
+    CHAT,
+    RAW,
+    STEP_70,
+    STEP_90,
+    add_release,
+    add_replay,
+    add_run,
+    add_segment,
+    make_empty,
+    make_long_training,
+    make_pretraining,
+)
+from support.reports import make_order, report_on, report_story
+
+DATA, LICENCES, CHECKED = 1, 2, 4
+
+
+@pytest.fixture(scope="module")
+def story() -> Story:
+    story = make_pretraining()
+    story.grow()
+    return story
+
+
+@pytest.fixture(scope="module")
+def document(story: Story) -> ReportDocument:
+    return report_on(story.world.source(), make_order(story.world.policy.format(), model=root(CHAT)))
+
+
+@pytest.fixture(scope="module")
+def log(story: Story, tmp_path_factory: pytest.TempPathFactory) -> list[object]:
+    folder = tmp_path_factory.mktemp("pretraining")
+    (folder / "log").mkdir()
+    write_tiles_folder(story.world, folder / "log")
+    (folder / "policy").write_bytes(story.world.policy.format())
+    return ["--log", folder / "log", "--policy", folder / "policy"]
+
+
+def assess_story(story: Story, model: str = CHAT) -> Assessment:
+    judgement = story.tell()
+    return assess(judgement.claims, judgement.report, root(model))
+
+
+def list_names(datasets: Any) -> list[str]:
+    return [each["name"] for each in datasets]
+
+
+def read_first_page(document: ReportDocument) -> str:
+    pytest.importorskip("fpdf", reason="PDFs of reports need fpdf2, of the extra `report`")
+    pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")
+    from glasslog_reader._reporting.pdf import render_pdf
+
+    return " ".join(pdfium.PdfDocument(render_pdf(document))[0].get_textpage().get_text_bounded().split())
+
+
+def test_json_has_the_stages_in_order_with_steps_data_and_raw_sources(document: ReportDocument) -> None:
+    training = json.loads(document.to_json())["summary"]["training"]
+    assert [
+        (each["run"], each["steps"], each["continues"], list_names(each["datasets"]), list_names(each["raw_sources"]))
+        for each in training["stages"]
+    ] == [
+        ("pre", 70, None, ["web-tokens", "books-tokens"], ["web-raw", "books-raw"]),
+        ("mix", 20, 1, ["web-tokens", "books-tokens", "maths-tokens"], [*RAW]),
+        ("long", 10, 2, ["books-tokens"], ["books-raw"]),
+        ("anneal-1", 20, 3, ["maths-tokens"], ["maths-raw"]),
+        ("anneal-2", 20, 3, ["maths-tokens"], ["maths-raw"]),
+        ("sft", 10, None, ["chat"], ["chat"]),
+    ]
+    first, *_, last = training["stages"]
+    assert (first["restarts"], first["discarded_steps"], first["other_branches"], last["base"]) == (2, 14, 1, BASE)
+    assert [(each["model"], each["stages"]) for each in training["averages"]] == [(BASE, [4, 5])]
+    assert list_names(training["raw_sources"]) == [*RAW, "chat"]
+
+
+def test_the_answers_and_cards_cover_all_stages(document: ReportDocument) -> None:
+    answer, (data, licences, *_) = document.summary.model[DATA], document.summary.cards
+    assert answer.says == f"The log shows 6 stages of training that led to “{CHAT}”."
+    assert answer.more[0] == (
+        f"Stage 1: {LAB} says that its run “pre” trained for 70 steps on “web-tokens”, “books-tokens”."
+        " Raw sources of that data: “web-raw”, “books-raw”."
+        " Restarts: 2. Discarded steps, not counted: 14. Other branches, not counted: 1."
+    )
+    assert (data.value, data.detail[0]) == (
+        "web-tokens, books-tokens and 2 more",
+        f"Raw sources: {', '.join(RAW)}, chat.",
+    )
+    assert (licences.value, licences.detail) == ("CC-BY-4.0, CC0-1.0", ("Stated kinds of source: crawled, synthetic.",))
+    assert "CC-BY-4.0, CC0-1.0" in document.summary.model[LICENCES].more[-1]
+
+
+def test_a_condition_on_the_raw_text_reaches_the_card() -> None:
+    licences = assess_story(make_long_training(stages=2).change("part-0-raw", license="CC-BY-NC-4.0")).cards[1]
+    assert licences.value == "CC-BY-4.0, CC-BY-NC-4.0"
+    assert licences.detail[-1].startswith("CC-BY-NC-4.0 allows only non-commercial use")
+
+
+def test_assess_and_lineage_print_the_stages_of_the_report(document: ReportDocument, log: list[object]) -> None:
+    expected = json.loads(document.to_json())["summary"]["training"]
+    assert run_cli("model", "lineage", root(CHAT).hex(), *log, "--json").json["training"] == expected
+    assert run_cli("model", "assess", root(CHAT).hex(), *log, "--json").json["training"] == expected
+    summary = run_cli("model", "assess", root(CHAT).hex(), *log).stdout
+    assert re.findall(r"^ +stage (\d) ", summary, re.MULTILINE) == list("123456")
+    assert all(name in summary for name in (*RAW, BASE, "discarded steps are included"))
+    assert len(summary.splitlines()) < 35
+
+
+@pytest.mark.parametrize("command", ["assess", "assess --verbose", "lineage", "lineage --format svg"])
+def test_a_model_is_never_named_without_its_version(log: list[object], command: str) -> None:
+    printed = run_cli("model", *command.split(), root(CHAT).hex(), *log).stdout
+    assert all(title in printed for title in (CHAT, BASE, STEP_90))
+    assert re.findall(r".{0,40}\btiny(?:-base|-chat)?(?![@-]|” \(version).{0,20}", printed) == []
+
+
+def test_the_family_tells_checkpoints_of_one_model_apart() -> None:
+    story = make_empty()
+    add_release(story, STEP_70, [])
+    add_release(story, STEP_90, [], base_model=(Resource(name="tiny", digest={TENSORS: root(STEP_70)}),))
+    document = report_story(story, model=root(STEP_70))
+    assert document.lineage is not None
+    boxes = lay_out_family(document.lineage).boxes
+    assert ["".join(line.text for line in box.lines if line.is_name) for box in boxes] == [STEP_70, STEP_90]
+
+
+def test_weights_that_no_segment_commits_to_have_unknown_steps() -> None:
+    story = make_long_training(stages=2)
+    add_release(story, BASE, ["stage-2"])
+    assert [stage.steps for stage in assess_story(story, BASE).training.summary.stages] == [100, None]
+
+
+def test_raw_sources_end_at_a_dataset_that_is_not_cited() -> None:
+    story = make_empty().add("theirs", Step(OTHER_LAB, dataset("theirs", derived_from=(names(RECORDS, "planted"),))))
+    sources = (names(RECORDS, "theirs"), Resource(name="the web"))
+    story.add("data", Step(LAB, dataset("data", derived_from=sources)))
+    add_run(story, "run", "noise", ["data"])
+    add_segment(story, "run", 1, (1, 5), CHAT)
+    add_release(story, CHAT, ["run"])
+    raw = assess_story(story).training.summary.raw_sources
+    assert [(each.name, each.licence) for each in raw] == [("theirs", None), ("the web", None)]
+
+
+def test_the_summary_of_many_datasets_keeps_a_withdrawn_one(tmp_path: Path) -> None:
+    story = make_long_training(datasets=6).add("gone", Step(LAB, withdrawal("part-5-raw")))
+    write_tiles_folder(story.grow(), tmp_path)
+    printed = run_cli("model", "assess", root(CHAT).hex(), "--log", tmp_path).stdout
+    assert re.search(r"part-5-raw: .*WITHDRAWN", printed)
+    assert "part-4-raw" not in printed
+
+
+def test_a_partly_reproduced_replay_says_how_many_segments_had_each_outcome() -> None:
+    story = make_empty().add("data", Step(LAB, dataset("data")))
+    add_run(story, "run", "noise", ["data"])
+    for number in range(1, 11):
+        add_segment(story, "run", number, (number, number), CHAT if number == 10 else f"step {number}")
+        if number == 8:
+            add_replay(story, "run", ["exact"] * 5 + ["unable"] * 3, segments=8)
+    add_release(story, CHAT, ["run"])
+    assessment = assess_story(story)
+    assert assessment.answers[CHECKED].says == (
+        f"{EXAMINER} says that it replayed 5 of 10 segments of the training run, with the same result."
+        " It could not replay 3 other sampled segments. 2 more were not sampled, or were logged later."
+    )
+    assert assessment.cards[3].tone != "checked", "a replay that skipped segments confirms nothing"
+
+
+@pytest.mark.extended
+def test_page_1_names_the_raw_text_and_has_the_family(document: ReportDocument) -> None:
+    page = read_first_page(document)
+    assert all(text in page for text in (*RAW, "Restarts: 2", "6. sft", "stages 4, 5", "THIS MODEL", BASE))
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    ("size", "told"),
+    [
+        ({"restarts": 90}, "Restarts: 90."),
+        ({"stages": 20, "datasets": 5, "prefix": "a-dataset-or-run-with-a-long-name-"}, "14 stages are omitted"),
+        ({"datasets": 300}, "and 297 more"),
+    ],
+)
+def test_page_1_summarises_a_long_training(size: dict[str, Any], told: str) -> None:
+    page = read_first_page(report_story(make_long_training(**size), model=root(CHAT)))
+    assert all(text in page for text in (told, "part-0-raw", "THIS MODEL"))
