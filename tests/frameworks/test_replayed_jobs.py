@@ -52,6 +52,19 @@ while step < args.steps:
 if os.path.exists("preempted"):
     os._exit(0)
 """
+TRAINER = """
+import sys, torch, transformers
+
+class Model(torch.nn.Linear):
+    def forward(self, x, labels):
+        return {"loss": super().forward(x).square().sum() * SCALE}
+
+torch.manual_seed(1)
+steps = int(sys.argv[1])
+arguments = transformers.TrainingArguments("out", max_steps=steps, save_steps=1, use_cpu=True, report_to=[])
+trainer = transformers.Trainer(Model(2, 1), arguments, train_dataset=[{"x": [1.0, 2.0], "labels": 0}] * 32)
+trainer.train(resume_from_checkpoint=steps > 1)
+"""
 CLIPPED = LOOP.replace(
     "    optimizer.step()", "    torch.nn.utils.clip_grad_norm_(model.parameters(), 0.1)\n    optimizer.step()"
 )
@@ -119,6 +132,16 @@ def test_the_first_and_the_last_job_are_replayed_from_the_nearest_checkpoints(la
             )
     finally:
         moved.rename(lab)
+
+
+def test_a_resumed_trainer_is_replayed_with_its_changed_code(tmp_path: Path) -> None:
+    pytest.importorskip("transformers", reason="transformers is not installed")
+    for steps in "1", "3":
+        record(tmp_path, TRAINER.replace("SCALE", steps), "--", sys.executable, "train.py", steps)
+    for last_step in 2, 3:
+        done = replay(["replay", str(tmp_path / "glasslog-records")], last_step)
+        assert done.json["predicate"]["outcome"] == "exact", done.stderr
+        assert f"checkpoint-{last_step - 1}, with the kit of job 2" in done.stderr
 
 
 def test_new_runs_say_where_their_loaded_weights_come_from(lab: Path, tmp_path: Path) -> None:
