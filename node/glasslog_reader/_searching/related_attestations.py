@@ -17,11 +17,12 @@ from glasslog.claims.index.typed_attestation import digest_of, list_mentions
 from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.predicates.base import TYPE_PREFIX
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
+from glasslog.predicates.model import Model
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.search_index.search_keys import Role
 from glasslog_host.errors import OperatingError
 from glasslog_reader._searching.allowance import Purpose, describe_omission
-from glasslog_reader._searching.log_entry import Entry, is_publisher
+from glasslog_reader._searching.log_entry import Entry, is_publisher, select
 from glasslog_reader._searching.query import DIGEST_ROLES, Query
 from glasslog_reader._searching.relied_authors import rely_on_lineage, rely_on_works
 
@@ -155,6 +156,8 @@ class _Walk:
         self._cited_ids: set[bytes] = set()  # what the author cites by id, and what those whom it cites do
         self._cited_at: dict[bytes, int] = defaultdict(int)  # the log index of each id's latest citation
         self._cited: dict[str, None] = {author: None}
+        self._recorded = defaultdict[tuple[str, bytes], set[bytes]](set)  # the runs that models name for some weights
+        self._starts = set[tuple[str, bytes]]()  # the initial weights that were searched, by author
         self._asked: set[tuple[Query, bytes]] = set()
         self._omitted: list[str] = []
         self._has_all_cited = True
@@ -192,6 +195,7 @@ class _Walk:
         if isinstance(predicate, TrainingRun):
             frontier.runs.update(entry.digests(HEAD))
             frontier.starts.update(filter(None, [digest_of(predicate.initial_weights, TENSORS)]))
+        self._note_recorded(author, entry)
         if self._wants_releases and entry.type in _WORKS:
             # A reference by id has no digest, and others' withdrawals of the same weights are found only by that.
             frontier.subjects.update(entry.content_digests)
@@ -208,6 +212,12 @@ class _Walk:
                 (frontier.ids if mention.algorithm == STATEMENT else frontier.subjects).add(mention.digest)
             if mention.algorithm in (TENSORS, RECORDS) and (mention.names or mention.member in _BASES):
                 frontier.shared.add(mention.digest)
+
+    def _note_recorded(self, author: str, entry: Entry) -> None:
+        for state in entry.predicate.recorded if isinstance(entry.predicate, Model) else ():
+            root, head = digest_of(state.params_root, TENSORS), digest_of(state.run, HEAD)
+            if root is not None and head is not None:
+                self._recorded[author, root].add(head)
 
     def finish(self) -> RelatedEntries:
         """Follow all references, then add the withdrawals of what was found."""
@@ -253,7 +263,7 @@ class _Walk:
         self.add(self._by_author(author, frontier.subjects - shared, _SUBJECT, _ORIGINS))
         self.add(self._by_author(author, shared, _SUBJECT, _ORIGINS - _WORKS))
         self.add(self._by_author(author, frontier.subjects, DIGEST_ROLES, _RIGHTS))
-        self.add(self._by_author(author, frontier.starts, _MENTION, _SEGMENT))
+        self._add_predecessors(author, frontier.starts)
         runs = frontier.runs | self._waiting[author].runs  # now, so that their segments' heads are known below
         self.add(self._by_author(author, runs if self._wants_segments else (), DIGEST_ROLES, _SEGMENT))
         self._cited_ids |= frontier.ids if author in self._cited else set()
@@ -278,6 +288,19 @@ class _Walk:
         if query := self._new_query(unknown, _ID, _ENVELOPE, None):
             with self._omitting_long_histories(author):
                 self.add(self._log.find_envelopes(query.digests))
+
+    def _add_predecessors(self, author: str, starts: set[bytes]) -> None:
+        """Add the segments that commit to runs' initial weights (Q21).
+
+        If only a model attestation names the weights, finding their segment takes all the segments of its run.
+        """
+        starts = {start for start in starts if (author, start) not in self._starts}
+        self._starts.update(product([author], starts))
+        segments = self._by_author(author, starts, _MENTION, _SEGMENT)
+        self.add(segments)
+        ends = {digest_of(segment.params_root, TENSORS) for _, segment in select(segments, TrainingSegment)}
+        runs = {head for start in starts - ends for head in self._recorded[author, start]}
+        self.add(self._by_author(author, runs, DIGEST_ROLES, _SEGMENT))
 
     def _cites_own(self, author: str, identifier: bytes) -> bool:
         """Return whether an author attested an id before citing it, so that nobody else's entry can be meant (Q6)."""

@@ -142,6 +142,15 @@ def test_a_state_inside_a_repeated_step_belongs_to_the_last_segment_before_its_m
     assert "no-run" in found.unmet
 
 
+def test_a_run_continues_from_inside_a_segment_once_a_model_names_that_step():
+    story = Training().start("first", "noise", "books").train("one", "first", "finished")
+    story.start("second", "inside", "maths").train("two", "second", "finished").publish("two", "second")
+    state = RecordedState(run=fixes(HEAD, "first"), step=5, params_root=fixes(TENSORS, "inside"))
+    found = Answers(story.add("link", Step(LAB, told.model("inside", recorded=(state,)))), "two")
+    assert (found.runs, found.stages[0].steps) == (["first", "second"], 5)
+    assert {"books", "maths"} <= found.datasets
+
+
 # --- what happens after a release ---
 
 LATER = {

@@ -228,16 +228,15 @@ def _list_outputs(own: Claims, head: bytes | None) -> frozenset[bytes]:
 
 
 class Predecessor(NamedTuple):
-    """The ``run`` whose ``segment`` commits to the ``weights`` from which another run starts."""
+    """The ``run`` whose ``segment`` commits to the ``weights`` from which another run starts.
+
+    The log has shown that since index ``logged_at``.
+    """
 
     run: Claim[TrainingRun]
     segment: Segment
     weights: bytes
-
-    @property
-    def logged_at(self) -> int:
-        """The log index since which the log shows that the run produced the weights."""
-        return max(self.run.index, self.segment.index)
+    logged_at: int
 
 
 def find_predecessor(claims: Claims, run: Claim[TrainingRun]) -> Predecessor | None:
@@ -275,11 +274,15 @@ def _find_producer(own: Claims, root: bytes | None) -> Predecessor | None:
     if root is None:
         return None
     segments = (*own.of(TrainingSegment, TENSORS, root), *own.mentioning(TrainingSegment, TENSORS, root))
+    ends = [End(each, each.predicate.last_step, each.index) for each in segments if root in list_committed(each)]
+    states = (state for model in own.of(Model, TENSORS, root) for state in model.predicate.recorded)
+    heads = dict.fromkeys(digest_of(each.run, HEAD) for each in states if digest_of(each.params_root, TENSORS) == root)
+    for head in heads:  # the weights are those of a step inside a segment
+        ends += filter(None, [_index_run(own, head)[1].get(root)])
     found = (
-        Predecessor(run, segment, root)
-        for segment in segments
-        if root in list_committed(segment)
-        for run in own.of(TrainingRun, HEAD, digest_of(segment.predicate.run, HEAD))[:1]
+        Predecessor(run, end.segment, root, max(run.index, end.logged_at))
+        for end in ends
+        for run in own.of(TrainingRun, HEAD, digest_of(end.segment.predicate.run, HEAD))[:1]
         if digest_of(run.predicate.initial_weights, TENSORS) != root
     )
     return min(found, key=lambda each: (each.logged_at, each.segment.index), default=None)
