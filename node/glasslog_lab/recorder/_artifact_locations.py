@@ -43,6 +43,7 @@ class RunInputs:
 
     ``late`` are files that it read only after its replay kit was fixed, so that a replay does not have them.
     ``index_folders`` may hold the indexes and secrets of the datasets that ``record --dataset`` named.
+    ``loaded_from`` is where the script loaded its initial weights: "" if that is unknown, None if it loaded none.
     """
 
     base: BaseInput | None = None
@@ -50,6 +51,7 @@ class RunInputs:
     outputs: tuple[str, ...] = ()
     late: tuple[str, ...] = ()
     index_folders: tuple[str, ...] = ()
+    loaded_from: str | None = None
 
     def to_value(self, folder: Path) -> dict[str, Any]:
         """Return the JSON value. Indexes and secrets are relative to the records ``folder``, so that it can move."""
@@ -70,6 +72,7 @@ class RunInputs:
             "outputs": list(self.outputs),
             **({"late": list(self.late)} if self.late else {}),
             **({"index_folders": list(self.index_folders)} if self.index_folders else {}),
+            **({} if self.loaded_from is None else {"loaded_from": self.loaded_from}),
         }  # fmt: skip
 
     @classmethod
@@ -89,7 +92,8 @@ class RunInputs:
             for item in value["datasets"]
         )
         late, index_folders = (tuple(map(_text, value.get(name, ()))) for name in ("late", "index_folders"))
-        return cls(base, datasets, tuple(map(_text, value["outputs"])), late, index_folders)
+        loaded_from = _text(value["loaded_from"]) if "loaded_from" in value else None
+        return cls(base, datasets, tuple(map(_text, value["outputs"])), late, index_folders, loaded_from)
 
 
 def inputs_path(journal_path: Path) -> Path:
@@ -139,6 +143,7 @@ def add_inputs(journal_path: Path, added: RunInputs) -> None:
         stored, base=stored.base or added.base, datasets=stored.datasets or added.datasets,
         outputs=outputs[-OUTPUTS_MAX:], late=stored.late or added.late,
         index_folders=tuple(dict.fromkeys((*stored.index_folders, *added.index_folders))),
+        loaded_from=added.loaded_from if stored.loaded_from is None else stored.loaded_from,
     )  # fmt: skip
     if merged != stored:
         run, folder = read_start(journal_path).run, journal_path.absolute().parent

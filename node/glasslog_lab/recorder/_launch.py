@@ -155,6 +155,7 @@ def _report_origin(attached: Attached, loaded: LoadedWeights, recorder: Recorder
     with suppress(Exception):  # only a message is lost
         model = next(training.model for training in attached.trainings if training.recorder is recorder)
         source, has_base = loaded.find_source(model.parameters()), bool(attached.inputs.base or find_base(model))
+        recorder.add_inputs(RunInputs(loaded_from=source))
         if line := describe_origin(recorder.path, recorder.start.initial_params, source, has_base=has_base):
             print_warning(line)
 
