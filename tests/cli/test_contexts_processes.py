@@ -9,6 +9,9 @@ from typing import TypeAlias
 
 import pytest
 
+from glasslog.encoding.statement import from_json
+from glasslog_api.attest.submission import list_warnings
+from glasslog_lab.client import Client
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder._digests import content_root
 from glasslog_trials.testnet import Testnet as Network
@@ -60,12 +63,18 @@ def test_one_context_serves_writing_reading_and_operating(cli: Cli, config: Path
         cli(words)
 
 
-def test_a_wrong_parent_is_submitted_with_a_warning_whose_next_step_works(cli: Cli, config: Path) -> None:
+def test_a_wrong_parent_is_refused_and_can_be_withdrawn_if_it_is_submitted_anyway(cli: Cli, config: Path) -> None:
     assert cli(f"attest run right --parent {record('right')} --node {config} --wait")[1] == []
     record("wrong")
-    out, (warning,) = cli(f"attest run wrong --parent {WRONG_PARENT} --node {config} --wait --json")
+    status, _, error = run_command(f"attest run wrong --parent {WRONG_PARENT} --node {config} --wait")
+    assert (status, "PUBLISH-04" in error, "parent-mismatch" in error) == (2, True, True)
+    cli(f"attest run wrong --parent {WRONG_PARENT} -o wrong.jsonl")
+    run = from_json(Path("wrong.jsonl").read_bytes().splitlines()[0])
+    with Client(str(config)) as client:
+        (warning,) = list_warnings([run], str(config))
+        client.submit([run], wait=True)
     assert warning.startswith("warning: parent-mismatch (critical): ")
-    assert ("abababab" in warning, "as of log size" in warning, json.loads(out)["sent"]) == (True, True, True)
+    assert ("abababab" in warning, "as of log size" in warning) == (True, True)
     audit = f"audit {config.parent}/data --policy {config.parents[1]}/policy"
     assert "fail   parent-mismatch" in cli(audit)[0]
     assert cli(warning.partition("to withdraw it: glasslog ")[2] + " --wait")[1] == []

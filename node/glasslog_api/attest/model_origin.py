@@ -60,14 +60,26 @@ def find_model_origin(
         refuse("MODEL-06", f"{fact}: {measured.no_root}" if measured.no_root else fact)
     places = [as_location(where, weights_only=True) for where in request.made_from]
     model, sources = Weights(location, measured), [Weights(place, read(place)) for place in places]
-    if unread := [source for source in sources if not source.measured.tensors]:
-        refuse("MODEL-08", f"no tensors were read from {unread[0].label}: {unread[0].measured.no_root}")
-    link = _link(model, runs, sources, request.operation)
-    used = _list_bases(model, link, sources)
+    link, used = link_to_sources(model, runs, sources, request.operation)
     is_proved = is_recomputed(link.fields.get("derivation")) and not link.states
     cited = (*bases, *(_cite(source, lookups, is_proved=is_proved) for source in used))
     lines = (*link.lines, *_write_proof(model, link, request.step_proof), *_write_recipe(link, request.recipe))
     return ModelOrigin(link.fields | {"base_model": cited or None}, lines, _describe(link))
+
+
+def link_to_sources(
+    model: Weights, runs: Sequence[Run], sources: Sequence[Weights], operation: str | None
+) -> tuple[Link, list[Weights]]:
+    """Return how a model derives from runs and source weights, and the sources to cite as its base models.
+
+    Raises:
+        NoOriginError: The model comes from none of the runs.
+        OperatingError: MODEL-nn, RECORD-nn.
+    """
+    if unread := [source for source in sources if not source.measured.tensors]:
+        refuse("MODEL-08", f"no tensors were read from {unread[0].label}: {unread[0].measured.no_root}")
+    link = _link(model, runs, sources, operation)
+    return link, _list_bases(model, link, sources)
 
 
 def _link(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], operation: str | None) -> Link:
@@ -106,7 +118,7 @@ def _check_sources(model: Weights, link: Link, sources: Sequence[Weights], opera
     run = link.states[0].run
     for base in _list_bases(model, link, sources) if run.first and names & {"adapter", "cast"} else ():
         try:
-            link_start(run.path, base)
+            link_start(run, base)
         except OperatingError as error:
             if error.code != "MODEL-11":
                 raise

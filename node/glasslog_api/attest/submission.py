@@ -1,6 +1,6 @@
 """Submit the result of ``attest_model`` or ``attest_dataset`` to a node or a spool.
 
-Attestations that would contradict one another or the log cause warnings, which never block a submission.
+Attestations that would contradict one another or the log cause warnings. They stop only ``publish`` and ``attest run``.
 """
 
 from __future__ import annotations
@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from glasslog_reader._lineage_rules_precheck import Problem
 
 
+NOT_SENT = "nothing was sent, because "
 _UNKNOWN_AUTHOR = "unknown.invalid"
 _QUICK_TYPES = (
     ":model:",
@@ -42,12 +43,22 @@ _REMEDIES = {
 }
 
 
-def list_warnings(statements: Sequence[Statement], node: str | None) -> list[str]:
-    """Run the custody rules on pending attestations, and return a line for each contradiction. Never raises.
+def refuse_contradictions(problems: Sequence[Problem], next_step: str | None = None) -> None:
+    """Raise the error PUBLISH-04 if pending attestations would certainly fail a custody rule."""
+    if contradictions := [problem for problem in problems if problem.is_contradiction]:
+        found = "; ".join(f"{problem.rule}: {problem.fact}" for problem in contradictions[:5])
+        raise OperatingError("PUBLISH-04", f"{NOT_SENT}a custody rule would fail. {found}", next_step)
+
+
+def list_warnings(statements: Sequence[Statement], node: str | None, *, refuses: bool = False) -> list[str]:
+    """Run the custody rules on pending attestations, and return a line for each contradiction.
 
     ``node`` is where they are about to be submitted. If it is None, they are compared with the log of the default
     node, if there is one, and models and datasets are not checked. If the log cannot be read, one line says so, and
     the attestations are still checked against one another.
+
+    Raises:
+        OperatingError: PUBLISH-04, only with ``refuses`` and if there is a log to compare with.
     """
     types = {str(statement["predicateType"]) for statement in statements}
     if node is None and all(any(quick in uri for quick in _QUICK_TYPES) for uri in types):
@@ -65,6 +76,9 @@ def list_warnings(statements: Sequence[Statement], node: str | None) -> list[str
             problems = precheck(statements, _UNKNOWN_AUTHOR, None)
     except Exception as error:  # noqa: BLE001 - an advisory check must not stop the submission
         return [f"warning: not checked for contradictions: {type(error).__name__}: {error}"]
+    if refuses and size is not None:
+        remedies = (_REMEDIES.get(problem.rule) for problem in problems if problem.is_contradiction)
+        refuse_contradictions(problems, next(remedies, None))
     failures = [problem for problem in problems if problem.is_failure and problem.severity.weighs]
     if node is not None:  # a mistyped id or head is only a gap, but a permanent one; files may be submitted together
         failures += [p for p in problems if p.rule == "dangling-reference" and p.fact.endswith("is not in the log")]

@@ -27,25 +27,26 @@ if TYPE_CHECKING:
     from glasslog_api.verify.search.evidence import Evidence
 
 
-def find_provenance(
+def find_provenance(  # noqa: PLR0913  one keyword for each option about the lineage
     location: Location,
     measured: ModelMeasurement,
     read: Callable[[Location], ModelMeasurement],
     on_note: OnNote,
     *,
-    run: Path | bool | None,
+    run: Sequence[Path] | bool | None,
     base: str | None,
     adapters: Sequence[Path],
     operation: str | None,
+    dry_run: bool,
 ) -> Provenance:
-    """Return the run and the base of a model that is being published. ``read`` hashes the tensors at a location.
+    """Return the runs and the base of a model that is being published. ``read`` hashes the tensors at a location.
 
     Raises:
         OperatingError: PUBLISH-06 the model is not from the run; PUBLISH-07 the base changed; MODEL-nn.
     """
     from glasslog_api.publish.lineage_discovery import ProvenanceFinder
 
-    return ProvenanceFinder(location, measured, read, on_note, operation).find(run, base, adapters)
+    return ProvenanceFinder(location, measured, read, on_note, operation, dry_run).find(run, base, adapters)
 
 
 def prepare_origin_search(

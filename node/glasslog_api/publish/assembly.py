@@ -12,7 +12,7 @@ from glasslog.claims.verdict.objections import NOTES_OF_WITHDRAWALS, Code, Level
 from glasslog.claims.verdict.release_status import release_status
 from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.gate.submission_check import GATE
-from glasslog.predicates.field_types import TENSORS, Resource
+from glasslog.predicates.field_types import HEAD, TENSORS, Resource
 from glasslog.predicates.model import EXPORT_FORMATS, Model, read_pin
 from glasslog.predicates.training import TrainingSegment
 from glasslog.rule_versions import NEWEST
@@ -22,6 +22,7 @@ from glasslog_api.arguments import (
 )
 from glasslog_api.attest.attestation_lookup import is_id
 from glasslog_api.attest.publisher_references import add_author, restate_bases
+from glasslog_api.attest.submission import NOT_SENT, refuse_contradictions
 from glasslog_api.parts import runs
 from glasslog_api.parts.model_cards import cite_hub_base
 from glasslog_api.publish.base_citation import (
@@ -37,11 +38,12 @@ from glasslog_api.publish.file_selection import FileSelection
 from glasslog_api.publish.folder_warnings import list_uncited_base_warnings
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.plan import EvaluationResult, ReleasePlan
-from glasslog_api.publish.provenance import Provenance
+from glasslog_api.publish.provenance import Provenance, RecordedRun
 from glasslog_api.publish.submission import PlannedAttestation, compare_with_log
 from glasslog_api.verify.files.model_files import cite_main
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.text_files import quote
 from glasslog_lab._hub_addresses import HubPin
 from glasslog_lab._locations import Location
 from glasslog_lab._model_layout import RECORDS_FOLDER, is_metadata
@@ -50,13 +52,13 @@ from glasslog_lab._weights.model_digests import ModelMeasurement, measure
 from glasslog_lab._weights.model_files import Progress, list_entries
 from glasslog_lab._weights.variant_roots import cite_variants
 from glasslog_reader._lineage_rules_precheck import Problem, make_pending_entries, precheck
+from glasslog_reader._searching.log_entry import select
 from glasslog_reader._status_search import search_status
 
 if TYPE_CHECKING:
     from glasslog_api.parts.fingerprints import Fingerprinter
 
 _LICENCE_RULES = ("licence-forbids", "licence-widened")
-_NOT_SENT = "nothing was sent, because "
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -71,7 +73,7 @@ class PublishRequest:
     description: str | None
     results: Sequence[EvaluationResult]
     harness: str | None
-    run: Path | bool | None
+    run: Sequence[Path] | bool | None
     base: str | None
     base_publisher: str | None
     adapters: Sequence[Path]
@@ -134,9 +136,10 @@ def assemble(empty: ReleasePlan, request: PublishRequest, datasets: ReleaseDatas
             refuse("PUBLISH-01", "--base already names an attestation", "leave out --base-publisher")
         base = find_base_by_author(provenance, request.base_publisher, own)
     if base is not None:
+        provenance = provenance.with_base_of(base.digests(TENSORS))
         parent_root, base_roots = digest_of(provenance.base_reference, TENSORS), base.digests(TENSORS)
         is_parent = parent_root in base_roots if base_roots else parent_root is None
-        if provenance.run is not None and empty.measured.format in EXPORT_FORMATS and not is_parent:
+        if provenance.stages and empty.measured.format in EXPORT_FORMATS and not is_parent:
             provenance = provenance.with_output_as_base(None, None)  # the model that was exported
         provenance, note = cite_base(provenance, base, root, own.author), describe_citation(provenance, base)
         if not is_id(request.base or ""):  # an id does not say whose entry the user means
@@ -149,8 +152,28 @@ def assemble(empty: ReleasePlan, request: PublishRequest, datasets: ReleaseDatas
         empty.note_uncited(provenance.base_reference)
         has_base = provenance.base_reference is not None or provenance.run_parent is not None
         uncited = [] if has_base or empty.earlier else list_uncited_base_warnings(request.location, request.files)
-        return _add_warnings(_assemble(empty, request, provenance, inputs), request, *uncited)
-    return _assemble_with_proved_base(empty, request, provenance, inputs, proved)
+        assembled = _add_warnings(_assemble(empty, request, provenance, inputs), request, *uncited)
+    else:
+        assembled = _assemble_with_proved_base(empty, request, provenance, inputs, proved)
+    unknown = tuple(_warn_of_unknown_origins(provenance, own))
+    for warning in unknown:
+        request.on_note(f"Warning: {warning.fact}. Next: {warning.next_step}.")
+    return replace(assembled, warnings=(*assembled.warnings, *unknown))
+
+
+def _warn_of_unknown_origins(provenance: Provenance, own: OwnEntries) -> Iterator[Reason]:
+    """Yield a warning for each stage that loaded weights which no journal, base or logged segment explains."""
+    based = provenance.based_stages if provenance.run_parent is not None else []
+    for stage in provenance.stages:
+        if stage.unknown_origin is None or (not stage.checkpoints and any(stage is each for each in based)):
+            continue
+        logged = own.find([*filter(None, [stage.initial_weights])], [TrainingSegment])
+        if all(digest_of(segment.run, HEAD) == stage.head for _, segment in select(logged, TrainingSegment)):
+            fact = (
+                f"run {quote(stage.name)} started from loaded weights of unknown origin, so the lineage lacks the "
+                f"training that made them: {stage.unknown_origin}"
+            )
+            yield Reason("unknown-origin", fact, "name those weights with --base, or their records folder with --run")
 
 
 def _name_base_author(empty: ReleasePlan, provenance: Provenance, base: Claim[Model]) -> Provenance:
@@ -176,7 +199,7 @@ def _assemble_with_proved_base(
         assembled = _assemble(replace(empty, on_note=held.append), request, cited, inputs, _LICENCE_RULES)
     except OperatingError as error:
         assembled = _assemble(empty, request, provenance, inputs)
-        cause = error.fact.removeprefix(_NOT_SENT)
+        cause = error.fact.removeprefix(NOT_SENT)
         fact = f"the base's release by {proved.author} is not cited, because with that citation {cause}"
         warning = Reason("base-not-cited", fact, f"check with {proved.author} that you may build on the base")
         return _add_warnings(assembled, request, warning)
@@ -209,20 +232,19 @@ def _read_inputs(
     plan: ReleasePlan, request: PublishRequest, provenance: Provenance, datasets: ReleaseDatasets
 ) -> _Inputs:
     """Index the datasets and take the fingerprint."""
-    run = provenance.run
-    if request.data and run is None:
-        fact = "datasets are attested as inputs of a run, and this model has no recorded run"
-        refuse("PUBLISH-01", fact, "leave out --data, or name the run with --run")
-    if request.data and run is not None and run.declares_data:
-        refuse("PUBLISH-01", "the run already committed to its datasets when it was recorded", "leave out --data")
-    records = datasets.project.path.parent / RECORDS_FOLDER if run is None else run.records
+    if request.data:
+        _check_takes_data(provenance.sources)
+    records = provenance.sources[-1].records if provenance.sources else datasets.project.path.parent / RECORDS_FOLDER
     folder = request.location.path
     if (request.data or request.results) and folder is not None and records.resolve().is_relative_to(folder.resolve()):
         fact = f"the datasets' secrets would be stored in {records}, inside the model's folder"
         refuse("PUBLISH-01", fact, "run the command from outside the model's folder")
-    trained_on = [] if run is None else [*run.datasets]
-    trained_on += [datasets.index(where, records) for where in request.data]
-    cited = [datasets.cite(dataset, is_trained_on=True) for dataset in trained_on]
+    earlier = [dataset for stage in provenance.stages if not stage.is_source for dataset in stage.datasets]
+    datasets.keep_logged(earlier)
+    added = [datasets.index(where, records) for where in request.data]
+    own = [*(dataset for stage in provenance.sources for dataset in stage.datasets), *added]
+    trained_on = list({dataset.root: dataset for dataset in (*earlier, *own)}.values())
+    cited = {dataset.root: datasets.cite(dataset, is_trained_on=True) for dataset in trained_on}
     fingerprint = _take_fingerprint(request, plan.measured) if request.fingerprint and plan.measured.tensors else None
     results: list[tuple[EvaluationResult, Resource]] = []
     for result in request.results:
@@ -231,7 +253,19 @@ def _read_inputs(
             # With the training dataset's root, the custody rules can detect an evaluation on the training data.
             same = datasets.find_same_records(result.dataset, trained_on)
             results.append((result, datasets.cite(same or tested_on)))
-    return _Inputs(datasets.statements, cited if request.data else (), fingerprint, results)
+    return _Inputs(datasets.statements, [cited[dataset.root] for dataset in own] if added else (), fingerprint, results)
+
+
+def _check_takes_data(runs: Sequence[RecordedRun]) -> None:
+    """Refuse ``--data`` unless the model comes from exactly one run, which named no datasets."""
+    if not runs:
+        fact = "datasets are attested as inputs of a run, and this model has no recorded run"
+        refuse("PUBLISH-01", fact, "leave out --data, or name the run with --run")
+    if len(runs) > 1:
+        fact = f"the model comes from {len(runs)} runs, and --data does not say which one used the data"
+        refuse("PUBLISH-01", fact, "leave out --data, and first attest each run with `glasslog attest run --dataset`")
+    if runs[0].declares_data:
+        refuse("PUBLISH-01", "the run already committed to its datasets when it was recorded", "leave out --data")
 
 
 def _assemble(
@@ -239,7 +273,7 @@ def _assemble(
 ) -> Assembled:
     """Put the attestations in order, and check them against the log. The ``tolerated`` licence rules only warn."""
     plan, own = empty.start_again(), empty.own
-    parent = plan.add_run(provenance, inputs.trained_on)
+    parent = plan.add_stages(provenance, inputs.trained_on)
     main = () if request.main is None else (cite_main(plan.measured, request.main),)
     facts: dict[str, Any] = {"description": request.description}
     if evidence := (*main, *cite_variants(plan.measured)):
@@ -311,6 +345,7 @@ def _find_provenance(request: PublishRequest, measured: ModelMeasurement, *, is_
             base=request.base,
             adapters=request.adapters,
             operation=request.operation,
+            dry_run=request.dry_run,
         )
     except OperatingError:
         if request.names_lineage or not is_optional:
@@ -340,9 +375,7 @@ def _check(
     if not request.as_is:
         GATE.check([encode_statement(statement, NEWEST) for statement in statements], request.waivers)
     problems = precheck(statements, own.author, own.lookup)
-    if contradictions := [each for each in problems if each.is_contradiction and each.rule not in tolerated]:
-        found = "; ".join(f"{problem.rule}: {problem.fact}" for problem in contradictions[:5])
-        refuse("PUBLISH-04", f"{_NOT_SENT}a custody rule would fail. {found}")
+    refuse_contradictions([problem for problem in problems if problem.rule not in tolerated])
     return problems
 
 

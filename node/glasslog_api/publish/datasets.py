@@ -124,6 +124,14 @@ class ReleaseDatasets:
             self._cited[dataset.root] = Resource(name=Dataset.read(statement).name, digest={RECORDS: dataset.root})
         return self._cited[dataset.root]
 
+    def keep_logged(self, datasets: Sequence[DatasetInput]) -> None:
+        """Cite those datasets of earlier stages that are logged as they are: the options describe the new data."""
+        roots = [dataset.root for dataset in datasets]
+        own = self.own.find_claims(roots, [Dataset]).effective() if roots else None
+        for root in roots:
+            for logged in () if own is None else own.of(Dataset, RECORDS, root):
+                self._cited[root] = Resource(name=logged.predicate.name, digest={RECORDS: root})
+
     def name(self, dataset: DatasetInput) -> str:
         """Return the name under which a dataset would be attested."""
         assert dataset.index is not None, "it was just indexed"

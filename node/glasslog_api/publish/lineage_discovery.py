@@ -1,24 +1,24 @@
-"""Find a model's recorded run, its base model, and the adapter or checkpoint in between, for ``publish``."""
+"""Find a model's recorded runs, its base model, and the adapter or checkpoint in between, for ``publish``."""
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from glasslog.encoding.statement import Statement
-from glasslog.predicates.field_types import TENSORS, Resource
 from glasslog.predicates.model import EXPORT
 from glasslog_api.arguments import OnNote
-from glasslog_api.parts.model_cards import cite_hub_base
+from glasslog_api.attest.model_origin import link_to_sources
+from glasslog_api.attest.origin_request import NoOriginError
 from glasslog_api.publish.base_commit import add_recorded_commit
 from glasslog_api.publish.provenance import Provenance, RecordedRun
+from glasslog_api.publish.stage_discovery import StageFinder, cite_base, link_base, was_saved_to
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import TextError, parse_table, quote
 from glasslog_lab._derivation.model_linking import Link, Start, link_files, link_model, link_start
 from glasslog_lab._derivation.recipe_planner import Planner
+from glasslog_lab._derivation.run_catalog import RunCatalog
 from glasslog_lab._derivation.run_states import Run
 from glasslog_lab._derivation.state_search import UncheckedError, UnrelatedExportError
 from glasslog_lab._derivation.tensor_names import is_adapter
@@ -28,14 +28,27 @@ from glasslog_lab._locations import Location, resolve
 from glasslog_lab._model_layout import RECORDS_FOLDER
 from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab.recorder._artifact_locations import RunInputs, read_inputs
-from glasslog_lab.recorder._attestations import RunDetails, journal_statements
-from glasslog_lab.recorder._environment import DATASETS, SAME_RUN, describe_claim
-from glasslog_lab.recorder._journal import list_journals, read_journal, read_start
+from glasslog_lab.recorder._environment import SAME_RUN
+from glasslog_lab.recorder._journal import list_journals, read_start
 
 _ADAPTER_CONFIG = "adapter_config.json"
 _CONFIG_BYTES_MAX = 1 << 20
 _PARENTS_SEARCHED = 3
-_Opened = tuple[Location, ModelMeasurement]
+
+
+@dataclass(frozen=True, slots=True)
+class _Match:
+    """A model's link to the runs that it comes from directly.
+
+    Attributes:
+        given: The base that the caller named, if training started from it.
+        output: The base that the caller named, if it is an output of the run.
+    """
+
+    link: Link
+    runs: Sequence[Run]
+    given: Weights | None = None
+    output: Weights | None = None
 
 
 @dataclass(slots=True)
@@ -43,6 +56,7 @@ class ProvenanceFinder:
     """The search for one model's provenance. ``read`` hashes the tensors at a location.
 
     ``operation`` is what the caller says was done to the run's weights; it is used if no derivation can be checked.
+    A ``dry_run`` changes no journal.
     """
 
     location: Location
@@ -50,17 +64,43 @@ class ProvenanceFinder:
     read: Callable[[Location], ModelMeasurement]
     on_note: OnNote
     operation: str | None = None
-    _bases: dict[str, _Opened] = field(default_factory=dict[str, _Opened])
+    dry_run: bool = False
+    _stages: StageFinder = field(init=False)
+    _bases: dict[str, Weights] = field(default_factory=dict[str, Weights])
     _produced_base: set[Path] = field(default_factory=set[Path])  # the runs of which the given base is an output
 
-    def find(self, run: Path | bool | None, base: str | None, adapters: Sequence[Path]) -> Provenance:
-        """Return the provenance. ``run`` is a journal or a folder of them, None to search, or False for no run.
+    def find(self, run: Sequence[Path] | bool | None, base: str | None, adapters: Sequence[Path]) -> Provenance:
+        """Return the provenance. ``run`` lists journals or folders of them; None is to search, and False is no run.
 
         Raises:
             OperatingError: PUBLISH-06 the model is not from the run; PUBLISH-07 the base changed; MODEL-nn.
         """
         base = base and add_recorded_commit(base, map(_read_loaded_base, (self.location, *map(resolve, adapters))))
-        journals = [] if run is False else self._list_journals(run if isinstance(run, Path) else None)
+        given = run if isinstance(run, Sequence) else ()
+        named = [journal for path in given for journal in list_journals(path)]
+        beside = [journal for path in given if path.is_file() for journal in sorted(path.parent.glob("*.journal"))]
+        nearby = [] if run is False else self._list_nearby()
+        catalog = RunCatalog([*named, *beside, *nearby])
+        resolved = {path.resolve() for path in named}
+        self._stages = StageFinder(catalog, resolved, self._open_base, self.on_note, self.dry_run)
+        journals = self._order_journals(named or nearby, given)
+        match = self._try_average(base, adapters) or self._find_run(journals, base, adapters, is_named=bool(given))
+        if match is None:
+            if run is None:
+                where = f"matches no run in {journals[0][0].parent}" if journals else "has no recorded run nearby"
+                self.on_note(f"No training run is published: {self.location} {where}. Give one with --run.")
+            return self._without_run(base or self._read_adapter_base(), adapters, is_given=bool(base))
+        found = self._describe(match)
+        published = {stage.head for stage in found.stages}
+        for path in given:
+            if path.is_file() and read_start(path).run not in published:
+                self.on_note(f"The run in {path} did not lead to {self.location}, and is not published.")
+        return found
+
+    def _find_run(
+        self, journals: Sequence[tuple[Path, RunInputs]], base: str | None, adapters: Sequence[Path], *, is_named: bool
+    ) -> _Match | None:
+        """Return the link to the first run that the model derives from; None if no run was expected."""
         errors = dict[Path, OperatingError]()
         for journal, inputs in journals if self.measured.tensors else ():
             try:
@@ -68,11 +108,11 @@ class ProvenanceFinder:
                     return found
             except OperatingError as error:
                 errors[journal] = error
-        own = [path for path, inputs in journals if self._was_saved_by(inputs) or path in self._produced_base]
-        named = [path for path, _ in journals if isinstance(run, Path)]
+        own = [path for path, inputs in journals if self._was_saved_by(inputs) or path.resolve() in self._produced_base]
+        named = [path for path, _ in journals if is_named]
         if (chosen := self._choose_unchecked([path for path, _ in journals], own or named, errors)) is not None:
             journal, link = chosen
-            return self._try_run(journal, dict(journals)[journal], base, adapters, fallback=link) or Provenance()
+            return self._try_run(journal, dict(journals)[journal], base, adapters, fallback=link)
         failures = dict[Path, OperatingError]()
         for journal, cause in errors.items():
             if journal in (*own, *named) or _is_about_model(cause):
@@ -84,41 +124,91 @@ class ProvenanceFinder:
             if cause.code.startswith("FILE-") and base is not None and base in cause.fact:
                 raise cause  # it would fail without a run too
             step = f"{cause.next_step}; or publish without a run by adding --no-run"
-            raise OperatingError(cause.code, cause.fact + _describe_missing_end(journal), step) from cause
+            raise OperatingError(cause.code, cause.fact + self._describe_missing_end(journal), step) from cause
         if expected := own or named:
-            if missing := _describe_missing_end(expected[0]):
+            if missing := self._describe_missing_end(expected[0]):
                 fact = f"{self.location} cannot be linked to the run in {expected[0]}{missing}"
                 refuse("PUBLISH-06", fact, "add --no-run, or name another run with --run")
             fact = f"the weights of {self.location} match no recorded step in {expected[0].parent}"
             refuse("PUBLISH-06", fact, "name its run with --run or its adapter with --adapter, or add --no-run")
-        if run is None:
-            where = f"matches no run in {journals[0][0].parent}" if journals else "has no recorded run nearby"
-            self.on_note(f"No training run is published: {self.location} {where}. Give one with --run.")
-        return self._without_run(base or self._read_adapter_base(), adapters, is_given=bool(base))
+        return None
 
-    def _list_journals(self, given: Path | None) -> list[tuple[Path, RunInputs]]:
-        """Return the runs to try: first those that saved to the model's folder, then the newest."""
-        if given is not None:
-            paths = list_journals(given)
-        else:
-            path = self.location.path
-            above = () if path is None else path.resolve().parents[:_PARENTS_SEARCHED]
-            folders = dict.fromkeys(folder / RECORDS_FOLDER for folder in (Path.cwd(), *above))
-            paths = [journal for folder in folders for journal in sorted(folder.glob("*.journal"))]
+    def _list_nearby(self) -> list[Path]:
+        """Return the journals in the records folders of the current folder and of those above the model."""
+        path = self.location.path
+        above = () if path is None else path.resolve().parents[:_PARENTS_SEARCHED]
+        folders = dict.fromkeys(folder / RECORDS_FOLDER for folder in (Path.cwd(), *above))
+        return [journal for folder in folders for journal in sorted(folder.glob("*.journal"))]
+
+    def _order_journals(self, paths: Sequence[Path], given: Sequence[Path]) -> list[tuple[Path, RunInputs]]:
+        """Return the runs to try: first those that saved to the model's folder, then the newest.
+
+        A run that started from the model comes last: its first steps may have changed nothing, as in a warm-up.
+        """
         starts = {path: read_start(path) for path in paths}
         runs = [
-            (path, read_inputs(path)) for path in paths if SAME_RUN not in starts[path].environment or path == given
+            (path, read_inputs(path)) for path in starts if SAME_RUN not in starts[path].environment or path in given
         ]
-        if given is not None and not runs:
-            refuse("PUBLISH-06", f"{given} has only journals of ranks other than 0", "name the journal of rank 0")
-        return sorted(runs, key=lambda run: (self._was_saved_by(run[1]), starts[run[0]].started), reverse=True)
+        if given and not runs:
+            refuse("PUBLISH-06", f"{given[0]} has only journals of ranks other than 0", "name the journal of rank 0")
+
+        def rank(run: tuple[Path, RunInputs]) -> tuple[bool, bool, int]:
+            start = starts[run[0]]
+            return start.initial_params != self.measured.content_root, self._was_saved_by(run[1]), start.started
+
+        return sorted(runs, key=rank, reverse=True)
 
     def _was_saved_by(self, inputs: RunInputs) -> bool:
-        path = self.location.path
-        outputs = [Path(os.path.realpath(output)) for output in inputs.outputs]
-        names = {file.name for file in self.measured.files}
-        folders = [output.parent for output in outputs if output.name in names]  # of saved files that are released
-        return path is not None and Path(os.path.realpath(path)) in (*outputs, *folders)
+        return was_saved_to(inputs, self.location, self.measured)
+
+    def _describe_missing_end(self, journal: Path) -> str:
+        """Return a clause that says why a run has no record of its final weights; "" if it has one."""
+        run = self._stages.catalog.open(journal)
+        return f"; {run.describe_end()}" if run.journal.end.params is None else ""
+
+    def _try_average(self, base: str | None, checkpoints: Sequence[Path]) -> _Match | None:
+        """Return the link if the model is the average of several checkpoints, as ``attest model`` checks it.
+
+        Raises:
+            OperatingError: MODEL-nn, the caller says that it is their average, and it is not.
+        """
+        if len(checkpoints) < 2 or self.operation not in (None, "average") or not self.measured.tensors:
+            return None
+        try:
+            link, unrecorded = self._link_average([self._open_base(str(path)) for path in checkpoints])
+        except OperatingError as error:
+            if self.operation is None:  # they were only places to search
+                return None
+            if not error.code.startswith("MODEL-"):
+                raise
+            step = (
+                "give --adapter exactly the averaged checkpoints; or leave it out, for a self-reported link to one run"
+            )
+            raise OperatingError(error.code, error.fact, step) from error
+        if self.operation is None and all(operation.name != "average" for operation in link.fields["operations"]):
+            return None
+        runs = list(dict.fromkeys(state.run for state in link.states))
+        given = None if base is None else self._open_base(base)
+        if given is not None:
+            self._assign_base(given, [each for run in runs for each in (run, *self._stages.list_earlier(run))])
+        fields = link.fields | {"base_model": tuple(map(cite_base, unrecorded))}
+        return _Match(replace(link, fields=fields), runs, given)
+
+    def _link_average(self, sources: Sequence[Weights]) -> tuple[Link, list[Weights]]:
+        """Link the model to its sources, and those to their runs. Also return the sources that no run recorded."""
+        catalog, model = self._stages.catalog, Weights(self.location, self.measured)
+        paths = sorted(catalog.list_primary(), key=lambda path: path.resolve() not in self._stages.named)
+        trainers = [catalog.find_trainer(source.measured.content_root, paths) for source in sources]
+        runs = [trained.run for trained in trainers if trained is not None]
+        for path in paths if len(runs) < len(sources) else ():  # a source may be a cast of a recorded state
+            with suppress(OperatingError):
+                runs.append(catalog.open(path))
+        try:
+            return link_to_sources(model, list(dict.fromkeys(runs)), sources, self.operation)
+        except NoOriginError:
+            if self._stages.named:
+                raise
+        return link_to_sources(model, (), sources, self.operation)
 
     def _choose_unchecked(
         self, paths: Sequence[Path], own: Sequence[Path], errors: Mapping[Path, OperatingError]
@@ -141,61 +231,95 @@ class ProvenanceFinder:
         if not self.measured.tensors:
             refuse("PUBLISH-06", f"no tensors were read from {self.location}", "leave out --operation")
         possible = fitting or own or list(errors) or paths
+        if len(possible) != 1 and self.operation == "average":
+            fact = f"{len(possible)} recorded runs could have produced {self.location}, and its sources are not named"
+            refuse(
+                "PUBLISH-06", fact, "name each averaged checkpoint with --adapter, or the one run's journal with --run"
+            )
         if len(possible) != 1:
             fact = f"--operation needs one run, and {len(possible)} recorded runs could have produced {self.location}"
             refuse("PUBLISH-06", fact, "name the run's journal with --run")
-        return possible[0], link_to_end(model, [Run(possible[0])], self.operation)
+        return possible[0], link_to_end(model, [self._stages.catalog.open(possible[0])], self.operation)
 
     def _try_run(
         self, path: Path, inputs: RunInputs, given: str | None, adapters: Sequence[Path], *, fallback: Link | None
-    ) -> Provenance | None:
-        """Return the provenance if the model derives from this run, or else with the link ``fallback``."""
-        model, start, output = Weights(self.location, self.measured), None, None
+    ) -> _Match | None:
+        """Return the link if the model derives from this run, or else the link ``fallback``."""
+        model, run, start, output = Weights(self.location, self.measured), self._stages.catalog.open(path), None, None
         candidates = list(dict.fromkeys([*adapters, *self._list_candidates(inputs)]))
         if given is not None:
             given = add_recorded_commit(given, [None if inputs.base is None else inputs.base.location])
-            start, output = self._place_base(path, inputs, self._open_base(given), candidates)
+            start, output = self._place_base(run, inputs, self._open_base(given), candidates)
         if output is not None:
-            given, candidates = None, [*filter(None, [output[0].path]), *candidates]
-        named = given or (None if inputs.base is None else inputs.base.location) or self._read_adapter_base()
-        base = None if named is None else self._open_base(named)
-        recorded = None if given or inputs.base is None else inputs.base.root
-        if base is not None and recorded not in (None, base[1].content_root):
-            step = "name the base as it was during training with --base"
-            refuse("PUBLISH-07", f"the base model {base[0]} changed after the run in {path} was recorded", step)
-        is_base = base is not None and self._is_own(base[1])
-        if is_base and fallback is None and not self._was_saved_by(inputs):
+            given, candidates = None, [*filter(None, [output.location.path]), *candidates]
+        base = self._open_base(given) if given else self._open_recorded_base(run, inputs)
+        if base is not None and self._is_own(base.measured) and fallback is None and not self._was_saved_by(inputs):
             return None  # the run's base itself is being published
-        weights = None if base is None else Weights(*base)
-        link = fallback or link_model(model, [path], weights, candidates)
+        link = fallback or link_model(model, [run], base, candidates)
         if link is None or not link.fields["recorded"]:
             return None
-        start = start or (None if weights is None else link_start(path, weights))
-        for line in (*(() if start is None else start.lines), *link.lines):
+        if base is not None:
+            try:
+                self._stages.set_base(run, base, start or link_base(run, base))
+            except OperatingError:
+                # A later job often names the first job's base, although it starts from a checkpoint.
+                earlier = self._stages.list_earlier(run)
+                if not self._assign_base(base, earlier) and (given or not earlier):
+                    raise
+        return _Match(link, [run], base if given else None, output)
+
+    def _open_recorded_base(self, run: Run, inputs: RunInputs) -> Weights | None:
+        """Return the base that a run or the model's adapter names. A run that continues another can do without it."""
+        try:
+            named = self._read_adapter_base() if inputs.base is None else inputs.base.location
+            base = None if named is None else self._open_base(named)
+            recorded = None if inputs.base is None else inputs.base.root
+            if base is not None and recorded not in (None, base.measured.content_root):
+                fact = f"the base model {base.location} changed after the run in {run.path} was recorded"
+                refuse("PUBLISH-07", fact, "name the base as it was during training with --base")
+        except OperatingError:
+            if not self._stages.list_earlier(run):
+                raise
+            return None
+        return base
+
+    def _assign_base(self, base: Weights, runs: Sequence[Run]) -> bool:
+        """Make weights the base of each of these runs that started from them; return whether there is one."""
+        is_assigned = False
+        for run in runs:
+            with suppress(OperatingError):
+                self._stages.set_base(run, base, link_start(run, base))
+                is_assigned = True
+        return is_assigned
+
+    def _describe(self, match: _Match) -> Provenance:
+        """Return the provenance of a model that is linked to runs, with the stages before them."""
+        link, given, output = match.link, match.given, match.output
+        stages = self._stages.list_stages(link, match.runs)
+        for line in link.lines:
             self.on_note(line)
-        found = Provenance(
-            run=_read_run(path, inputs),
-            base_reference=None if base is None else _cite(*base),
-            base_location=None if base is None else base[0],
-            start=None if start is None else start.statement,
-            fields=dict(link.fields),
-            recipes=tuple(filter(None, (None if start is None else start.recipe, link.recipe))),
-        )
-        return found if output is None else found.with_output_as_base(_cite(*output), output[0])
+        if given is not None:
+            reference, location = cite_base(given), given.location
+        else:
+            based = _choose_based_stage(stages)
+            reference, location = (None, None) if based is None else (based.base, based.base_location)
+        recipes = () if link.recipe is None else (link.recipe,)
+        found = Provenance(tuple(stages), reference, location, dict(link.fields), recipes)
+        return found if output is None else found.with_output_as_base(cite_base(output), output.location)
 
     def _place_base(
-        self, path: Path, inputs: RunInputs, given: _Opened, candidates: Sequence[Path]
-    ) -> tuple[Start | None, _Opened | None]:
+        self, run: Run, inputs: RunInputs, given: Weights, candidates: Sequence[Path]
+    ) -> tuple[Start | None, Weights | None]:
         """Return the run's start if it is from the given base; or that base, if it is an output of the run."""
         with suppress(OperatingError):
-            return link_start(path, Weights(*given)), None
-        if self._is_own(given[1]):
+            return link_start(run, given), None
+        if self._is_own(given.measured):
             return None, None
         with suppress(OperatingError):  # it is neither, which linking the run's start then explains
-            started_from = None if inputs.base is None else Weights(*self._open_base(inputs.base.location))
-            link = link_model(Weights(*given), [path], started_from, candidates)
+            started_from = None if inputs.base is None else self._open_base(inputs.base.location)
+            link = link_model(given, [run], started_from, candidates)
             if link is not None and link.journal is not None:
-                self._produced_base.add(path)
+                self._produced_base.add(run.path.resolve())
                 return None, given
         return None, None
 
@@ -204,13 +328,13 @@ class ProvenanceFinder:
             if adapters:
                 refuse("PUBLISH-01", "an adapter is named, but no base model and no run", "add --base")
             return Provenance()
-        location, measured = self._open_base(named)
-        reference = _cite(location, measured)
+        base = self._open_base(named)
+        location, measured, reference = base.location, base.measured, cite_base(base)
         if self._is_own(measured) and not is_given:
             return Provenance()  # the main weights are the base itself, released beside its adapter
         if self._is_own(measured):
             refuse("PUBLISH-01", f"{self.location} has exactly the tensors of its base {location}", "leave out --base")
-        model, base = Weights(self.location, self.measured), Weights(location, measured)
+        model = Weights(self.location, self.measured)
         link = link_model(model, [], base, adapters or list(self._list_candidates(RunInputs())))
         if link is None and adapters:  # this raises with the tensor that differs
             adapter = resolve(adapters[0])
@@ -230,10 +354,10 @@ class ProvenanceFinder:
         """Return whether other weights are those that are being published, which a later version may have read."""
         return other.content_root in (self.measured.content_root, *self.measured.roots)
 
-    def _open_base(self, named: str) -> _Opened:
+    def _open_base(self, named: str) -> Weights:
         if named not in self._bases:
             location = resolve(named, weights_only=True)
-            self._bases[named] = location, self.read(location)
+            self._bases[named] = Weights(location, self.read(location))
         return self._bases[named]
 
     def _read_adapter_base(self) -> str | None:
@@ -280,31 +404,14 @@ def _read_loaded_base(location: Location) -> str | None:
     return None
 
 
-def _read_run(path: Path, inputs: RunInputs) -> RecordedRun:
-    journal = read_journal(path)
-    start, coverage = journal.chain.start, None
-    if journal.end.by_coverage:
-        later = " Steps after its last segment are not published." if journal.open_records else ""
-        coverage = f"Run {quote(start.name)}: {describe_claim(start, journal.end)}.{later}"
+def _choose_based_stage(stages: Sequence[RecordedRun]) -> RecordedRun | None:
+    """Return the stage whose base is the model's: the latest with a base from outside the training, if there is one.
 
-    def attest(datasets: tuple[Resource, ...], parent: Resource | None) -> list[Statement]:
-        return list(journal_statements(journal, RunDetails(datasets=datasets, parent=parent)))
-
-    return RecordedRun(
-        name=start.name,
-        head=start.run,
-        records=path.absolute().parent,
-        datasets=inputs.datasets,
-        declares_data=bool(start.dataset or start.environment.get(DATASETS)),
-        coverage=coverage,
-        attest=attest,
-    )
-
-
-def _describe_missing_end(journal: Path) -> str:
-    """Return a clause that says why a run has no record of its final weights; "" if it has one."""
-    run = Run(journal)
-    return f"; {run.describe_end()}" if run.journal.end.params is None else ""
+    That base may be another author's, whose attestation is then cited.
+    """
+    based = [stage for stage in reversed(stages) if stage.base is not None]
+    outside = [stage for stage in based if not stage.is_checkpoint(stage.base)]
+    return next(iter(outside or [stage for stage in based if stage.is_source]), None)
 
 
 def _is_about_model(error: OperatingError) -> bool:
@@ -322,13 +429,3 @@ def _has_last_state(obstacle: UncheckedError) -> bool:
 def _find_holder(place: Path) -> Path | None:
     """Return the folder of a saved file; None for a folder."""
     return None if place.is_dir() else place.resolve().parent
-
-
-def _cite(location: Location, measured: ModelMeasurement) -> Resource:
-    """Return how attestations cite a base model. A local path is private, so only its content root is given."""
-    cause = f": {measured.no_root}" if measured.no_root else ""
-    step = "give --base the id or log index of the base's model attestation, or weights that have tensors"
-    root = measured.content_root or refuse("WEIGHTS-07", f"the base model {location} has no content root{cause}", step)
-    if location.pin is not None:
-        return cite_hub_base(location, location.pin, root)
-    return Resource(digest={TENSORS: root})

@@ -25,9 +25,10 @@ from glasslog.predicates.registry import read_statement
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 from glasslog_api.arguments import OnNote
+from glasslog_api.attest.logged_runs import describe_branches, find_logged_run
 from glasslog_api.parts.model_cards import drop_card
 from glasslog_api.publish.own_entries import LoggedVersion, OwnEntries
-from glasslog_api.publish.provenance import Provenance
+from glasslog_api.publish.provenance import Checkpoint, Provenance, RecordedRun
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
@@ -91,6 +92,7 @@ class ReleasePlan:
     _subjects: Sequence[Subject] = ()
     _model_id: bytes = b""
     _runs: tuple[Resource, ...] = ()
+    _uncited_bases: list[Resource] = field(default_factory=list[Resource])
     _evaluations: list[Resource] = field(default_factory=list[Resource])
 
     @property
@@ -163,27 +165,65 @@ class ReleasePlan:
                     " To cite its author's, add --base-publisher NAME."
                 )
 
-    def add_run(self, provenance: Provenance, datasets: Sequence[Resource]) -> Resource | None:
+    def add_stages(self, provenance: Provenance, datasets: Sequence[Resource]) -> Resource | None:
+        """Add the runs that led to the model, oldest first; return the attested parent of the one that has its base.
+
+        ``datasets`` are those that the caller named for the model's own run.
+        """
+        based, parents = provenance.based_stages, list[Resource | None]()
+        for stage in provenance.stages:
+            is_based = any(stage is each for each in based)
+            wanted = provenance.run_parent if is_based else stage.base
+            parent = self._add_run(stage, wanted, datasets if stage.is_source else ())
+            if is_based:
+                parents.append(parent)
+            elif wanted is not None and not _is_same_weights(parent, wanted) and not stage.is_checkpoint(wanted):
+                self._uncited_bases.append(wanted)
+        for line in describe_branches(self.statements, self.own.lookup, self.own.key):
+            self.on_note(line)
+        sources = {stage.head: stage.name for stage in provenance.sources}
+        self._runs = tuple(Resource(name=name, digest={HEAD: head}) for head, name in sources.items())
+        return next(filter(None, parents), None)
+
+    def _add_run(self, stage: RecordedRun, wanted: Resource | None, datasets: Sequence[Resource]) -> Resource | None:
         """Add a run, its initial weights and its segments to the plan; return the run's attested parent model."""
-        recorded = provenance.run
-        if recorded is None:
-            return None
-        if recorded.coverage is not None:
-            self.on_note(recorded.coverage)
-        head, roots = recorded.head, tuple(Resource(digest=dataset.digest) for dataset in datasets)
-        run, *segments = recorded.attest(roots, provenance.run_parent)
-        own = self.own.find_claims([head], [TrainingRun]).effective()
-        for logged in own.of(TrainingRun, HEAD, head):  # such as by `attest run --follow`, or for a checkpoint
-            known = {digest_of(dataset, RECORDS) for dataset in logged.predicate.datasets}
-            if any(digest_of(root, RECORDS) not in known for root in roots):
-                fact = f"run {quote(logged.predicate.name)} is in the log without these datasets"
-                refuse("PUBLISH-04", fact, f"first withdraw attestation {logged.id.hex()} as an error")
-            run = own.statement(logged)
+        if stage.coverage is not None:
+            self.on_note(stage.coverage)
+        run, *segments = stage.attest(tuple(Resource(digest=dataset.digest) for dataset in datasets), wanted)
+        logged = find_logged_run(stage.head, self.own.lookup, self.own.key)
+        if logged is not None:  # such as by `attest run --follow`, or for a checkpoint
+            self._check_logged_datasets(TrainingRun.read(run), logged, is_named=bool(datasets))
+            run = logged
         parent = TrainingRun.read(run).parent
-        is_linked = digest_of(parent, TENSORS) == digest_of(provenance.run_parent, TENSORS)
-        self.statements += [*filter(None, [provenance.start if is_linked else None]), run, *segments]
-        self._runs = (Resource(name=recorded.name, digest={HEAD: head}),)
+        cited = {digest_of(parent, TENSORS), digest_of(wanted, TENSORS)}
+        for checkpoint in stage.checkpoints:
+            if self._lacks_link(checkpoint, is_cited=checkpoint.root in cited):
+                self.statements.append(checkpoint.statement)
+            self.attachments += filter(None, [checkpoint.recipe])
+        self.statements += [*filter(None, [stage.start if _is_same_weights(parent, wanted) else None]), run, *segments]
+        self.attachments += filter(None, [stage.recipe])
         return parent
+
+    def _check_logged_datasets(self, planned: TrainingRun, logged: Statement, *, is_named: bool) -> None:
+        """Refuse datasets that the caller names and the logged run lacks; warn of recorded ones that it lacks."""
+        known = {digest_of(dataset, RECORDS) for dataset in TrainingRun.read(logged).datasets}
+        if all(digest_of(dataset, RECORDS) in known for dataset in planned.datasets):
+            return
+        name, step = quote(planned.name), f"withdraw attestation {statement_id(logged).hex()} as an error"
+        if is_named:
+            refuse("PUBLISH-04", f"run {name} is in the log without these datasets", f"first {step}")
+        self.on_note(
+            f"Warning: run {name} is in the log with other datasets than its journal committed to, and the lineage "
+            f"has the logged ones. Next: if they are wrong, {step}, and run the same command again."
+        )
+
+    def _lacks_link(self, checkpoint: Checkpoint, *, is_cited: bool) -> bool:
+        """Return whether readers need a model attestation to follow the lineage through a checkpoint."""
+        if checkpoint.ends_segment and not is_cited:
+            return False
+        models = self.own.find_claims([checkpoint.root], [Model]).effective().of(Model, TENSORS, checkpoint.root)
+        linked = {digest_of(state.run, HEAD) for model in models for state in model.predicate.recorded}
+        return not (checkpoint.run in linked or (checkpoint.ends_segment and models))
 
     def add_model(
         self, provenance: Provenance, parent: Resource | None, facts: dict[str, Any], *, is_named: bool
@@ -197,8 +237,9 @@ class ReleasePlan:
         # A run that is already logged may not name the base's author. A repeated release stays as it was.
         may_add_base = self.earlier is None or bool(self.earlier.released.model.predicate.base_model)
         adds_author = may_add_base and _read_author(base) not in (None, _read_author(parent))
-        if adds_author or any(digest_of(parent, key) != digest_of(base, key) for key in named):
-            fields["base_model"] = (base,)
+        is_uncited = adds_author or any(digest_of(parent, key) != digest_of(base, key) for key in named)
+        bases = [*fields.get("base_model", ()), *self._uncited_bases, *([base] if is_uncited else [])]
+        fields["base_model"] = tuple({digest_of(each, TENSORS): each for each in bases}.values())
         model = make_model(self.measured, name=self.name, version=self.version, license=self.license, **fields)
         statement, manifest = make_model_attestation(model, manifest=True, version_2_root=self.measured.version_2_root)
         statement = self._find_same_model(statement) or statement
@@ -293,6 +334,10 @@ class ReleasePlan:
         fact = f"{released.title} is already released with {what} (log index {released.release.index})"
         withdraw = format_command("withdraw", f"{self.name}@{self.version}", reason="error", **self.node_options)
         refuse("PUBLISH-05", fact, f"{_NEW_VERSION}, or first run `{withdraw}`")
+
+
+def _is_same_weights(one: Resource | None, other: Resource | None) -> bool:
+    return digest_of(one, TENSORS) == digest_of(other, TENSORS)
 
 
 def _read_author(reference: Resource | None) -> object:

@@ -1,4 +1,4 @@
-"""Where a model comes from, as ``publish`` attests it: its training run, its base model and the derivations between."""
+"""Where a model comes from, as ``publish`` attests it: its training runs, its base and the derivations between."""
 
 from __future__ import annotations
 
@@ -7,12 +7,32 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+from glasslog.claims.index.typed_attestation import digest_of
 from glasslog.encoding.statement import Statement
-from glasslog.predicates.field_types import Resource
+from glasslog.predicates.field_types import TENSORS, Resource
 from glasslog.predicates.model import Model
 from glasslog_api.publish.base_commit import is_recomputed
 from glasslog_lab._dataset_input import DatasetInput
 from glasslog_lab._locations import Location
+
+
+@dataclass(frozen=True, slots=True)
+class Checkpoint:
+    """Weights that one run trained and a later run started from.
+
+    Attributes:
+        root: Their content root.
+        run: The head of the run that trained them.
+        statement: A model attestation that links them to that run.
+        ends_segment: Whether a segment of that run names them, so that readers find the link without ``statement``.
+        recipe: The recipe that ``statement`` cites, if they are a cast or another copy of the recorded weights.
+    """
+
+    root: bytes
+    run: bytes
+    statement: Statement
+    ends_segment: bool
+    recipe: bytes | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -22,57 +42,100 @@ class RecordedRun:
     Attributes:
         name: The run's name.
         head: The first head of its hash chain, which identifies it.
+        initial_weights: The content root of its weights before the first step.
         records: The folder of its journal.
         datasets: Its datasets, as the recorder noted them.
         declares_data: Whether it committed to datasets when it started.
         coverage: A note for the user on which steps are covered, if the run claims its level by coverage.
         attest: Returns the attestations of the run and of its segments, given the datasets and the parent to cite.
+        is_source: Whether the model is linked to this run directly, and not through a later run.
+        checkpoints: The weights of earlier runs that it started from.
+        base: The reference to the model that it started from.
+        base_location: Where that model's weights were read.
+        start: The attestation that derives its initial weights from ``base``, if the two differ.
+        recipe: The recipe that ``start`` cites.
+        unknown_origin: Why its initial weights have no known origin, if it is known to have loaded them.
     """
 
     name: str
     head: bytes
+    initial_weights: bytes | None
     records: Path
     datasets: Sequence[DatasetInput]
     declares_data: bool
     coverage: str | None
     attest: Callable[[tuple[Resource, ...], Resource | None], Sequence[Statement]]
+    is_source: bool = True
+    checkpoints: tuple[Checkpoint, ...] = ()
+    base: Resource | None = None
+    base_location: Location | None = None
+    start: Statement | None = None
+    recipe: bytes | None = None
+    unknown_origin: str | None = None
+
+    def starts_from(self, root: bytes | None) -> bool:
+        """Return whether a content root is that of the run's base or of its initial weights."""
+        return root is not None and root in (digest_of(self.base, TENSORS), self.initial_weights)
+
+    def is_checkpoint(self, reference: Resource | None) -> bool:
+        """Return whether a reference is to weights that this run took from an earlier one."""
+        return any(checkpoint.root == digest_of(reference, TENSORS) for checkpoint in self.checkpoints)
 
 
 @dataclass(frozen=True, slots=True)
 class Provenance:
-    """The run, base model and derivations that a model comes from.
+    """The runs, base model and derivations that a model comes from.
 
     Attributes:
-        run: The run that produced the model.
+        stages: The runs that led to the model, each after those that it continues.
         base_reference: How attestations cite the base model.
         base_location: Where the base model's weights were read.
-        start: The attestation that derives the run's initial weights from the base, if the two differ.
         fields: The fields of the model attestation that link it to the run or the base.
-        recipes: The recipes that these attestations cite.
+        recipes: The recipes that these fields cite.
         base_is_output: The base model is the run's own output, which was then exported. The run started from
             ``run_base``.
     """
 
-    run: RecordedRun | None = None
+    stages: tuple[RecordedRun, ...] = ()
     base_reference: Resource | None = None
     base_location: Location | None = None
-    start: Statement | None = None
     fields: dict[str, Any] = field(default_factory=dict[str, Any])
     recipes: tuple[bytes, ...] = ()
     base_is_output: bool = False
     run_base: Resource | None = None
 
     @property
+    def sources(self) -> list[RecordedRun]:
+        """The runs that the model is linked to directly: one, or those of an average."""
+        return [stage for stage in self.stages if stage.is_source]
+
+    @property
+    def based_stages(self) -> list[RecordedRun]:
+        """The runs that started from ``run_parent``. If the weights do not tell, it is the first of a single chain."""
+        root = digest_of(self.run_parent, TENSORS)
+        if started := [stage for stage in self.stages if stage.starts_from(root)]:
+            return started
+        return [stage for stage in self.stages[:1] if stage.base is None and len(self.sources) == 1]
+
+    @property
     def run_parent(self) -> Resource | None:
-        """How attestations cite the model that the run started from."""
+        """How attestations cite the model that the training started from."""
         return self.run_base if self.base_is_output else self.base_reference
 
     @property
     def is_base_recomputed(self) -> bool:
         """Whether the tensors show that the base's weights were used, for the model or for the start of its run."""
-        if self.run is None or self.base_is_output:
+        if not self.stages or self.base_is_output:
             return self.base_is_output or is_recomputed(self.fields.get("derivation"))
-        return self.start is None or is_recomputed(Model.read(self.start).derivation)
+        starts = [stage.start for stage in self.based_stages]
+        return any(start is None or is_recomputed(Model.read(start).derivation) for start in starts)
+
+    def with_base_of(self, roots: Sequence[bytes]) -> Provenance:
+        """Return this provenance with the base of the stage that started from one of these roots, if there is one."""
+        started = [stage for stage in self.stages if any(map(stage.starts_from, roots))]
+        if not started or self.base_is_output or digest_of(self.base_reference, TENSORS) in roots:
+            return self
+        return replace(self, base_reference=started[0].base, base_location=started[0].base_location)
 
     def with_output_as_base(self, reference: Resource | None, location: Location | None) -> Provenance:
         """Return this provenance for a model that was made from an output of its run, which is cited as its base."""

@@ -134,7 +134,7 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
     model: StrPath, *, name: str | None = None, answerable: bool | None = None, contact: str | None = None,
     license: str | None = None,  # noqa: A002  the field's name
     description: str | None = None, evaluations: OneOrMany | None = None, harness: str | None = None,
-    run: StrPath | bool | None = None, base: StrPath | None = None, adapter: OneOrMany | None = None,
+    run: OneOrMany | bool | None = None, base: StrPath | None = None, adapter: OneOrMany | None = None,
     data: OneOrMany | None = None, data_source: str | None = None, data_license: str | None = None,
     fingerprint: bool = True, main: str | None = None, proof: StrPath | None = None, base_publisher: str | None = None,
     node: StrPath | None = None, token_file: StrPath | None = None, policy: StrPath | None = None,
@@ -152,9 +152,9 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
         name: ``NAME@VERSION``. This, ``license`` and ``description`` default to ``[model]`` in ``glasslog.toml``.
         license, description: The model's licence, an SPDX expression; one paragraph about the model.
         evaluations, harness: Results, each as ``METRIC=VALUE@DATASET``; the program that measured them.
-        run: Its journal or records folder; False to publish no run. Default: search for ``glasslog-records``.
+        run: Its journals or records folders; False to publish no run. Default: search for ``glasslog-records``.
         base: Base weights, or the id or log index of their attestation, to cite it. Default: the run's or adapter's.
-        adapter, data: The adapter or checkpoint that it was made from; its training datasets. Default: the run's.
+        adapter, data: The adapter or checkpoints that it was made from; its training datasets. Default: the run's.
         data_source, data_license: Such as ``synthetic``; SPDX or ``unknown``. Default: ``glasslog.toml``, then ``ask``.
         answerable, contact: Let people ask if their text is in the data; where to send questions. Same default, or no.
         fingerprint: Whether to publish the weight fingerprint, by which modified copies are recognised.
@@ -192,7 +192,7 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
         options = SelectionOptions(_exclude(project, exclude), follow_links, is_copied, None if dry_run else confirm)
         request = PublishRequest(
             location=location, **facts, results=results, harness=harness, data=list_values(data), main=main,
-            run=None if run is True else run if run is None or run is False else Path(run),
+            run=_list_runs(run),
             base=None if base is None else os.fspath(base), base_publisher=base_publisher, fingerprint=fingerprint,
             adapters=[resolve(where).require_path("adapters are searched locally") for where in list_values(adapter)],
             data_facts=list_given(data_source, data_license, contact, answerable=answerable), dry_run=dry_run,
@@ -200,6 +200,13 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
             files=select_files(location, options, notes), operation=operation,
         )  # fmt: skip
         return _release(request, project, session, output, destination, ask)
+
+
+def _list_runs(run: OneOrMany | bool | None) -> list[Path] | bool | None:
+    """Return the journals and records folders that were named; None to search for them, and False for no run."""
+    if isinstance(run, bool):
+        return None if run else False
+    return [Path(path) for path in list_values(run)] or None
 
 
 def _open_outputs(

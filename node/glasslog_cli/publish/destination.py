@@ -118,12 +118,17 @@ def with_destination(command: Callable[..., None]) -> Callable[..., None]:
 
 
 def emit(
-    statements: Sequence[Statement], to: Destination, *, apart: bool = False, beside: Mapping[str, Any] | None = None
+    statements: Sequence[Statement],
+    to: Destination,
+    *,
+    apart: bool = False,
+    beside: Mapping[str, Any] | None = None,
+    check_rules: Callable[[Sequence[Statement], str | None], Sequence[str]] | None = None,
 ) -> None:
     """Check attestations, then print, write, spool or submit them as the options say.
 
     With ``apart`` each attestation is its own submission, so repeating some of them later logs nothing twice.
-    ``beside`` adds fields to the ``--json`` object.
+    ``beside`` adds fields to the ``--json`` object. ``check_rules`` replaces ``list_warnings``, and may raise.
 
     If attestations go nowhere else, standard output has only them, so that it can be piped; ids and next steps go to
     standard error. With ``--json`` it has one object: ``statements``, each with its ``id``, its CBOR size in ``bytes``,
@@ -135,7 +140,7 @@ def emit(
             SPOOL-nn, CLIENT-nn or the node's code if spooling or sending fails.
     """
     from glasslog.errors import ProtocolError
-    from glasslog_api.attest.submission import check_citations
+    from glasslog_api.attest.submission import check_citations, list_warnings
     from glasslog_host.entry_preview import describe_item
 
     if not statements:
@@ -150,7 +155,8 @@ def emit(
     if to.show_public:
         _show([*items, *restated], to, beside or {})
         return
-    _warn_of_contradictions(statements, to, apart=apart)
+    for line in (check_rules or list_warnings)(statements, to.node):
+        print_error(line)
     if to.output is not None:
         write_output(to.output, _format(to.output.suffix.lower(), statements, items))
     receipts = [*_send(items, to, apart=apart), *(_send(restated, to, apart=True) if restated else ())]
@@ -187,15 +193,6 @@ def _read_waivers(to: Destination) -> frozenset[str]:
 
     with as_operating():
         return read_waivers(to.waive)
-
-
-def _warn_of_contradictions(statements: Sequence[Statement], to: Destination, *, apart: bool) -> None:
-    """Warn about contradictory attestations, except for the frequent segments of ``attest run --follow``."""
-    from glasslog_api.attest.submission import list_warnings
-
-    if not apart or any(":training-segment:" not in str(statement["predicateType"]) for statement in statements):
-        for line in list_warnings(statements, to.node):
-            print_error(line)
 
 
 def _report_implicit_destination(receipts: Sequence[Receipt], to: Destination) -> None:

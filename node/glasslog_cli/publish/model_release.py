@@ -41,8 +41,11 @@ _HarnessOption = Annotated[
     str | None, typer.Option(help="The name or file of the program that produced the --eval results.")
 ]
 _RunOption = Annotated[
-    Path | None,
-    typer.Option(help="The training run's journal or records folder. Default: search for glasslog-records."),
+    list[Path] | None,
+    typer.Option(
+        help="A training run's journal or records folder. Earlier stages are found in the same folders. Default: "
+        "search for glasslog-records."
+    ),
 ]
 _BaseOption = Annotated[
     str | None,
@@ -59,12 +62,12 @@ _OperationOption = Annotated[
     str | None,
     typer.Option(
         help="What made the model from its run, if that cannot be checked: cast, merged-adapter, average, "
-        "moving-average or export. The link is then self-reported."
+        "moving-average or export. The link is then self-reported. An average of several --adapter values is checked."
     ),
 ]
 _AdapterOption = Annotated[
     list[str] | None,
-    location_option("The adapter or checkpoint that the model was made from. Default: found from the run."),
+    location_option("An adapter or checkpoint that the model was made from. Default: found from the run."),
 ]
 _DataOption = Annotated[
     list[str] | None, location_option("A training dataset that was not given to `glasslog record`.", dataset=True)
@@ -184,7 +187,7 @@ def command(  # noqa: PLR0913  one parameter for each option
     """
     from glasslog_api.publish.release import publish
 
-    if no_run and run is not None:
+    if no_run and run:
         refuse("PUBLISH-01", "--run and --no-run exclude each other", "leave out one of them")
     with reporting_errors(json=json), closing(Terminal()) as terminal:
         ask = terminal.ask if sys.stdin is not None and sys.stdin.isatty() else None

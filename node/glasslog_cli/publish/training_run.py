@@ -3,16 +3,12 @@
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Sequence
-from contextlib import suppress
-from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, cast
 
 import typer
 
-from glasslog.encoding.statement import Statement
 from glasslog.predicates.field_types import RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.schema import dump_record
 from glasslog.predicates.training import TrainingRun
@@ -20,16 +16,10 @@ from glasslog_api.attest.attestation_lookup import LookupSources
 from glasslog_api.attest.references import References
 from glasslog_cli.options import JsonFlag, LookedUpIn, TrustedIn, location_option
 from glasslog_cli.output import print_error, print_json, print_line, print_lines, print_result
-from glasslog_cli.publish.destination import Destination, emit, publish_option, with_destination
+from glasslog_cli.publish.destination import Destination, publish_option, with_destination
 from glasslog_host.errors import OperatingError
 from glasslog_lab._progress import show_stages
-from glasslog_lab.recorder._attestations import (
-    PUBLISHABLE,
-    RunDetails,
-    journal_statements,
-    run_statement,
-    segment_statement,
-)
+from glasslog_lab.recorder._attestations import PUBLISHABLE, RunDetails
 from glasslog_lab.recorder._data_order import order_path, read_order
 from glasslog_lab.recorder._environment import (
     BATCH_FORMAT,
@@ -40,13 +30,11 @@ from glasslog_lab.recorder._environment import (
     describe_counts,
     describe_runs,
 )
-from glasslog_lab.recorder._journal import Journal, JournalTail, list_journals, read_journal
-from glasslog_lab.recorder._tensor_lists import read_states
+from glasslog_lab.recorder._journal import Journal, list_journals, read_journal
 
 if TYPE_CHECKING:
     from glasslog_lab._derivation.tensor_reader import Weights
 
-FOLLOW_SECONDS = 2.0
 REASONS_MAX = 5
 
 
@@ -138,7 +126,7 @@ def attest_run(
     ] = None,
     publish: Annotated[list[str] | None, publish_option()] = None,
     follow: Annotated[
-        bool, typer.Option("--follow", help="Send each segment as it ends, until the run finishes. Needs --spool.")
+        bool, typer.Option("--follow", help="Send each segment as it ends, until all runs finish. Needs --spool.")
     ] = False,
     log: LookedUpIn = None,
     policy: TrustedIn = None,
@@ -149,45 +137,24 @@ def attest_run(
     The same journal always gives the same attestations. For a folder, every run is attested except ranks that duplicate
     rank 0 and models that took no step. With --parent, initial weights that are a cast, tied or adapted copy of the
     base model are attested as derived from it.
+
+    A run that is already logged is not logged again. Nothing is sent if a custody rule would fail against the log.
     """
+    from glasslog_cli.publish.run_submission import RunSubmitter
+
     if unknown := [name for name in publish or [] if name not in PUBLISHABLE]:
         raise OperatingError("RECORD-08", f"{unknown[0]!r} cannot be published")
     places = to.find_sources(log, policy)
     datasets = tuple(resolve_references("datasets", dataset or (), places))
     cited, base = (None, None) if parent is None else _read_parent(_add_recorded_commit(parent, path), places)
     facts = RunDetails(publish=publish or (), datasets=datasets, parent=cited)
+    submitter = RunSubmitter(path, facts, base, to)
     if not follow:
-        journals = {file: read_journal(file) for file in list_journals(path)}
-        if not to.as_json:
-            _print_coverage(path, journals)
-        statements, starts = list[Statement](), list[Statement]()
-        for file, journal in journals.items():
-            if not path.is_dir() or _should_attest(journal):
-                statements += journal_statements(journal, _keep_logged_parent(facts, journal, to.node))
-                starts += _link_start(file, base)
-        if not statements:
-            raise OperatingError("RECORD-12", f"no run in {path} has a step")
-        emit([*statements, *starts], to, apart=True)  # last, because programs address the others by position
-        return
-    if to.spool is None or to.show_public or to.output is not None:
+        submitter.send_all()
+    elif to.spool is None or to.show_public or to.output is not None:
         raise OperatingError("RECORD-09", "--follow needs --spool, and excludes -o and --dry-run")
-    _follow(path, facts, base, to)
-
-
-def _keep_logged_parent(facts: RunDetails, journal: Journal, node: str | None) -> RunDetails:
-    """Cite a Hub base as the logged run does, so that a model card which became readable does not log it again."""
-    from glasslog.predicates.model import read_pin
-    from glasslog_api.attest.publisher_references import open_own_log
-    from glasslog_api.parts.model_cards import drop_card
-
-    if node is None or facts.parent is None or read_pin(facts.parent) is None:
-        return facts
-    with suppress(OperatingError), open_own_log(node) as (lookup, author):  # the submission reports an absent node
-        logged = lookup.find_claims([journal.chain.start.run], types=[TrainingRun], author=author).effective()
-        for parent in filter(None, (run.predicate.parent for run in logged.every(TrainingRun))):
-            if drop_card(parent) == drop_card(facts.parent):
-                return replace(facts, parent=parent)
-    return facts
+    else:
+        submitter.follow()
 
 
 def _add_recorded_commit(parent: str, path: Path) -> str:
@@ -224,63 +191,6 @@ def _read_parent(word: str, places: LookupSources) -> tuple[Resource, Weights | 
     is_pinned = pin is not None and pin.kind == "model"
     cited = cite_hub_base(location, pin, root) if pin and is_pinned else Resource(digest={TENSORS: root})
     return cited, Weights(location, measured)
-
-
-def _link_start(journal: Path, base: Weights | bytes | None) -> list[Statement]:
-    """Return the attestation that derives a run's initial weights from its base, if one is needed and verifies."""
-    if base is None:
-        return []
-    from glasslog_lab._derivation.model_linking import link_start
-
-    try:
-        start = link_start(journal, base)
-    except OperatingError as error:
-        if error.code not in ("MODEL-11", "MODEL-12"):
-            raise
-        print_error(f"Warning: the initial weights are not linked to --parent: {error}")
-        return []
-    for line in start.lines:
-        print_error(line)
-    return [] if start.statement is None else [start.statement]
-
-
-def _print_coverage(path: Path, journals: dict[Path, Journal]) -> None:
-    """Print which weights each journal covers, and which were not recorded."""
-    if path.is_dir():
-        print_error(describe_runs([journal.chain.start for journal in journals.values()]))
-    for file, journal in journals.items():
-        left_out = "" if not path.is_dir() or _should_attest(journal) else " (not attested)"
-        print_error(f"{file.name}: {describe_claim(journal.chain.start, journal.end)}{left_out}")
-
-
-def _should_attest(journal: Journal) -> bool:
-    return SAME_RUN not in journal.chain.start.environment and journal.end.last_step > 0
-
-
-def _follow(path: Path, facts: RunDetails, base: Weights | bytes | None, to: Destination) -> None:
-    """Attest segments as the journals grow. A restart repeats the same attestations, which are deduplicated."""
-    tails, started = dict[Path, JournalTail](), set[Path]()
-    while True:
-        statements: list[Statement] = []
-        files = list_journals(path)
-        for file in files:
-            tail = tails.setdefault(file, JournalTail(file))
-            ended = tail.poll()
-            if tail.journal is None or (path.is_dir() and SAME_RUN in tail.journal.chain.start.environment):
-                continue
-            start = tail.journal.chain.start
-            if file not in started:
-                if base is not None and not ended and not read_states(file):
-                    continue  # the first tensor list is written just after the start
-                statements += [*_link_start(file, base), run_statement(start, facts)]
-            started.add(file)
-            statements += [segment_statement(start, segment, records) for segment, records in ended]
-        if statements:
-            emit(statements, to, apart=True)
-        if all((journal := tails[file].journal) is not None and journal.end.closed for file in files):
-            return
-        if not statements:
-            time.sleep(FOLLOW_SECONDS)
 
 
 def resolve_references(field: str, words: Sequence[str], places: LookupSources | None = None) -> list[Resource]:

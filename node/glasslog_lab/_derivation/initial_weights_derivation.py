@@ -17,7 +17,7 @@ from glasslog_host.text_files import quote
 from glasslog_lab._derivation.recipe import FLOATS, TensorSet
 from glasslog_lab._derivation.recipe_planner import Draft, Planner, decide
 from glasslog_lab._derivation.recipe_summary import describe, list_operations
-from glasslog_lab._derivation.run_states import Run
+from glasslog_lab._derivation.run_states import Run, as_run
 from glasslog_lab._derivation.tensor_list_guessing import compute_root, guess_parents, read_ties
 from glasslog_lab._derivation.tensor_matching import list_namesakes
 from glasslog_lab._derivation.tensor_names import STATISTICS, find_layer, parse_lora
@@ -40,13 +40,13 @@ class Start:
     lines: tuple[str, ...]
 
 
-def link_start(journal: Path, base: Weights | bytes) -> Start:
+def link_start(journal: Path | Run, base: Weights | bytes) -> Start:
     """Derive a run's first state from its base model, given as weights or by its content root alone.
 
     Raises:
         OperatingError: MODEL-11 the run started from another model; MODEL-12 that cannot be determined; RECORD-nn.
     """
-    run, planner = Run(journal), Planner()
+    run, planner = as_run(journal), Planner()
     root, label = (base, f"model {base.hex()[:16]}") if isinstance(base, bytes) else (base.listed.root, base.label)
     if run.start.initial_params is None:
         refuse("MODEL-12", f"{run.label} did not record its initial weights", "record the run again with its weights")

@@ -58,7 +58,7 @@ class Link:
 
 
 def link_model(
-    model: Weights, journals: Sequence[Path], base: Weights | None, candidates: Sequence[Path]
+    model: Weights, journals: Sequence[Path | Run], base: Weights | None, candidates: Sequence[Path]
 ) -> Link | None:
     """Find the recorded state, or else the base model and adapter, that a model derives from.
 

@@ -20,15 +20,15 @@ from glasslog_lab._derivation.tensor_names import has_lora, is_adapter, parse_lo
 from glasslog_lab._derivation.tensor_reader import Weights
 from glasslog_lab.recorder._environment import SAME_RUN, TIED, UNWATCHED, WEIGHTS
 from glasslog_lab.recorder._form_lists import AVERAGE, FormLists, read_forms
-from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder._journal import Journal, read_journal
 from glasslog_lab.recorder._tensor_lists import read_states
 
 
 class Run:
     """A recorded training run: its journal and its saved tensor lists."""
 
-    def __init__(self, path: Path) -> None:
-        self.path, self.journal = path, read_journal(path)
+    def __init__(self, path: Path, journal: Journal | None = None) -> None:
+        self.path, self.journal = path, journal or read_journal(path)
         self.start = self.journal.chain.start
         self.label = f"run {quote(self.start.name)}"
         # A recorder that names the weights also lists their ties, so no list then means that there are none.
@@ -50,7 +50,7 @@ class Run:
     def saved(self) -> dict[bytes, State]:
         """The training states whose tensor lists were saved, by content root, latest first."""
         states = dict[bytes, State]()
-        for state in reversed(read_states(self.path)):
+        for state in reversed(read_states(self.path, self.journal)):
             casts = {} if state.bfloat16 is None else {"BF16": state.bfloat16}
             for forms in self._forms:
                 if forms.root == state.root and forms.kind != AVERAGE:
@@ -132,9 +132,14 @@ class Run:
         return RecordedState(run=run, step=step, params_root=Commitment(digest={TENSORS: root}))
 
 
-def read_runs(journals: Sequence[Path]) -> list[Run]:
+def as_run(journal: Path | Run) -> Run:
+    """Return the run of a journal, reading it unless the caller already has."""
+    return journal if isinstance(journal, Run) else Run(journal)
+
+
+def read_runs(journals: Sequence[Path | Run]) -> list[Run]:
     """Read journals, keeping only the primary rank of each distributed run."""
-    runs = [Run(path) for path in journals]
+    runs = [as_run(journal) for journal in journals]
     return [run for run in runs if SAME_RUN not in run.start.environment] or runs
 
 

@@ -18,7 +18,7 @@ from glasslog.weights.tensor_proofs import LIST_BYTES_MAX, decode_list, encode_l
 from glasslog.weights.tensors import Tensor, content_root
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import read_small, write_durably
-from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder._journal import Journal, read_journal
 
 LABEL = "glasslog/run-state/v1"
 STATES_MAX = 1_000  # for each run; beyond either limit the oldest checkpoints' lists are removed
@@ -51,8 +51,10 @@ def states_folder(journal_path: Path) -> Path:
     return journal_path.with_suffix(".states")
 
 
-def read_states(journal_path: Path) -> Sequence[SavedState]:
+def read_states(journal_path: Path, journal: Journal | None = None) -> Sequence[SavedState]:
     """Return the saved states whose step and root the journal records, by step; none for a journal without any.
+
+    ``journal`` is the parsed file, if the caller has it.
 
     Raises:
         OperatingError: RECORD-14 a tensor list is damaged; as ``read_journal``.
@@ -60,7 +62,7 @@ def read_states(journal_path: Path) -> Sequence[SavedState]:
     files = _list_files(states_folder(journal_path))
     if not files:
         return ()
-    journal = read_journal(journal_path)
+    journal = journal or read_journal(journal_path)
     records = [*(data for _, segment in journal.segments for data in segment), *journal.open_records]
     events = (Record.decode(data).event for data in records)
     recorded = {(0, journal.chain.start.initial_params), *((event.params_step, event.params) for event in events)}

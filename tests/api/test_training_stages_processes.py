@@ -1,0 +1,416 @@
+"""`publish` and `attest run` for a training of several jobs: stages, branches, averages and followers."""
+
+import json
+import shutil
+import sys
+import threading
+import zlib
+from contextlib import suppress
+from dataclasses import replace
+from datetime import UTC, datetime
+from pathlib import Path
+from types import SimpleNamespace
+
+import numpy as np
+import pytest
+
+import glasslog
+from glasslog.encoding.statement import decode_statement
+from glasslog.predicates.registry import read_statement
+from glasslog.predicates.training import TrainingRun, TrainingSegment
+from glasslog_api.arguments import ignore_note, ignore_progress
+from glasslog_api.attest.run_input_hashing import measure_inputs
+from glasslog_cli.publish import run_submission
+from glasslog_lab.recorder import Memory, Recorder, _journal
+from glasslog_lab.recorder._digests import content_root
+from glasslog_lab.recorder._journal import read_journal, read_start
+from glasslog_reader._log_view import open_lookup
+from support.command_line import invoke, run_cli
+from support.single_operator import OPERATOR, init_log
+from support.waiting import PATIENCE, wait_until
+from support.weights_files import make_raw_safetensors
+
+RECORDS = "glasslog-records"
+DECLARED = ("--data-source", "synthetic", "--data-license", "MIT")
+EXTENDED = pytest.mark.extended
+
+
+@pytest.fixture(scope="module")
+def log(tmp_path_factory):
+    return init_log(tmp_path_factory.mktemp("operator"))
+
+
+@pytest.fixture
+def lab(log, tmp_path, monkeypatch, request):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.delenv("GLASSLOG_CONTEXT", raising=False)
+    for name, value in log.variables.items():
+        monkeypatch.setenv(name, value)
+    return Lab(log, zlib.crc32(request.node.name.encode()) % 10**6)
+
+
+def list_tensors(weights):
+    return [Memory("w", "F32", (2, 2), weights)]
+
+
+def save(folder, weights, dtype="F32"):
+    Path(folder).mkdir(exist_ok=True)
+    data = weights.astype({"F32": "<f4", "F64": "<f8"}[dtype]).tobytes()
+    header = {"w": {"dtype": dtype, "shape": [2, 2], "data_offsets": [0, len(data)]}}
+    Path(folder, "model.safetensors").write_bytes(make_raw_safetensors(header, data))
+
+
+def load(folder):
+    data = Path(folder, "model.safetensors").read_bytes()
+    return np.frombuffer(data[8 + int.from_bytes(data[:8], "little") :], "<f8" if b"F64" in data else "<f4").astype(
+        "f4"
+    )
+
+
+class Lab:
+    """A lab's jobs and commands. ``seed`` gives each test its own weights and names in the shared log."""
+
+    def __init__(self, log, seed):
+        self.log, self.seed = log, seed
+
+    def start(self, name="run", *, data=None, load_from=None, base=None, records=RECORDS):
+        """Begin a job as `glasslog record --data DATA --base BASE` does."""
+        files = [] if data is None else [f"{data}.jsonl"]
+        for file in files:
+            Path(file).write_text(json.dumps({"text": f"{data} {self.seed}"}) + "\n")
+        inputs = measure_inputs(base, files, Path(records), ignore_progress, ignore_note)
+        weights = self.weights_after(0) if load_from is None else load(load_from)
+        root = next((dataset.root for dataset in inputs.datasets), None)
+        recorder = Recorder(records, name, dataset=root, strict=True).begin(list_tensors(weights))
+        recorder.add_inputs(replace(inputs, loaded_from=load_from))
+        return recorder, weights
+
+    def job(self, out, name="run", *, rates=(1, 1, 1, 1), end="finished", **options):
+        """Train, and save the last weights in ``out``. A killed job never records a checkpoint."""
+        recorder, weights = self.start(name, **options)
+        for rate in rates:
+            weights[1:] += rate
+            recorder.step(list_tensors(weights))
+        save(out, weights)
+        if end == "killed":
+            recorder.flush()
+            written = recorder.path.read_bytes()
+            recorder.close()
+            recorder.path.write_bytes(written)
+            return
+        with suppress(ConnectionError), recorder:
+            recorder.checkpoint()
+            if end == "aborted":
+                raise ConnectionError("a peer was lost")
+
+    def weights_after(self, steps):
+        return np.array([self.seed, steps, steps, steps], "f4")
+
+    def run(self, *words, status=0):
+        done = run_cli(*words)
+        assert done.returncode == status, done.stdout + done.stderr
+        return done
+
+    def attest(self, *words, records=RECORDS, status=0):
+        return self.run("attest", "run", records, "--node", self.log.config, "--wait", *words, status=status)
+
+    def publish(self, folder, *words, status=0):
+        name = ("--name", f"m{self.seed}@{folder}", "--license", "MIT", "--no-fingerprint")
+        return self.run("publish", folder, *name, *words, "--json", status=status).json
+
+    def verify(self, folder, *words, status=0):
+        return self.run("verify", folder, "--publisher", OPERATOR, "--require", "run", *words, status=status)
+
+    def assess(self, folder):
+        """Return the exit status of `model assess`, which is 1 for contradictory attestations."""
+        return run_cli("model", "assess", folder).returncode
+
+    def list_datasets(self, folder):
+        """Return the names of the datasets in a release's lineage, which must lack no attestation."""
+        printed = run_cli("model", "lineage", folder, "--json").json
+        lineage = printed.get("lineage", printed)
+        assert lineage["missing"] == []
+        return {Path(node["name"]).stem for node in lineage["nodes"] if node["kind"] == "data set"}
+
+    def count_versions(self, journal):
+        with open_lookup(str(self.log.config), None) as lookup:
+            return len(lookup.find([read_start(Path(RECORDS, f"{journal}.journal")).run], types=[TrainingRun]))
+
+
+def list_new(publication, *kinds):
+    return [each["title"] for each in publication["attestations"] if each["is_new"] and each["kind"] in kinds]
+
+
+# --- stages ---
+
+
+@pytest.mark.parametrize(("is_followed", "step"), [(False, 4), (True, 2)])
+def test_a_withdrawal_of_the_first_stages_data_reaches_the_model(lab, is_followed, step):
+    lab.job("one", data="books")
+    save("one", lab.weights_after(step))
+    lab.job("two", data="maths", load_from="one")
+    lab.job("three", data="code", load_from="two")
+    lab.job("other", "other", data="forum", rates=[5])  # it shares only the initial weights
+    if is_followed:
+        lab.attest()
+    published = lab.publish("three", *DECLARED)
+    assert list_new(published, "run") == ([] if is_followed else ["run", "run-2", "run-3"])
+    assert lab.list_datasets("three") == {"books", "maths", "code"}
+    lab.verify("three")
+    assert not any(each["is_new"] for each in lab.publish("three", *DECLARED)["attestations"])
+
+    books = str(published["attestations"][0]["log_index"])
+    withdrawal = ("--about", books, "--reason", "rights", "--since", datetime.now(UTC).date())
+    lab.verify("three", "--strict", "--log", lab.log.config)
+    lab.run("attest", "withdrawal", *withdrawal, "--node", lab.log.config, "--wait")
+    lab.verify("three", "--strict", "--log", lab.log.config, status=1)
+
+
+@pytest.mark.parametrize(
+    ("end", "step", "base"),
+    [
+        ("killed", 4, None),
+        pytest.param("killed", 2, "start", marks=EXTENDED),
+        pytest.param("aborted", 2, None, marks=EXTENDED),
+    ],
+)
+def test_a_stage_can_start_from_any_step_of_an_earlier_run(lab, end, step, base):
+    lab.job("one", data="books", end=end)
+    save("start", lab.weights_after(step))
+    lab.job("two", data="maths", load_from="start", base=base, rates=[7])
+    journal = Path(RECORDS, "run.journal")
+    before = journal.read_bytes()
+    planned = lab.publish("two", *DECLARED, "--dry-run")
+    assert journal.read_bytes() == before
+    published = lab.publish("two", *DECLARED)
+    assert [each["id"] for each in planned["attestations"]] == [each["id"] for each in published["attestations"]]
+    assert lab.list_datasets("two") == {"books", "maths"}
+    lab.verify("two")
+    assert read_journal(journal).open_records == []
+
+
+@EXTENDED
+def test_a_killed_run_that_was_published_resumes_without_a_branch(lab):
+    lab.job("one", data="books", end="killed")
+    lab.publish("one", *DECLARED)
+    lab.verify("one")
+    lab.job("two", data="books", load_from="one")
+    assert not any("branch" in note for note in lab.publish("two")["notes"])
+    lab.verify("two")
+
+
+@EXTENDED
+def test_a_stage_is_not_published_before_its_running_predecessor_commits_to_the_weights(lab):
+    recorder, _ = lab.start(data="books")
+    with recorder:
+        recorder.step(list_tensors(lab.weights_after(1)))
+        recorder.flush()
+        save("start", lab.weights_after(1))
+        lab.job("two", data="maths", load_from="start")
+        assert lab.publish("two", *DECLARED, status=2)["code"] == "PUBLISH-06"
+    lab.publish("two", *DECLARED)
+    assert lab.list_datasets("two") == {"books", "maths"}
+
+
+@EXTENDED
+def test_a_checkpoint_belongs_to_the_run_that_trained_it(lab):
+    lab.job("one", data="books")
+    shutil.copytree(RECORDS, "copy")
+    lab.job("warm", "warm", data="forum", load_from="one", rates=[0, 9])  # its first step changes nothing
+    lab.job("two", "two", data="maths", load_from="one")
+    lab.publish("one", *DECLARED)
+    lab.publish("two", *DECLARED, "--run", RECORDS, "--run", "copy")
+    assert (lab.list_datasets("one"), lab.list_datasets("two")) == ({"books"}, {"books", "maths"})
+
+
+@EXTENDED
+@pytest.mark.parametrize("is_recorded", [False, True])
+def test_the_first_stages_base_stays_in_the_lineage(lab, is_recorded):
+    save("base", lab.weights_after(0))
+    base = "base" if is_recorded else None
+    lab.job("one", data="books", load_from="base", base=base)
+    lab.job("two", data="maths", load_from="one", base=base)  # the same command line, with other data
+    published = lab.publish("two", *DECLARED, *(() if is_recorded else ("--base", "base")))
+    runs = [each["statement"]["predicate"] for each in published["attestations"] if each["kind"] == "run"]
+    assert [run.get("parent") for run in runs] == [runs[0]["initialWeights"], None]
+    lab.verify("two")
+
+
+@EXTENDED
+def test_a_fine_tune_in_another_folder_outlives_its_checkpoint_and_declares_only_its_own_data(lab):
+    lab.job("one", data="books")
+    lab.publish("one", "--data-source", "crawled", "--data-license", "CC-BY-4.0")
+    lab.job("two", data="maths", load_from="one")
+    lab.job("chat", data="chat", load_from="two", base="two", records="tuning")
+    shutil.rmtree("two")
+    lab.publish("chat", *DECLARED, "--run", "tuning")
+    assert lab.list_datasets("chat") == {"books", "maths", "chat"}
+    lab.verify("chat")
+
+
+@EXTENDED
+def test_a_base_that_is_a_cast_of_a_checkpoint_is_linked_to_its_run(lab):
+    lab.job("one", data="books")
+    save("wide", load("one"), "F64")
+    lab.job("two", data="maths", load_from="wide", base="wide")
+    lab.publish("two", *DECLARED)
+    assert lab.list_datasets("two") == {"books", "maths"}
+    lab.verify("two")
+
+
+@pytest.mark.parametrize("base", [None, "base"])
+def test_a_first_stage_that_loaded_unknown_weights_is_reported(lab, base):
+    save("base", lab.weights_after(0))
+    save("swapped", lab.weights_after(100))
+    lab.job("one", data="books", load_from="swapped", base=base)
+    lab.job("two", data="maths", load_from="one")
+    assert [each["code"] for each in lab.publish("two", *DECLARED, "--dry-run")["warnings"]] == ["unknown-origin"]
+    assert lab.publish("two", *DECLARED, "--dry-run", "--base", "swapped")["warnings"] == []
+
+
+def test_each_journal_is_parsed_once(lab, monkeypatch):
+    lab.job("one", data="books")
+    lab.job("two", data="maths", load_from="one", base="one")
+    lab.job("other", "other", data="forum", rates=[5])
+    parsed, parse = [], _journal.parse_journal
+
+    def count(data, name):
+        journal = parse(data, name)
+        parsed.extend([name] if journal.segments else [])
+        return journal
+
+    monkeypatch.setattr(_journal, "parse_journal", count)
+    lab.publish("two", *DECLARED, "--dry-run")
+    assert {"run.journal", "run-2.journal"} <= set(parsed)
+    assert len(parsed) == len(set(parsed))
+
+
+# --- averages ---
+
+
+@pytest.mark.parametrize(
+    "runs", [(), pytest.param((f"{RECORDS}/a.journal", f"{RECORDS}/b.journal"), marks=EXTENDED)], ids=len
+)
+def test_an_average_of_two_branches_has_the_data_of_both(lab, runs):
+    lab.job("one", data="books")
+    lab.job("a", "a", data="maths", load_from="one", base="one")
+    lab.job("b", "b", data="code", load_from="one", base="one", rates=[3, 3, 3, 3])
+    lab.job("c", "c", data="forum", load_from="one", base="one", rates=[5])
+    save("soup", (load("a") + load("b")) / 2)
+    named = [word for run in runs for word in ("--run", run)]
+    words = ("--operation", "average", *DECLARED, *named, "--adapter", "a")
+    assert lab.publish("soup", *words, "--adapter", "c", status=2)["code"] == "MODEL-08"
+    published = lab.publish("soup", *words, "--adapter", "b")
+    assert lab.list_datasets("soup") == {"books", "maths", "code"}
+    lab.verify("soup")
+
+    attested = glasslog.attest_model("soup", run=RECORDS, made_from=["a", "b"], operation="average").statement
+    model = published["attestations"][-2]["statement"]
+    for field in ("recorded", "operations", "derivation"):
+        assert model["predicate"][field] == attested["predicate"][field]
+    again = glasslog.publish(
+        "soup", name=f"m{lab.seed}@soup", license="MIT", fingerprint=False, adapter=["a", "b"],
+        run=[Path(RECORDS, "b.journal"), f"{RECORDS}/a.journal"],
+    )  # fmt: skip
+    assert not any(each.is_new for each in again.attestations)
+
+
+# --- later training ---
+
+
+def test_training_on_after_a_replay_leaves_an_earlier_release_consistent(lab, monkeypatch):
+    def replay(first, last):
+        for step in range(first - 1, last + 1):
+            root = content_root(list_tensors(lab.weights_after(step)))
+            yield SimpleNamespace(step=step, params=root, deviation=None, batch=None)
+
+    monkeypatch.setitem(sys.modules, "replayed_job", SimpleNamespace(replay=replay))
+    lab.job("one")
+    lab.publish("one")
+    lab.run("replay", f"{RECORDS}/run.journal", "replayed_job:replay", "--node", lab.log.config, "--wait")
+    before = lab.assess("one")
+    lab.job("two", load_from="one")
+    lab.publish("two")
+    assert lab.assess("one") == before not in (1, 2)
+
+
+def test_a_resumed_copy_of_the_records_folder_becomes_a_branch(lab):
+    lab.job("one")
+    lab.publish("one")
+    before = lab.assess("one")
+    shutil.copytree(RECORDS, "copy")
+    lab.job("a", load_from="one")
+    assert "branch" not in lab.attest().stderr
+    lab.job("b", load_from="one", rates=[3], records="copy")
+    assert lab.attest(records="copy").stderr.count("begins a branch") == 1
+    assert lab.assess("one") == before not in (1, 2)
+    for folder, records in (("a", RECORDS), ("b", "copy")):
+        lab.publish(folder, "--run", records)
+        lab.verify(folder)
+
+
+# --- the follower ---
+
+
+@pytest.mark.parametrize("has_options", [False, pytest.param(True, marks=EXTENDED)])
+@pytest.mark.parametrize("is_followed_first", [False, True])
+def test_the_follower_and_publish_log_one_version_of_a_run(lab, is_followed_first, has_options):
+    save("base", lab.weights_after(0))
+    lab.publish("base", "--no-run")
+    lab.job("one", data="books", load_from="base", base="base")
+    root = read_start(Path(RECORDS, "run.journal")).dataset.hex()
+    follow = ("--follow", "--spool", "spool", *(("--dataset", root, "--parent", "base") if has_options else ()))
+    if is_followed_first:
+        lab.attest(*follow)
+    assert len(list_new(lab.publish("one", *DECLARED), "dataset")) == 1
+    lab.attest(*follow)
+    assert lab.count_versions("run") == 1
+    lab.verify("one")
+    assert lab.assess("one") not in (1, 2)
+
+
+def test_a_followers_options_do_not_misdescribe_a_later_stage(lab):
+    save("base", lab.weights_after(0))
+    lab.job("one", data="books", load_from="base")
+    lab.job("two", data="maths", load_from="one")
+    books, maths = (read_start(Path(RECORDS, f"{name}.journal")).dataset for name in ("run", "run-2"))
+    lab.run("attest", "run", RECORDS, "--follow", "--spool", "spool", "--dataset", books.hex(), "--parent", "base")
+    runs = {run.name: run for run in read_spool(TrainingRun)}
+    assert [list(run.datasets[0].digest.values()) for run in (runs["run"], runs["run-2"])] == [[books], [maths]]
+    assert (runs["run"].parent is None, runs["run-2"].parent is None) == (False, True)
+
+
+@pytest.mark.parametrize("follow", [(), ("--follow", "--spool", "spool")], ids=["once", "followed"])
+def test_a_run_that_would_fail_a_custody_rule_is_not_sent(lab, follow):
+    lab.job("one")
+    refused = lab.attest("--parent", "ab" * 32, *follow, status=2)
+    assert ("PUBLISH-04" in refused.stderr, "parent-mismatch" in refused.stderr) == (True, True)
+    assert (lab.count_versions("run"), read_spool(TrainingRun)) == (0, [])
+
+
+def read_spool(kind):
+    statements = (decode_statement(path.read_bytes()) for path in sorted(Path("spool").glob("*.cbor")))
+    return [found for found in map(read_statement, statements) if isinstance(found, kind)]
+
+
+def test_the_follower_outlasts_crashes_and_follows_later_stages(lab, monkeypatch):
+    monkeypatch.setattr(run_submission, "FOLLOW_SECONDS", 0.05)
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(Path("no-contexts").absolute()))
+    Path(RECORDS).mkdir()
+    results = []
+    follower = threading.Thread(
+        target=lambda: results.append(invoke("attest", "run", RECORDS, "--follow", "--spool", "spool")), daemon=True
+    )
+    follower.start()
+
+    def count_closed(reason):
+        return sum(segment.closed == reason for segment in read_spool(TrainingSegment))
+
+    lab.job("one", data="books", end="aborted")
+    wait_until(lambda: count_closed("aborted") == 1)
+    lab.job("branch", "branch", data="maths", load_from="one")
+    wait_until(lambda: count_closed("finished") == 1)
+    lab.job("two", data="books", load_from="one", rates=[3])
+    follower.join(PATIENCE)
+    assert [result.exit_code for result in results] == [0]
+    assert (count_closed("finished"), sorted(run.name for run in read_spool(TrainingRun))) == (2, ["branch", "run"])
