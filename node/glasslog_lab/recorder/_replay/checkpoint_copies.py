@@ -60,11 +60,11 @@ class CheckpointCopies:
 
     def list_files(self, saved: Event) -> dict[str, FileDigest]:
         """Return the files that a checkpoint record commits to; nothing if their list is missing or differs."""
-        with suppress(OperatingError, ValueError, TypeError, AttributeError, RecursionError):
+        with suppress(OperatingError, ValueError, TypeError, AttributeError, OverflowError, RecursionError):
             path = manifest_path(self._journal_path, saved.step, saved.checkpoint_files or b"")
-            files = {name: FileDigest(*file) for name, file in json.loads(read_small(path, MANIFEST_BYTES_MAX)).items()}
-            is_plain = all(_is_relative(name) and isinstance(file.size, int) for name, file in files.items())
-            if is_plain and compute_root(files) == saved.checkpoint_files:
+            stored = json.loads(read_small(path, MANIFEST_BYTES_MAX))
+            files = {name: FileDigest(int(size), digest) for name, (size, digest) in stored.items()}
+            if all(map(_is_relative, files)) and compute_root(files) == saved.checkpoint_files:
                 return files
         return {}
 
