@@ -23,6 +23,7 @@ from support.audit_ledger import LAB, OTHER_LAB, World, make_statement
 from support.claims_ledger import Step, Story, evidence, root, withdrawal
 from support.command_line import run_cli
 from support.fingerprint_models import make_model, save
+from support.pretraining_log import CHAT, make_pretraining
 from support.publisher_log import PublisherLog
 from support.varied_logs import GENERATORS, REST, SAMPLE
 from verdict.readers import audit_world
@@ -97,6 +98,12 @@ def test_the_index_gives_the_answers_of_an_audit(kind, seed, tmp_path):
         assert "through the search index attested by" in indexed["indexed"][0]
         search = partial(run_cli, "log", "search", model, *as_options(place), "--json")
         assert omit(search("--indexed").json, ONLY_AUDITED) == omit(search().json, ONLY_AUDITED)
+
+
+def test_the_index_gives_the_stages_of_training(tmp_path):
+    place = write_indexed(make_pretraining().grow(), tmp_path)
+    audited, indexed = (glasslog.lineage(root(CHAT).hex(), indexed=each, **place).to_dict() for each in (False, True))
+    assert (indexed["training"], indexed["training"]["stages_count"]) == (audited["training"], 6)
 
 
 @pytest.fixture(scope="module")

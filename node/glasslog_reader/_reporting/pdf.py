@@ -7,7 +7,6 @@ from collections.abc import Generator, Sequence
 from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime
 from importlib.resources import as_file, files
-from itertools import zip_longest
 from pathlib import Path
 from typing import NamedTuple
 
@@ -143,7 +142,7 @@ class _ReportPdf(Typesetter):
         self.page, self.current_font_is_set_on_page = last, False
 
     def _write_all(self, blocks: Sequence[Block]) -> None:
-        for block, following in zip_longest(blocks, blocks[1:]):
+        for block, following in zip(blocks, [*blocks[1:], None], strict=False):
             match block:
                 case Text():
                     if block.style == "heading" and isinstance(following, Row):  # a row is never split
