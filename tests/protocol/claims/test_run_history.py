@@ -14,6 +14,8 @@ from glasslog.claims.verdict.release_status import release_status
 from glasslog.predicates.coverage import Coverage
 from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog.predicates.model import Derivation, RecordedState
+from glasslog.predicates.training import Seam
+from glasslog.text.sentences import say
 from glasslog_api.parts.runs import check_training
 from support import claims_ledger as told
 from support.audit_ledger import LAB, OTHER_LAB
@@ -110,6 +112,13 @@ def test_every_stage_needs_a_replay():
 
     assert Answers(replay_second(), "two").unmet == {"no-replay"}
     assert Answers(replay_second().replay("one", "half", name="earlier"), "two").unmet == set()
+
+
+@pytest.mark.parametrize("reason", ["are none of those recorded", "differ from those of step 10"])
+def test_a_swap_between_jobs_shows_in_a_run_that_states_no_coverage(reason):
+    swap = Seam(kind="resume", step=11, lost=0, reason=f"after a close; its parameters {reason}")
+    found = Answers(train_once().change("one", seams=(swap,)), "one")
+    assert (found.list_rules(Outcome.UNABLE), "no-run" in found.unmet) == ({"step-gap"}, True)
 
 
 def test_stages_count_the_steps_that_led_to_the_model():
@@ -237,6 +246,8 @@ def test_a_divergence_counts_only_against_the_releases_to_which_its_segment_led(
     found = Answers(branch_twice().replay("b", "b", outcome="diverged"), weights)
     assert found.objections == {"replay-diverged" if counts else "related-result"}
     assert (found.result, found.assessed.headline.is_disputed) == ("contradictory" if counts else "consistent", counts)
+    answers = str([answer.to_value() for answer in found.assessed.answers])
+    assert (say("headline.discounted.elsewhere") in answers) != counts
 
 
 def test_a_later_segment_that_cannot_be_replayed_changes_no_earlier_release():

@@ -345,7 +345,7 @@ def _rank_check(claims: Claims, lineage: Lineage, claim: Claim[Predicate]) -> tu
             rank, value = 6, say("model.card.checked.undecided" if is_undecided else "model.card.checked.ungraded")
         case _:
             rank, value = 8, say("model.card.checked.undecided")
-    return rank, _card("checked", value, [describe_check(claims, claim) or ""], at, "plain")
+    return rank, _card("checked", value, [describe_check(claims, lineage, claim) or ""], at, "plain")
 
 
 def _rank_replay(replay: WeighedReplay) -> tuple[int, Card]:

@@ -32,6 +32,7 @@ from glasslog.claims.lineage.declared_bases import are_related
 from glasslog.claims.lineage.lineage import Derivation, Lineage, NamedSource, Node
 from glasslog.claims.lineage.lineage_parts import PartKind
 from glasslog.claims.lineage.lineage_values import name_reference
+from glasslog.claims.lineage.training_stages import list_concerning_weights
 from glasslog.claims.lineage.usage_terms import list_terms
 from glasslog.claims.verdict.objections import Level
 from glasslog.predicates.base import Predicate
@@ -127,7 +128,9 @@ def answer_about(
         _answer_same(claims, report, lineage, first, own),
         _answer_data(lineage, training),
         _add_data_terms(_answer_licences(effective, lineage, pins), training),
-        _collect(say("model.quality"), _describe_checks(effective, list_results(effective, first.author, stated))),
+        _collect(
+            say("model.quality"), _describe_checks(effective, lineage, list_results(effective, first.author, stated))
+        ),
         _answer_checked(claims, lineage, stated, examinations),
         *([used] if looked_for else []),
     )
@@ -382,10 +385,10 @@ def list_results(claims: Claims, author: str, stated: Sequence[Claim[Predicate]]
     return list({result.index: result for result in results}.values())
 
 
-def _describe_checks(claims: Claims, stated: Iterable[Claim[Predicate]]) -> Iterator[_Sentence]:
+def _describe_checks(claims: Claims, lineage: Lineage, stated: Iterable[Claim[Predicate]]) -> Iterator[_Sentence]:
     """Describe evaluations, replays, ungraded findings and audit reports, noting any that were withdrawn."""
     for claim in stated:
-        if (sentence := describe_check(claims, claim)) is None:
+        if (sentence := describe_check(claims, lineage, claim)) is None:
             continue
         for gone in claims.withdrawing(claim)[:1]:
             sentence = say(
@@ -400,14 +403,15 @@ def _describe_checks(claims: Claims, stated: Iterable[Claim[Predicate]]) -> Iter
         yield sentence, claim.index
 
 
-def describe_check(claims: Claims, claim: Claim[Predicate]) -> str | None:
+def describe_check(claims: Claims, lineage: Lineage, claim: Claim[Predicate]) -> str | None:
     """Describe an evaluation, a replay, an ungraded finding or an audit report; None for any other attestation."""
     match predicate := claim.predicate:
         case Evaluation():
             return _describe_result(claims, claim, predicate)
         case Replay():
             for run in claims.everyone.logged.of(TrainingRun, HEAD, digest_of(predicate.run, HEAD))[:1]:
-                replay = WeighedReplay(claims, cast("Claim[Replay]", claim), run)
+                weights = list_concerning_weights(claims.effective().by(lineage.publisher or ""), Model, lineage.root)
+                replay = WeighedReplay(claims, cast("Claim[Replay]", claim), run, weights)
                 is_explained = replay.weight is not Weight.PARTY  # an answer labels an author's own checks itself
                 return " ".join([describe_replay(replay), *(explain_weight(replay) if is_explained else ())])
             return describe_sample(cast("Claim[Replay]", claim), predicate.eligible or predicate.segments)
@@ -481,10 +485,10 @@ def _describe_lineage_checks(claims: Claims, lineage: Lineage, checks: Sequence[
         for check in checks
         if isinstance(check.predicate, Replay) and digest_of(check.predicate.run, HEAD) not in runs
     ]
-    sentences = [*_describe_checks(claims, [check for check in checks if check not in of_sources])]
+    sentences = [*_describe_checks(claims, lineage, [check for check in checks if check not in of_sources])]
     return sentences + [
         (say("model.checked.source", sentence=sentence), index)
-        for sentence, index in _describe_checks(claims, of_sources)
+        for sentence, index in _describe_checks(claims, lineage, of_sources)
     ]
 
 

@@ -23,6 +23,8 @@ Segment: TypeAlias = Claim[TrainingSegment]
 # The recorder's reasons for a gap that it found only after the steps that the gap covers (custody.md, C2 and C8).
 _COVERS_LAST_STEPS = re.compile(r", within the last ([0-9][0-9,]{0,24}) steps?$")
 _COVERS_JOB = "; earlier roots may mix replicas"
+# Its reasons for a resume from other weights than the run had committed to (C5).
+_OTHER_WEIGHTS = re.compile(r"; its parameters (are none of those recorded|differ from those of step [0-9]+)$")
 _SAME_NUMBER_MAX = 64  # branches of one length from which a replay may have been drawn
 
 
@@ -242,7 +244,7 @@ class SegmentTree:
         """Return another segment that cannot be true together with this one, if there is any."""
         if segment in self._restated:
             return [self._restated[segment]]
-        unexplained = self._unexplained.get(_name_fork(segment), ())
+        unexplained = self._unexplained.get(_name_fork(segment), [])
         is_fork = len(unexplained) > 1 and not self._may_be_resumed(segment)
         return [unexplained[segment is unexplained[0]]] if is_fork else []
 
@@ -254,8 +256,7 @@ class SegmentTree:
 
     def _check(self, segment: Segment) -> Break | None:
         stated, parent = segment.predicate, self._parents[segment]
-        number, step = stated.number, 0 if parent is None else parent.predicate.last_step
-        previous = 0 if parent is None else parent.predicate.number
+        number, previous = stated.number, 0 if parent is None else parent.predicate.number
         for other in self.list_contradicting(segment):
             fact = f"the run has two different segments with number {number}, and no resume explains that"
             return Break(True, fact, max(segment, other, key=lambda each: each.index))
@@ -265,14 +266,7 @@ class SegmentTree:
             if parent is not None and parent.index > segment.index:  # that one may belong to a later branch
                 return Break(False, f"the segment that segment {number} continues is not in the log", segment)
             return Break(True, f"segment {number} does not continue the previous segment's hash chain", segment)
-        if (gap := next((seam for seam in stated.seams if seam.kind == "gap"), None)) is not None:
-            return Break(False, f"segment {number} declares {_describe_gap(gap)}", segment)
-        if stated.first_step > step + 1:
-            return Break(True, f"segment {number} skips from step {step} to step {stated.first_step}", segment)
-        if stated.first_step <= step < stated.last_step and stated.records and not stated.seams:
-            fact = f"segment {number} repeats step {stated.first_step} without declaring a rollback"
-            return Break(True, fact, segment)
-        return None
+        return _check_steps(segment, 0 if parent is None else parent.predicate.last_step)
 
     @cached_property
     def _unexplained(self) -> dict[tuple[int, bytes | None], list[Segment]]:
@@ -322,6 +316,22 @@ def find_latest(segments: Sequence[Segment], before: int) -> Segment:
     return segments[max(0, bisect_right(segments, before, key=lambda segment: segment.index) - 1)]
 
 
+def _check_steps(segment: Segment, step: int) -> Break | None:
+    """Check that a segment continues the training after ``step``, or declares why it does not."""
+    stated, number = segment.predicate, segment.predicate.number
+    if (gap := next((seam for seam in stated.seams if seam.kind == "gap"), None)) is not None:
+        return Break(False, f"segment {number} declares {_describe_gap(gap)}", segment)
+    if stated.first_step > step + 1:
+        return Break(True, f"segment {number} skips from step {step} to step {stated.first_step}", segment)
+    if stated.first_step <= step < stated.last_step and stated.records and not stated.seams:
+        fact = f"segment {number} repeats step {stated.first_step} without declaring a rollback"
+        return Break(True, fact, segment)
+    if (swap := _find_unreported_swap(stated)) is not None:
+        fact = f"segment {number} resumes at step {swap.step} from other weights than the run had recorded"
+        return Break(False, fact, segment)
+    return None
+
+
 def _is_same(one: Segment, other: Segment) -> bool:
     """Return whether two attestations differ only in the end time, as when two copies of a journal end one segment."""
     return one.subjects == other.subjects and one.predicate == replace(other.predicate, ended=one.predicate.ended)
@@ -333,6 +343,12 @@ def _name_fork(segment: Segment) -> tuple[int, bytes | None]:
 
 def _begins_with_resume(segment: TrainingSegment) -> bool:
     return any(seam.kind == "resume" and seam.step == segment.first_step for seam in segment.seams[:1])
+
+
+def _find_unreported_swap(segment: TrainingSegment) -> Seam | None:
+    """Return a resume from other weights, unless the segment's coverage reports it as unbound."""
+    seams = segment.seams if segment.coverage is None else ()
+    return next((seam for seam in seams if seam.kind == "resume" and _OTHER_WEIGHTS.search(seam.reason or "")), None)
 
 
 def _read_sound_step(segment: TrainingSegment, gap: Seam) -> int | None:
