@@ -24,7 +24,7 @@ from glasslog_lab.recorder.torch import attach
 torch: Any = import_module("torch")
 fsdp: Any = import_module("torch.distributed.fsdp")
 tensors: Any = import_module("torch.distributed.tensor")
-safetensors: Any = import_module("safetensors.torch")
+save_unobserved: Any = import_module("safetensors.torch").save_file  # bound before the hooks, so no checkpoint
 
 PATIENCE = 300.0  # as in support.waiting, which this script cannot import; load must not make a rank late
 WIDTH = 131  # rows split unevenly, and not at the bounds of BLAKE3's chunks
@@ -94,9 +94,9 @@ class Job:
                 key: (value.full_tensor() if hasattr(value, "to_local") else value).clone() for key, value in state
             }
         if not self.rank:
-            safetensors.save_file(whole, self.folder / f"{name}.safetensors")
+            save_unobserved(whole, self.folder / f"{name}.safetensors")
             narrow = {key: value.bfloat16() if value.is_floating_point() else value for key, value in whole.items()}
-            safetensors.save_file(narrow, self.folder / f"{name}-bfloat16.safetensors")
+            save_unobserved(narrow, self.folder / f"{name}-bfloat16.safetensors")
 
 
 def plain(job: Job, **options: Any) -> None:

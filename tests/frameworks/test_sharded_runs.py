@@ -151,8 +151,8 @@ def test_checkpoint_and_close_commit_to_the_heads_of_all_ranks(runs: Path, name:
         assert end.event.rank_heads == merge_ranks([end.previous, following.previous])
 
 
-def test_split_columns_are_not_watched(runs: Path) -> None:
-    assert "not watched, sharded over several processes" in read_seen(runs / "columns")["line"]
+def test_split_columns_are_not_hashed_in_memory(runs: Path) -> None:
+    assert "only saved checkpoints commit to the weights, which are sharded" in read_seen(runs / "columns")["line"]
     assert {record.event.params for record in read_records(runs / "columns")} == {None}
 
 

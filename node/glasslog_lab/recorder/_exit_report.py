@@ -32,7 +32,17 @@ _NEXT_FOR_NO_PYTHON = (
 )
 
 Note = Literal[
-    "command", "python", "torch", "framework", "exception", "fault", "recorded", "checkpoint", "committed", "output"
+    "command",
+    "python",
+    "torch",
+    "framework",
+    "exception",
+    "fault",
+    "recorded",
+    "checkpoint",
+    "committed",
+    "output",
+    "saved",
 ]
 
 
@@ -157,6 +167,7 @@ def _describe_next_step(found: Mapping[str, str], started_in: Path) -> str:
     copy = _suggest_copy(saved) if saved is not None and saved.is_dir() else None
     records = shorten(Path(found["recorded"]))
     is_checkpoint = saved is not None and find_checkpoint(f"{saved.name}/") is not None
+    is_checkpoint |= "saved" in found and found["saved"] == found.get("output")  # one of the script's own loop
     has_run = "committed" in found or (is_checkpoint and "checkpoint" in found)
     undeclared = found.get("undeclared", "").split() if has_run else []
     command = format_command(

@@ -38,7 +38,10 @@ if TYPE_CHECKING:
 OPTIONS = "GLASSLOG_RECORD"
 SEARCH = "GLASSLOG_RECORD_PATH"
 _HUGGING_FACE = "transformers.trainer_callback", "transformers.modeling_utils", "peft.peft_model"
-_SAVERS = "safetensors.torch", "torch.onnx", "torch.distributed.checkpoint.state_dict_saver"
+_SAVERS = (
+    "safetensors.torch", "torch.onnx", "deepspeed.runtime.engine",
+    "torch.distributed.checkpoint.state_dict_saver", "torch.distributed.checkpoint.state_dict_loader",
+)  # fmt: skip
 _OWN_OPTIONS = "launch", "replay", "resume_with"  # the others are the recorder's
 _OTHERS = {"jax": "JAX", "tensorflow": "TensorFlow"}
 

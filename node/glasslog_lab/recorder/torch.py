@@ -445,7 +445,7 @@ class Attached:
         if training.unwatched and not recorder.start.rank:
             warn_of_sharding(training.model, training.unwatched)
         is_numbered = self._only is not None or not recorder.level  # otherwise the weights identify the step
-        training.begin(recorder, self.first_step if is_numbered else None, self._names)
+        training.begin(recorder, self.first_step if is_numbered else None, self._names, self.forms.loaded)
         with recorder.budget.measure(mandatory=True):
             recorder.add_inputs(replace(self.inputs, base=self.inputs.base or find_base(training.model)))
             for notify in self.after_begin:

@@ -56,6 +56,20 @@ def read_pytorch(name: str, window: Window) -> Container | None:
     return _read_legacy(name, window) if _LEGACY_START.match(head) else None
 
 
+def read_saved_object(window: Window) -> Value:
+    """Return the object that ``torch.save`` wrote, as inert values; None for another format. Raises as above."""
+    head = window.read_at(0, _HEAD_BYTES)
+    if head.startswith(b"PK\x03\x04"):
+        pickles = (entry for path, entry in read_directory(window).items() if _ROOT.fullmatch(path))
+        return next((_read_entry(window, entry) for entry in pickles), None)
+    if not _LEGACY_START.match(head):
+        return None
+    cursor = Cursor(window, 0, window.size, _CUT)
+    for _ in range(3):  # the magic number, the version and the system
+        read_pickle(cursor)
+    return read_pickle(cursor, list[PersistentId]())
+
+
 def _read_zip(name: str, window: Window) -> Container | None:
     members = read_directory(window)
     roots = [found[1] for path in members if (found := _ROOT.fullmatch(path))]

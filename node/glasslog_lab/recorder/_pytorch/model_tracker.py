@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, suppress
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 from typing import Any
 
 from glasslog_lab.recorder._checkpoint_files import commit_checkpoint
@@ -17,6 +18,7 @@ from glasslog_lab.recorder._journal_writer import OVERFLOW, MergeHeads
 from glasslog_lab.recorder._pytorch import deepspeed
 from glasslog_lab.recorder._pytorch.batches import Inputs
 from glasslog_lab.recorder._pytorch.devices import on_host, read_later, rng_digest
+from glasslog_lab.recorder._pytorch.loaded_checkpoints import hash_loaded
 from glasslog_lab.recorder._pytorch.module_inspection import (
     NOT_GATHERED,
     describe_tied,
@@ -163,11 +165,15 @@ class Training:
         }
         return {name: text for name, text in facts.items() if text}
 
-    def begin(self, recorder: Recorder, first_step: int | None = None, apart_from: Collection[str] = ()) -> None:
-        """Begin the run by committing to its initial state."""
+    def begin(
+        self, recorder: Recorder, first_step: int | None, apart_from: Collection[str], loaded: Sequence[Path]
+    ) -> None:
+        """Begin the run by committing to its initial state, which may be in a checkpoint that the script ``loaded``."""
         began, first, ranks = time.perf_counter(), None, self.weights.ranks
         if self.unwatched:
             self._commits = ()
+            if loaded and (ranks := self.ranks) is not None:
+                first = hash_loaded(self.model, ranks, loaded)
         else:
             is_current = self._first is not None and not self._list_changed_early(by_content=self.weights.is_small)
             first = (self._first if self._first is not None and is_current else self._read_first())()

@@ -205,13 +205,14 @@ class Ranks:
         with suppress(RuntimeError):  # the store is gone, which rank 0 reports
             self._mailbox.send(tag, samples)
 
-    def expect_samples(self) -> Callable[[], list[Any]]:
+    def expect_samples(self, seconds: float = WAIT_SECONDS) -> Callable[[], list[Any]]:
         """Return the function that waits a bounded time for the others' samples of this step; it raises LostError."""
         steps = self._mailbox.steps
+        occasion = STEP if steps else START
 
         def receive() -> list[Any]:
             try:
-                return self._mailbox.receive(f"{steps}/{_SAMPLES}", steps, STEP, time.monotonic() + WAIT_SECONDS)
+                return self._mailbox.receive(f"{steps}/{_SAMPLES}", steps, occasion, time.monotonic() + seconds)
             except (LostError, RuntimeError) as error:
                 raise LostError("another rank did not send its samples of the weights") from error
 

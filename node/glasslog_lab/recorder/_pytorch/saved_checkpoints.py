@@ -11,7 +11,7 @@ import threading
 import time
 import weakref
 from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from glasslog.custody import Event, EventKind
 from glasslog_host.errors import OperatingError
+from glasslog_lab._weights.zero_checkpoints import is_zero_3
 from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs
 from glasslog_lab.recorder._checkpoint_files import FileDigest, compute_root, hash_file, write_manifest
 from glasslog_lab.recorder._digests import Deferred, State
@@ -29,7 +30,7 @@ from glasslog_lab.recorder._journal_writer import Draft, MergeHeads, Writer
 from glasslog_lab.recorder._pytorch.module_inspection import list_parameters
 from glasslog_lab.recorder._pytorch.rank_messages import LostError
 from glasslog_lab.recorder._pytorch.weight_hashing import SLOWEST_BYTES_PER_SECOND, WAIT_SECONDS
-from glasslog_lab.recorder._pytorch.weight_samples import Mark, Sample, Sampler, hash_saved, mark_tensors
+from glasslog_lab.recorder._pytorch.weight_samples import Mark, Sample, Sampler, hash_saved, mark_tensors, read_samples
 from glasslog_lab.recorder._saved_files import OwnFolders, Stamp, check_unchanged, move, stamp_files
 from glasslog_lab.recorder._tensor_lists import SavedState, write_state
 
@@ -290,7 +291,9 @@ class SavedCheckpoints:
         step = self._get_recorder().steps
         checkpoint = _Checkpoint(step, holders, state, optimizer, in_background=in_background, beside=beside)
         if state is None and (ranks := self._training.ranks) is not None:
-            self._others = self._others or Deferred(partial(_read_samples, ranks.expect_samples()))
+            if self._get_recorder().state is not None:  # the files must then have the step's root, which says more
+                self._others = list[list[Sample]]
+            self._others = self._others or Deferred(partial(read_samples, ranks.expect_samples()))
             checkpoint.samples = self._list_samples(), self._others
         self._checkpoints.append(checkpoint)
         self._advance(checkpoint, holders[-1].path)
@@ -377,7 +380,10 @@ class SavedCheckpoints:
             add_inputs(journal, outputs)
         else:
             self._get_recorder().add_inputs(outputs)
-        note("output", str(checkpoint.holders[0].path if len(checkpoint.holders) == 1 else checkpoint.location))
+        model = checkpoint.holders[0].path
+        name = "" if is_zero_3(model) else str(model if len(checkpoint.holders) == 1 else model.parent)
+        for kind in ("output", "saved"):  # ZeRO 3's files are converted before they are published
+            note(kind, name)
 
     def _hash_files(self, checkpoint: _Checkpoint, check: Callable[[], None]) -> dict[str, FileDigest] | None:
         """Return the digests of a checkpoint's files, and find its state if that is unknown; None after a failure."""
@@ -435,7 +441,3 @@ def _is_present(checkpoint: _Checkpoint) -> bool:
     except _FAILURES:
         return False
     return True
-
-
-def _read_samples(receive: Callable[[], Iterable[Any]]) -> list[list[Sample]]:
-    return [[Sample(*fields) for fields in message] for message in receive()]

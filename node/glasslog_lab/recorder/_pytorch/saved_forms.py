@@ -9,6 +9,7 @@ import os
 import sys
 import threading
 import weakref
+from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
@@ -36,6 +37,7 @@ if TYPE_CHECKING:
 _FRUITLESS_MAX = 8  # searching a process takes up to 0.2 s, too long for each model of a sweep that averages none
 _COUNTER = "n_averaged"  # the only tensor of an ``AveragedModel`` besides the model
 _NESTING_MAX = 3  # of the dictionaries in a checkpoint
+_LOADED_MAX = 4  # a script may load its model, its optimizer and a teacher separately
 _VALUES_MAX = 250_000  # in each of them; a longer list is data
 _SAVERS = {  # by module: the function that writes a model, and the positions and names of its two arguments
     "safetensors.torch": ("save_file", (0, "tensors"), (1, "filename")),
@@ -43,7 +45,7 @@ _SAVERS = {  # by module: the function that writes a model, and the positions an
     "torch": ("save", (0, "obj"), (1, "f")),
 }
 _DISTRIBUTED = "torch.distributed.checkpoint"
-_DISTRIBUTED_SAVER = f"{_DISTRIBUTED}.state_dict_saver"
+_DISTRIBUTED_SAVER, _DISTRIBUTED_LOADER = f"{_DISTRIBUTED}.state_dict_saver", f"{_DISTRIBUTED}.state_dict_loader"
 _DEEPSPEED = "deepspeed.runtime.engine"
 _saving = threading.local()  # ``is_inside`` an observed save of a folder, and the ``state`` that it is given
 
@@ -67,6 +69,7 @@ class SavedForms:
 
     Attributes:
         is_in_trainer: Whether a ``Trainer`` is running, which reports its checkpoints itself.
+        loaded: The last distributed checkpoints that the script loaded.
     """
 
     def __init__(self, guarded: Callable[[Callable[[], None]], None], trainings: Callable[[], list[Training]]) -> None:
@@ -76,18 +79,18 @@ class SavedForms:
         self._casting = threading.local()
         self._fruitless = 0
         self._stepped_in: int | None = None  # the process that took a step
-        self._undo, self._watches_deepspeed = ExitStack(), False
-        self.is_in_trainer = False
+        self.is_in_trainer, self.loaded = False, deque[Path](maxlen=_LOADED_MAX)
 
     def hook(self) -> Callable[[], None]:
         """Patch the imported savers, renames and the casts of modules; return the function that undoes it."""
-        for name in ("torch", "safetensors.torch", _DISTRIBUTED_SAVER):
+        undo = ExitStack()
+        for name in ("torch", "safetensors.torch", _DISTRIBUTED_SAVER, _DISTRIBUTED_LOADER, _DEEPSPEED):
             if name in sys.modules:
-                self._undo.callback(watch_saver(sys.modules[name], lambda: [self]))
-        self._undo.callback(patch(import_module("torch").nn.Module, "_apply", self._wrap_casts))
+                undo.callback(watch_saver(sys.modules[name], lambda: [self]))
+        undo.callback(patch(import_module("torch").nn.Module, "_apply", self._wrap_casts))
         for name in ("rename", "replace"):
-            self._undo.callback(patch(os, name, self._wrap_rename))
-        return self._undo.close
+            undo.callback(patch(os, name, self._wrap_rename))
+        return undo.close
 
     def before_step(self, training: Training) -> None:
         """Check the averaged copies of a model that is about to be updated."""
@@ -96,9 +99,6 @@ class SavedForms:
     def after_step(self, training: Training) -> None:
         """Note that a model was updated."""
         self._stepped_in, training.saves.is_reported = os.getpid(), self.is_in_trainer
-        if not self._watches_deepspeed and _DEEPSPEED in sys.modules:
-            self._watches_deepspeed = True
-            self._undo.callback(patch(sys.modules[_DEEPSPEED].DeepSpeedEngine, "save_checkpoint", self._wrap_engine))
         self._run(training, lambda one, forms: forms.copies.after_step(one))
 
     def before_save_pretrained(self, folder: Path | str | None) -> None:
@@ -182,16 +182,6 @@ class SavedForms:
 
         return rename
 
-    def _wrap_engine(self, original: Callable[..., Any]) -> Callable[..., Any]:
-        def save_checkpoint(engine: Any, save_dir: Any, tag: Any = None, *args: Any, **kwargs: Any) -> Any:
-            result = _call_inside(partial(original, engine, save_dir, tag, *args, **kwargs))
-            with suppress(Exception):  # the script goes on whatever happens here
-                folder = Path(save_dir, f"global_step{engine.global_steps}" if tag is None else str(tag))
-                self.after_save(Save(_to_path(folder), None, is_collective=True), engine)
-            return result
-
-        return save_checkpoint
-
     def _wrap_casts(self, original: Callable[..., Any]) -> Callable[..., Any]:
         torch: Any = import_module("torch")  # ``to``, ``half`` and ``bfloat16`` all go through the original
 
@@ -230,14 +220,24 @@ class SavedForms:
 
 
 def watch_saver(module: ModuleType, listeners: Listeners) -> Callable[[], None]:
-    """Patch the functions with which ``module`` writes a model to tell the ``listeners``; the result undoes it."""
-    if module.__name__ != _DISTRIBUTED_SAVER:
+    """Patch the functions with which ``module`` saves a model, or loads a distributed one, to tell the ``listeners``.
+
+    Returns:
+        The function that undoes it.
+    """
+    if module.__name__ in _SAVERS:
         return patch(module, _SAVERS[module.__name__][0], partial(_wrap_saver, module.__name__, listeners))
-    undo, package = ExitStack(), sys.modules[_DISTRIBUTED]
-    for name in ("save", "async_save"):
-        for owner in (owner for owner in (module, package) if hasattr(owner, name)):  # the package may copy it later
-            undo.callback(patch(owner, name, partial(_wrap_distributed, listeners)))
-    with suppress(AttributeError):  # the files alone then show whether the model was saved
+    undo = ExitStack()
+    if module.__name__ == _DEEPSPEED:
+        undo.callback(patch(module.DeepSpeedEngine, "save_checkpoint", partial(_wrap_engine_save, listeners)))
+        undo.callback(patch(module.DeepSpeedEngine, "load_checkpoint", partial(_wrap_engine_load, listeners)))
+        return undo.close
+    is_saver = module.__name__ == _DISTRIBUTED_SAVER
+    names, wrap = (("save", "async_save"), _wrap_distributed) if is_saver else (("load",), _wrap_distributed_load)
+    for owner in (module, sys.modules[_DISTRIBUTED]):  # the package has the functions too, unless it is being imported
+        for name in (name for name in names if hasattr(owner, name)):
+            undo.callback(patch(owner, name, partial(wrap, listeners)))
+    if is_saver and hasattr(module, "_stateful_to_state_dict"):  # otherwise only the files show what was saved
         undo.callback(patch(module, "_stateful_to_state_dict", _wrap_stateful))
     return undo.close
 
@@ -272,16 +272,57 @@ def _wrap_distributed(listeners: Listeners, original: Callable[..., Any]) -> Cal
         result = _call_inside(partial(original, *args, **kwargs))
         with suppress(Exception):  # the script goes on whatever happens here
             state = vars(_saving).pop("state", None)
-            writer = kwargs.get("storage_writer") or (args[1] if len(args) > 1 else None)
-            place = kwargs.get("checkpoint_id") or getattr(writer, "path", None)
-            upload = getattr(result, "upload_completion", result)
-            path = None if "://" in str(place) else _to_path(place)
+            path, upload = _find_folder("storage_writer", args, kwargs), getattr(result, "upload_completion", result)
             save = Save(path, _list_saved(state), True, upload if hasattr(upload, "add_done_callback") else None)
             for listener in listeners():
                 listener.after_save(save)
         return result
 
     return watched
+
+
+def _wrap_distributed_load(listeners: Listeners, original: Callable[..., Any]) -> Callable[..., Any]:
+    def watched(*args: Any, **kwargs: Any) -> Any:
+        result = original(*args, **kwargs)
+        with suppress(Exception):  # the script goes on whatever happens here
+            _note_loaded(listeners, _find_folder("storage_reader", args, kwargs))
+        return result
+
+    return watched
+
+
+def _find_folder(storage: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Path | None:
+    """Return the local folder of a distributed checkpoint, from the arguments of the call that saves or loads it."""
+    given = kwargs.get(storage) or (args[1] if len(args) > 1 else None)
+    place = kwargs.get("checkpoint_id") or getattr(given, "path", None)
+    return None if "://" in str(place) else _to_path(place)
+
+
+def _wrap_engine_save(listeners: Listeners, original: Callable[..., Any]) -> Callable[..., Any]:
+    def watched(engine: Any, save_dir: Any, tag: Any = None, *args: Any, **kwargs: Any) -> Any:
+        result = _call_inside(partial(original, engine, save_dir, tag, *args, **kwargs))
+        with suppress(Exception):  # the script goes on whatever happens here
+            folder = Path(save_dir, f"global_step{engine.global_steps}" if tag is None else str(tag))
+            for listener in listeners():
+                listener.after_save(Save(folder.absolute(), None, is_collective=True), engine)
+        return result
+
+    return watched
+
+
+def _wrap_engine_load(listeners: Listeners, original: Callable[..., Any]) -> Callable[..., Any]:
+    def watched(*args: Any, **kwargs: Any) -> Any:
+        result = original(*args, **kwargs)
+        with suppress(Exception):  # the result begins with the file that this rank loaded, or with None
+            _note_loaded(listeners, Path(result[0]).absolute().parent)
+        return result
+
+    return watched
+
+
+def _note_loaded(listeners: Listeners, folder: Path | None) -> None:
+    for listener in listeners():
+        listener.loaded += [folder] if folder is not None else []
 
 
 def _wrap_stateful(original: Callable[..., Any]) -> Callable[..., Any]:

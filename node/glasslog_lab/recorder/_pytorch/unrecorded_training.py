@@ -17,7 +17,7 @@ _OWN_LOOP = "record the model's weights after each update with glasslog_lab.reco
 _SAVE_FOR_SHARDING = {
     ZERO_3: "the engine's save_checkpoint",
     NOT_GATHERED: "torch.distributed.checkpoint",
-    PIPELINE: "torch.distributed.checkpoint, all stages in one checkpoint",
+    PIPELINE: "torch.distributed.checkpoint, all stages together",
 }
 _NEXT_FOR_SHARDING = {INTERLEAVED: "train with one pipeline stage for each rank"}
 _NEXT_FOR_OTHER_SHARDING = "train with DDP, ZeRO, FSDP 2, or PyTorch's own tensor or pipeline parallelism"
@@ -28,7 +28,8 @@ def warn_of_sharding(model: Any, sharding: str) -> None:
     fact = f"the weights of {type(model).__name__} are {sharding}"
     if (saver := _SAVE_FOR_SHARDING.get(sharding)) is not None:
         fact += ", so only saved checkpoints commit to them, and only those can be published with this run"
-        _warn(fact, f"none is needed if the script saves with {saver}, to a file system that rank 0 can read")
+        convert = "; publish what a checkpoint's zero_to_fp32.py writes" if sharding == ZERO_3 else ""
+        _warn(fact, f"make sure that the script saves with {saver}, to a file system that rank 0 can read{convert}")
     else:
         fact += f", so the run commits to no weights. {_CANNOT_CITE}"
         _warn(fact, _NEXT_FOR_SHARDING.get(sharding, _NEXT_FOR_OTHER_SHARDING))

@@ -16,7 +16,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from glasslog_lab._weights.readers.dtypes import BITS, TORCH_DTYPES
-from glasslog_lab._weights.tensor_access import StoredTensor, find_tensors
+from glasslog_lab._weights.tensor_access import find_tensors
+from glasslog_lab._weights.zero_checkpoints import find_partitioned, is_zero_3
 from glasslog_lab.recorder._digests import WIDE_FLOATS, Form, State, make_prefix, make_state, new_hasher
 from glasslog_lab.recorder._pytorch.devices import read_sample
 from glasslog_lab.recorder._pytorch.module_inspection import list_tensors
@@ -92,6 +93,11 @@ class Sampler:
         return probe if probe is not None and size == local.numel() else read_sample(local.reshape(-1))
 
 
+def read_samples(receive: Callable[[], Iterable[Any]]) -> list[list[Sample]]:
+    """Return the samples in the other ranks' messages."""
+    return [[Sample(*fields) for fields in message] for message in receive()]
+
+
 def mark_tensors(tensors: Iterable[Any], shapes: Collection[tuple[int, ...]]) -> set[Mark]:
     """Return the marks of those saved tensors that have one of these shapes."""
     marks = set[Mark]()
@@ -148,6 +154,14 @@ def _locate_in_block(tensor: Any, index: int) -> tuple[int, int]:
     return position, count
 
 
+class _Stored(NamedTuple):
+    """A tensor in a checkpoint's files."""
+
+    dtype: str
+    shape: tuple[int, ...]
+    read_bytes: Callable[[], Iterator[bytes]]
+
+
 class _Hashed(NamedTuple):
     """A stored tensor's digests, and the elements that were asked for, by their position and number of bytes."""
 
@@ -167,8 +181,8 @@ def hash_saved(
     Raises:
         OperatingError: The files cannot be read.
     """
-    stored = {_WRAPPERS.sub("", name): tensor for name, tensor in find_tensors(path).items()}
-    if not _list_prefixes(own, stored):
+    stored = {_WRAPPERS.sub("", name): tensor for name, tensor in _find_stored(path).items()}
+    if not any(_may_match(own, prefix, stored, check) for prefix in _list_prefixes(own, stored)):
         return None
     ranks = [(samples, _list_prefixes(samples, stored)) for samples in (own, *others())]
     wanted = dict[str, set[tuple[int, int]]]()
@@ -200,7 +214,23 @@ def hash_saved(
     return make_state(form, contents, casts)
 
 
-def _list_prefixes(samples: Sequence[Sample], stored: Mapping[str, StoredTensor]) -> list[str]:
+def _find_stored(path: Path) -> dict[str, _Stored]:
+    if is_zero_3(path):
+        return {name: _Stored(one.dtype, one.shape, one.read_bytes) for name, one in find_partitioned(path).items()}
+    found = find_tensors(path, follow=True)
+    return {name: _Stored(one.placed.dtype, one.placed.shape, one.read_bytes) for name, one in found.items()}
+
+
+def _may_match(
+    samples: Sequence[Sample], prefix: str, stored: Mapping[str, _Stored], check: Callable[[], None]
+) -> bool:
+    """Compare only the smallest sampled matrix, which tells most other models apart without reading them."""
+    pairs = (pair for pair in _pair(samples, prefix, stored) if pair[1].data)
+    name, sample = min(pairs, key=lambda pair: (len(pair[1].shape) < 2, prod(pair[1].shape)))
+    return _is_equal(sample, _hash_stored(stored[name], [_find_range(sample)], check))
+
+
+def _list_prefixes(samples: Sequence[Sample], stored: Mapping[str, _Stored]) -> list[str]:
     """Return the prefixes under which the stored tensors have all that a rank needs, by name, type and shape."""
     needed = [sample for sample in samples if sample.is_needed]
     if not any(sample.data for sample in needed):
@@ -210,15 +240,13 @@ def _list_prefixes(samples: Sequence[Sample], stored: Mapping[str, StoredTensor]
     return sorted(prefix for prefix in prefixes if len(list(_pair(needed, prefix, stored))) == len(needed))
 
 
-def _pair(samples: Sequence[Sample], prefix: str, stored: Mapping[str, StoredTensor]) -> Iterator[tuple[str, Sample]]:
+def _pair(samples: Sequence[Sample], prefix: str, stored: Mapping[str, _Stored]) -> Iterator[tuple[str, Sample]]:
     """Yield each sample with the name of its stored tensor. A file may have only one of several tied names."""
     present = {sample.first: prefix + sample.name for sample in samples if prefix + sample.name in stored}
     for sample in samples:
         name = prefix + sample.name if prefix + sample.name in stored else present.get(sample.first)
-        if name is not None:
-            placed = stored[name].placed
-            if (placed.dtype, placed.shape) == (sample.dtype, tuple(sample.shape)):
-                yield name, sample
+        if name is not None and (stored[name].dtype, stored[name].shape) == (sample.dtype, tuple(sample.shape)):
+            yield name, sample
 
 
 def _find_range(sample: Sample) -> tuple[int, int]:
@@ -238,8 +266,8 @@ def _cast(data: bytes, source: str, target: str) -> bytes:
     return data and _to_bytes(torch.frombuffer(bytearray(data), dtype=types[source]).to(types[target]))
 
 
-def _hash_stored(tensor: StoredTensor, ranges: Collection[tuple[int, int]], check: Callable[[], None]) -> _Hashed:
-    dtype, hasher, cast_hasher = tensor.placed.dtype, new_hasher(), new_hasher()
+def _hash_stored(tensor: _Stored, ranges: Collection[tuple[int, int]], check: Callable[[], None]) -> _Hashed:
+    dtype, hasher, cast_hasher = tensor.dtype, new_hasher(), new_hasher()
     elements, waiting = dict.fromkeys(ranges, b""), sorted(ranges, reverse=True)
     begun, at, rest = list[tuple[int, int]](), 0, b""
     for piece in tensor.read_bytes():
