@@ -92,7 +92,7 @@ def add_short_run(story: Story) -> None:
     story.add("short-run", Step(LAB, run("short-run", "noise", datasets=(names(RECORDS, "notes"),))))
     for place, make in enumerate(list_segments("short", 8, range(4, 5), 20)):
         story.add(f"short-part-{place}", Step(LAB, make))
-    story.add("fork", Step(LAB, segment("fork", "short-run", 5, (161, 200), "x", "fork")))
+    story.add("fork", Step(LAB, segment("fork", "short-run", 5, (161, 200), "x", "fork", closed="checkpoint")))
     story.add("planted", Step(OTHER_LAB, segment("planted", "short-run", 4, (121, 160), "x", "planted")))
     story.add("short", Step(LAB, model("short")))
     story.add("by-lab", Step(LAB, replay_of("short", 8, {2: "exact", 3: "exact"})))

@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
 import pytest
 
+from explorer.assessed_pages import (
+    compare_answers,
+    compare_cards_and_notices,
+    compare_headline,
+    compare_lineage,
+    ungroup,
+)
 from explorer.page_content import list_edges, list_said, tell
 from glasslog.claims import Judgement
 from glasslog.claims.assessment.model_assessment import assess
@@ -18,7 +24,6 @@ from glasslog.predicates.coverage import Coverage
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
 from glasslog.predicates.model import Operation, RecordedState
 from glasslog.predicates.training import Seam
-from glasslog.text.sentences import say
 from support.audit_ledger import LAB, OTHER_LAB
 from support.budgeted_runs import make_budgeted
 from support.claims_ledger import Step, Story, dataset, fixes, model, names, root, subject, withdrawal, withdrawal_of
@@ -171,23 +176,14 @@ def told(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Both]:
     }
 
 
-def ungroup(text: str) -> str:
-    return re.sub(r"(?<=\d),(?=\d)", "", text)
-
-
 @pytest.mark.parametrize("name", STORIES)
 def test_answers_are_those_of_assess(told: dict[str, Both], name: str) -> None:
     claims, report = told[name].judgement.claims, told[name].judgement.report
     for one, page in told[name].pages.items():
-        answers = assess(claims, report, root(one)).answers
-        assert (page is None) == (len(answers) == 1)
-        for ours, theirs in zip(answers, [page["same"], *page["answers"]], strict=True) if page else ():
-            said = [ungroup(text) for text in (ours.says, *ours.more) if not text.startswith("Date in the log")]
-            assert [ungroup(text) for text in (theirs["says"], *theirs["more"])] == said
-            assert (theirs["question"], theirs["isAnswered"]) == (ours.question, ours.is_answered)
-            assert theirs["indices"] == list(ours.indices)
-            assert {*ours.indices} <= {*page["indices"]}
-            assert not page["isCut"]
+        assessment = assess(claims, report, root(one))
+        assert (page is None) == (len(assessment.answers) == 1)
+        if page is not None:
+            compare_answers(page, assessment)
 
 
 @pytest.mark.parametrize("name", STORIES)
@@ -196,28 +192,15 @@ def test_cards_and_notices_are_those_of_assess(told: dict[str, Both], name: str)
     for one, page in told[name].pages.items():
         assessment = assess(judgement.claims, judgement.report, root(one))
         assert len(assessment.cards) == (0 if page is None else 4)
-        if page is None:
-            continue
-        assert [
-            (card["key"], card["value"], tuple(card["detail"]), card["tag"] or "", card["tone"], tuple(card["indices"]))
-            for card in page["cards"]
-        ] == [(card.key, card.value, card.detail, card.tag, card.tone, card.indices) for card in assessment.cards]
-        kinds = {warning["kind"] for warning in page["warnings"]}
-        kinds |= {"contested"} if page["competing"]["isContested"] else set()
-        assert kinds == {notice.kind for notice in assessment.notices}
-        assert [(each["kind"], ungroup(each["sentence"]), tuple(each["indices"])) for each in page["warnings"]] == [
-            (each.kind, ungroup(each.sentence), each.indices) for each in assessment.notices if each.kind != "contested"
-        ]
+        if page is not None:
+            compare_cards_and_notices(page, assessment)
 
 
 @pytest.mark.parametrize("name", STORIES)
 def test_headline_is_that_of_assess(told: dict[str, Both], name: str) -> None:
     judgement = told[name].judgement
     for one, page in told[name].pages.items():
-        if (headline := assess(judgement.claims, judgement.report, root(one)).headline) is not None:
-            expected = headline.to_value() | {"sentence": headline.sentence or None}
-            expected["isDisputed"] = expected.pop("is_disputed")
-            assert page["headline"] == expected
+        compare_headline(page, assess(judgement.claims, judgement.report, root(one)))
 
 
 @pytest.mark.parametrize("name", STORIES)
@@ -258,14 +241,14 @@ def test_cards_have_one_value_and_one_tag_and_the_rights_are_to_the_data(told: d
 def test_cards_do_not_pass_off_a_part_or_an_ancestor_as_the_whole(told: dict[str, Both]) -> None:
     tuned, cast, wild = (list_cards(told["mixed"].pages[name]) for name in ("tuned", "cast", "wild"))
     assert (tuned["data"][0], tuned["rights"][0]) == (
-        "bought, bare and 2 more",
-        "licensed from rightsholders, not stated",
+        "corpus, bought and 3 more",
+        "CC-BY-NC-4.0, licensed from rightsholders and 1 more",
     )
     assert tuned["rights"][2].endswith(
         "CC-BY-NC-4.0 allows only non-commercial use of the data, whatever the model's own licence says."
     )
     assert [value for value, _, _ in cast.values()] == ["Not stated", "Not stated", "Not stated", "Nobody"]
-    assert cast["data"][2].startswith("The model was quantized from “tuned”. Data of earlier models: ")
+    assert cast["data"][2].startswith("The model was quantized from “tuned@1”. Data of earlier models: ")
     assert cast["checked"] == ("Nobody", None, "Others checked one of its sources, but not this model itself.")
     assert wild["data"] == ("corpus", "Self-reported", "According to its summary of training data.")
     assert list_cards(told["thin"].pages["tuned"])["checked"][:2] == ("Nobody", None), "its own replay"
@@ -325,13 +308,7 @@ def test_a_weight_watermark_keeps_its_caveats_on_both_pages(told: dict[str, Both
 def test_lineage_is_that_of_assess(told: dict[str, Both], name: str) -> None:
     for one, page in told[name].pages.items():
         if page is not None:
-            lineage = trace(told[name].judgement.claims, root(one))
-            edges = [(edge.source.hex(), edge.target.hex(), edge.relation, edge.index) for edge in lineage.edges]
-            edges += [("", by.target.hex(), say(f"lineage.relation.{by.key}"), by.index) for by in lineage.named]
-            assert sorted(list_edges(page["up"])) == sorted(edges)
-            missing = [(fact, [] if index < 0 else [index]) for fact, index in lineage.missing]
-            assert [(each["sentence"], each["indices"]) for each in page["missing"]] == missing
-            assert {*lineage.indices} - {entry.claim.index for entry in lineage.withdrawn} <= {*page["indices"]}
+            compare_lineage(page, trace(told[name].judgement.claims, root(one)))
 
 
 def test_pinned_base_is_shown_as_cited_and_without_an_author(told: dict[str, Both]) -> None:
@@ -371,7 +348,7 @@ def test_findings_are_told_with_the_grades_of_assess(told: dict[str, Both]) -> N
 def test_what_strangers_add_stays_in_their_own_claims(told: dict[str, Both]) -> None:
     both = told["spoilt"]
     page, at = both.pages["tuned"], both.story.indices
-    assert list_said(page["warnings"]) == [f"{LAB} withdrew “tuned” as of 2027-03-01. Reason: superseded."]
+    assert list_said(page["warnings"]) == [f"{LAB} withdrew “tuned@1” as of 2027-03-01. Reason: superseded."]
     assert (page["thing"]["author"], page["releases"][0]["indices"]) == (LAB, [at["release"]])
     theirs = {index for name, index in at.items() if both.story.steps[name].author == STRANGER}
     assert theirs.isdisjoint(index for *_, index in list_edges(page["up"]))
@@ -396,7 +373,7 @@ def test_timeline_has_each_kind_of_moment_in_the_order_of_the_log(told: dict[str
 
 def test_withdrawn_release_and_diverged_replay_stand_on_top(told: dict[str, Both]) -> None:
     assert list_said(told["rich"].pages["tuned"]["warnings"]) == [
-        f"{LAB} withdrew a release of “tuned” as of 2027-03-01. Reason: error.",
+        f"{LAB} withdrew a release of “tuned@1” as of 2027-03-01. Reason: error.",
         (
             f"About the training run “tune-run” of {LAB}: {EXAMINER} says that it replayed 1 of 2 segments of the"
             " training run, and that the result diverged."

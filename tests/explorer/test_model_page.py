@@ -56,7 +56,7 @@ def test_each_page_of_the_cold_read_says_who_published_what_from_what_and_what_i
 ) -> None:
     expected = {
         "plain": ([LAB], "Open Web Text 2026", []),
-        "fine-tuned": ([OTHER_LAB], "The model was fine-tuned from “Atlas-1B”.", []),
+        "fine-tuned": ([OTHER_LAB], "The model was fine-tuned from “Atlas-1B@1.0”.", []),
         "contested": ([LAB, OTHER_LAB], "Not stated", []),
         "withdrawn": ([LAB], "The model was distilled from “Atlas-1B”.", ["Withdrawn"]),
         "finding": ([OTHER_LAB], "Not stated", ["Possible copy or reuse"]),

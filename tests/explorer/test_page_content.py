@@ -309,12 +309,14 @@ def test_alerts_are_the_newest_and_leave_out_what_is_no_evidence(told: dict[str,
 def test_flood_hides_nothing_of_the_first_author_and_is_not_read(told: dict[str, Told]) -> None:
     flooded = told["flooded"]
     found, page = flooded("identify", (root("tuned"),)), flooded("model", root("tuned"))
-    gone = f"{LAB} withdrew “tuned” as of 2027-03-01. Reason: superseded."
+    gone = f"{LAB} withdrew “tuned@1” as of 2027-03-01. Reason: superseded."
     assert (list_things(found)[0], found["warnings"], found["hasMore"]) == (("tuned", LAB, False), [], True)
     own, _ = found["competing"]["claims"]
     assert (own["thing"]["author"], list_said(own["withdrawals"])) == (LAB, ["as of 2027-03-01, reason: superseded"])
-    assert (page["same"]["says"], list_said(page["warnings"])) == (f"Yes. {LAB} attested them, as “tuned”.", [gone])
-    assert all(one["says"].startswith((LAB, "“tuned” is under Apache-2.0")) for one in page["answers"][:3])
+    assert (page["same"]["says"], list_said(page["warnings"])) == (f"Yes. {LAB} attested them, as “tuned@1”.", [gone])
+    assert all(
+        one["says"].startswith((LAB, "A limit left", "“tuned@1” is under Apache-2.0")) for one in page["answers"][:3]
+    )
     assert page["isCut"]
     assert flooded.answers["model", root("tuned")]["entries"] < FLOOD / 2
 

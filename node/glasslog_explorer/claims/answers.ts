@@ -3,7 +3,7 @@
 import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
-import { type Artifact, artifactKey, artifactOf, authorOf, findRootless, toArtifactRef } from "./artifact.ts";
+import { type Artifact, artifactKey, artifactOf, authorOf, findRootless } from "./artifact.ts";
 import {
   type Claim,
   digestOf,
@@ -17,13 +17,13 @@ import {
   STATEMENT,
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
-import { worstOutcome } from "./examiner-checks.ts";
 import { byStrength, type Examination } from "./findings.ts";
 import {
+  addVersion,
   describeOrigin,
   displayName,
   formatEntryDate,
-  formatHubReference,
+  joinSentences,
   sentenceKey,
   truncate,
   withdrawalValues,
@@ -32,13 +32,17 @@ import { describeCardLicences, describeGrant, describeLicences, describeSource, 
 import { type Edge, type Lineage, listNodes, type Reference } from "./lineage.ts";
 import { listSponsors } from "./publishers.ts";
 import type { WeighedReplay } from "./replay-weighing.ts";
-import { explainReplay } from "./result-sentences.ts";
+import { describeSample, explainReplay } from "./result-sentences.ts";
+import { findDataset, findHubReference, isEdge, listFirstNames, nameSource, nameWithVersion } from "./source-names.ts";
+import { describeCategories, type TrainingSummary } from "./training-summary.ts";
 import type { Answer, CitedSentence } from "./types.ts";
 
 export type Check = Claim<"evaluation:v1" | "finding:v1" | "audit-report:v1" | "replay:v1">;
 
 /** The most items of one kind that an answer lists. The rest are counted. */
 const LISTED = 4;
+/** The most runs whose weight commitments an answer describes. */
+const COVERED = 2;
 
 /** Everything read about one model. `first` is the publisher's attestation; `stated` is all authors', in log order. */
 export interface ModelFacts {
@@ -60,8 +64,9 @@ export interface ModelFacts {
   replays: Claim<"replay:v1">[];
   /** Those replays, withdrawn or not, as judged against their runs. */
   weighed: WeighedReplay[];
-  /** How often the first runs of the lineage hashed their weights. */
-  coverage: Sentence[];
+  training: TrainingSummary;
+  /** The version of the model that `first` attests. */
+  version: string | undefined;
   /** The thresholds that the evaluations in `stated` refer to, by the evaluation's log index. */
   bars: ReadonlyMap<number, Claim<"evaluation-bar:v1">>;
   /** The withdrawals of results and checks, by their log index. */
@@ -90,7 +95,7 @@ export function buildAnswer(
   return { question, says, more, indices, isAnswered: true };
 }
 
-export function answerSame({ lineage, first, others, withdrawals, citedWithdrawn }: ModelFacts): Answer {
+export function answerSame({ lineage, first, version, others, withdrawals, citedWithdrawn }: ModelFacts): Answer {
   const { author } = first;
   const withdrawalNotes = [
     ...withdrawals.map(({ index, predicate }) => ({
@@ -101,7 +106,7 @@ export function answerSame({ lineage, first, others, withdrawals, citedWithdrawn
       index,
       sentence: say("model.same.cited-withdrawn", {
         author,
-        name: truncate(toArtifactRef(part).name),
+        name: nameWithVersion(lineage, part),
         ...withdrawalValues(predicate),
       }),
     })),
@@ -113,7 +118,7 @@ export function answerSame({ lineage, first, others, withdrawals, citedWithdrawn
   ];
   const says =
     first.kind === "model:v1"
-      ? say("model.same.named", { author, name: truncate(first.predicate.name) })
+      ? say("model.same.named", { author, name: addVersion(truncate(first.predicate.name), version) })
       : say("model.same.stated", { author });
   const indices = [first, ...withdrawalNotes].map((attestation) => attestation.index);
   return { question: say("model.same"), says, more, indices, isAnswered: true };
@@ -141,11 +146,24 @@ export function answerAll(known: ModelFacts): Answer[] {
   const used = describeTests(lookedFor);
   return [
     answerData(known),
-    buildAnswer(say("model.right"), rights, isCut),
+    addDataTerms(buildAnswer(say("model.right"), rights, isCut), known.training),
     buildAnswer(say("model.quality"), citeChecks(listResults(known), known), isCut),
     answerChecked(known),
     ...(used.length ? [buildAnswer(say("model.used"), used, isCut)] : []),
   ];
+}
+
+/** Add the licences and source categories of all stages' data, of which the answer's few sentences name only some. */
+function addDataTerms(answer: Answer, training: TrainingSummary): Answer {
+  if (!training.isListed || !training.data.length) return answer;
+  const sources = training.addSources(training.data);
+  const stated = new Set(sources.map((source) => truncate(findDataset(source)?.predicate.license ?? "")));
+  const licences = listFirstNames(
+    [...stated].map((licence) => licence || say("model.claims.unstated")),
+    LISTED,
+  );
+  const sentence = joinSentences(say("model.right.stages", { licences }), describeCategories(sources));
+  return { ...answer, more: [...answer.more, sentence] };
 }
 
 /** Describe the licences, sources and grants of a model and its inputs, their own authors' first. */
@@ -154,8 +172,11 @@ export async function listTerms(claims: Claims, lineage: Lineage): Promise<Cited
     if (part.pin && !part.stated?.length) return describeCardLicences(claims, lineage, part, part.pin);
     if (part.kind === "run" || !part.stated?.length) return [];
     const others = lineage.parts.filter((other) => other !== part && artifactKey(other) === artifactKey(part));
-    const [licences, rights] = await Promise.all([describeLicences(claims, part, others), listRights(claims, part)]);
-    return [...licences, ...describeSource(part), ...rights.map((grant) => describeGrant(part, grant))];
+    const [licences, rights] = await Promise.all([
+      describeLicences(claims, part, others, lineage),
+      listRights(claims, part),
+    ]);
+    return [...licences, ...describeSource(part), ...rights.map((grant) => describeGrant(part, grant, lineage))];
   });
   return prioritize(terms, (term) => term.isOwn);
 }
@@ -186,12 +207,8 @@ export function describeContamination({ author, predicate }: Claim<"evaluation:v
   return say("model.quality.contaminated", values);
 }
 
-export function describeReplay({ author, predicate }: Claim<"replay:v1">): Sentence {
-  return say(`model.replay.${worstOutcome(predicate)}`, {
-    author,
-    count: predicate.sampled.length,
-    segments: predicate.eligible || predicate.segments,
-  });
+export function describeReplay(claim: Claim<"replay:v1">): Sentence {
+  return describeSample(claim, Number(claim.predicate.eligible || claim.predicate.segments));
 }
 
 /** Describe a finding that has no grade. */
@@ -199,7 +216,38 @@ function describeUngraded({ author, predicate }: Claim<"finding:v1">): Sentence 
   return say(`model.finding.${predicate.outcome}`, { author, reference: formatNamedSource(predicate.reference) });
 }
 
-function answerData({ lineage, coverage, isCut }: ModelFacts): Answer {
+/** Report the stages of training, the sources of each model in the lineage, and which models state none. */
+function answerData({ lineage, training, isCut }: ModelFacts): Answer {
+  const origins = buildAnswer(say("model.data"), describeOrigins(lineage, training), isCut);
+  const answer = training.isListed ? addStages(origins, lineage, training) : origins;
+  const coverage = training.describeCoverage().slice(0, COVERED);
+  const [first, ...more] = lineage.untrained
+    .slice(0, LISTED)
+    .map((part) => say("model.data.unstated", { author: authorOf(part) ?? "", name: nameWithVersion(lineage, part) }));
+  if (first === undefined) return { ...answer, more: [...answer.more, ...coverage] };
+  return answer.isAnswered
+    ? { ...answer, more: [...answer.more, first, ...more, ...coverage] }
+    : { ...answer, says: first, more: [...more, ...coverage] };
+}
+
+function addStages(origins: Answer, lineage: Lineage, training: TrainingSummary): Answer {
+  const stages = training.describe();
+  const indices = new Set([...origins.indices, ...stages.flatMap((stage) => stage.indices)]);
+  const values = { count: training.stages.length, name: nameWithVersion(lineage, lineage.root) };
+  return {
+    question: origins.question,
+    says: lineage.isCut ? say("site.training.cut") : say("model.stages", values),
+    more: [...stages.map(({ sentence }) => sentence), ...(origins.isAnswered ? [origins.says, ...origins.more] : [])],
+    indices: [...indices].sort((index, other) => index - other),
+    isAnswered: true,
+  };
+}
+
+/**
+ * Describe the model's own sources and operations, and then its ancestors' sources.
+ * A dataset that a listed stage names is described again only if its attestation is not cited.
+ */
+function describeOrigins(lineage: Lineage, training: TrainingSummary): CitedSentence[] {
   const isRoot = (part: Artifact) => artifactKey(part) === artifactKey(lineage.root);
   const models = lineage.parts.filter(isRoot).flatMap(({ stated }) => filterKinds(stated ?? [], "model:v1"));
   const operations = models.flatMap(({ author, index, predicate }) =>
@@ -214,23 +262,15 @@ function answerData({ lineage, coverage, isCut }: ModelFacts): Answer {
         indices: [index],
       })),
   );
-  const references = [...lineage.edges, ...lineage.named].filter(({ target }) => target.kind !== "dataset");
-  const describeOperations = (areOfRoot: boolean) =>
+  const { isListed } = training;
+  const references = [...lineage.edges, ...lineage.named].filter(
+    (each) => each.target.kind !== "dataset" && !(isListed && training.includes(each) && findDataset(each)),
+  );
+  const describeSources = (areOfRoot: boolean) =>
     references
       .filter((reference) => isRoot(findModel(lineage, reference)) === areOfRoot)
-      .flatMap((reference) =>
-        "source" in reference ? describeEdge(lineage, reference as Edge) : describeNamed(lineage, reference),
-      );
-  const sentences = [...describeOperations(true), ...operations, ...describeOperations(false)];
-  const answer = buildAnswer(say("model.data"), sentences, isCut);
-  const [first, ...more] = lineage.untrained
-    .slice(0, LISTED)
-    .map(toArtifactRef)
-    .map(({ author, name }) => say("model.data.unstated", { author: author ?? "", name: truncate(name) }));
-  if (first === undefined) return { ...answer, more: [...answer.more, ...coverage] };
-  return answer.isAnswered
-    ? { ...answer, more: [...answer.more, first, ...more, ...coverage] }
-    : { ...answer, says: first, more: [...more, ...coverage] };
+      .flatMap((each) => (isEdge(each) ? describeEdge(lineage, each) : describeNamed(lineage, each)));
+  return [...describeSources(true), ...operations, ...describeSources(false)];
 }
 
 /** Describe an edge in its author's own words, and how the reference was resolved unless it cites an attestation. */
@@ -240,7 +280,7 @@ function describeEdge(lineage: Lineage, edge: Edge): CitedSentence[] {
   const model = findModel(lineage, edge);
   const isRepeated = (other: Edge) => other.target === model && artifactKey(other.source) === artifactKey(source);
   if (model !== target && lineage.edges.some(isRepeated)) return []; // the model names the base that its run started from
-  const [{ work }, pin, name] = [source, findHubReference(edge), nameSource(edge)];
+  const [{ work }, pin, name] = [source, findHubReference(edge), nameSource(lineage, edge)];
   const count = work?.kind === "dataset:v1" && basis !== "digest" ? work.predicate.records : undefined;
   const origin =
     count !== undefined
@@ -256,32 +296,24 @@ function describeEdge(lineage: Lineage, edge: Edge): CitedSentence[] {
   return [{ sentence: summary, indices: [by.index] }];
 }
 
-function findHubReference({ pin, basis, source }: Edge) {
-  return pin ?? (basis === "pin" ? source.pin : undefined);
-}
-
-/** Return the citing author's name for a source: its pin, else its name, else the start of its digest. */
-export function nameSource(reference: Edge | Reference): string | Sentence {
-  if (!("source" in reference)) return reference.called ? truncate(reference.called) : say("lineage.unnamed");
-  const pin = findHubReference(reference);
-  return pin ? formatHubReference(pin) : displayName(reference.called, reference.source.digest);
-}
-
 function describeNamed(lineage: Lineage, reference: Reference): CitedSentence[] {
   const { relation, by } = reference;
-  const origin = describeOrigin(relation, nameSource(reference), true);
+  const origin = describeOrigin(relation, nameSource(lineage, reference), true);
   return [{ sentence: describeReference(lineage, reference, origin), indices: [by.index] }];
 }
 
 function describeReference(lineage: Lineage, reference: Reference, origin: Sentence): Sentence {
-  const name = truncate(findModel(lineage, reference).stated?.[0]?.predicate.name ?? "");
+  const [work] = findModel(lineage, reference).stated ?? [];
+  const name = addVersion(truncate(work?.predicate.name ?? ""), work && lineage.versions.get(work.index));
   return say("model.data.stated", { author: reference.by.author, name, origin });
 }
 
 /** Return the model that a referenced run produced, if the same author attests it; else the reference's target. */
 function findModel({ edges }: Lineage, { target, by }: Reference): Artifact {
   const gave = target.kind === "run" ? edges.filter(({ source }) => artifactKey(source) === artifactKey(target)) : [];
-  return gave.find((edge) => edge.target.stated?.[0]?.author === by.author)?.target ?? target;
+  return (
+    gave.find((edge) => edge.target.kind === "model" && edge.target.stated?.[0]?.author === by.author)?.target ?? target
+  );
 }
 
 /** Return the evaluation results: first those that the release cites, then the author's others. */

@@ -1,6 +1,6 @@
 /** Summarise one author's claim on a model as four cards, as `model_cards.py` does (specs/protocol/claims.md, Q16). */
 
-import { type Sentence, type SentenceValue, say } from "../sentences.ts";
+import { type Sentence, say } from "../sentences.ts";
 import {
   type Check,
   describeCheck,
@@ -12,7 +12,6 @@ import {
   listOwnRuns,
   listResults,
   type ModelFacts,
-  nameSource,
 } from "./answers.ts";
 import { artifactKey, findAttestationsAbout, toArtifactRef } from "./artifact.ts";
 import { type Claim, distinct, filterKinds, HEAD, hasDigest, isDisowned } from "./claim.ts";
@@ -20,12 +19,13 @@ import type { Claims } from "./claim-lookup.ts";
 import type { Examination } from "./findings.ts";
 import { describeOrigin, resourceName, sentenceKey, truncate } from "./formatting.ts";
 import { listRights } from "./licences.ts";
-import type { Edge, Lineage, Reference } from "./lineage.ts";
+import type { Edge, Lineage } from "./lineage.ts";
 import { listHeads, type WeighedReplay } from "./replay-weighing.ts";
 import { listCounted, listDiscounted, type WeighedResults } from "./result-weighing.ts";
+import { findDataset, isEdge, listFirstNames, nameSource, type Source } from "./source-names.ts";
+import { describeCategories, listDistinct, NAMES_SHOWN } from "./training-summary.ts";
 import type { Card, Warning } from "./types.ts";
 
-type Source = Edge | Reference;
 type Detail = Sentence | false | undefined;
 type Content = Omit<Card, "key" | "detail" | "tag"> & { detail: Detail[]; flag?: Warning["kind"] };
 
@@ -40,7 +40,7 @@ export async function listCards(
   warnings: readonly Warning[],
   results: WeighedResults,
 ): Promise<Card[]> {
-  const [data, rights] = await Promise.all([summarizeData(claims, known), summarizeRights(claims, known.lineage)]);
+  const [data, rights] = await Promise.all([summarizeData(claims, known), summarizeRights(claims, known)]);
   const all = { data, rights, result: summarizeResult(known, warnings), checked: summarizeChecks(known, results) };
   return Object.entries(all).map(([key, { flag, ...card }]) => {
     const isGap = card.tone === "missing";
@@ -59,45 +59,47 @@ export async function listCards(
   });
 }
 
-function join(names: readonly (string | Sentence)[]): Sentence {
-  const all = distinct(names, (name) => (typeof name === "string" ? name : name.name));
-  const list: SentenceValue = { list: all.slice(0, NAMED) };
-  return all.length > NAMED
-    ? say("model.card.and", { names: list, count: all.length - NAMED })
-    : say("site.claims.text", { text: list });
+function join(names: readonly (string | Sentence)[], most = NAMED): Sentence {
+  return listFirstNames(
+    distinct(names, (name) => (typeof name === "string" ? name : name.name)),
+    most,
+  );
 }
 
 function gap(detail: Detail[], indices: number[] = []): Content {
   return { value: say("model.card.unstated"), detail, indices, tone: "missing" };
 }
 
-/** Return the references to training data: of the model's own runs, and of the earlier runs that it cites. */
-function listData(lineage: Lineage): [own: Source[], earlier: Source[]] {
+/**
+ * Return the references to training data: of all stages in order, and of the other runs that the lineage cites.
+ * If the model's own runs state no data, all data is of the second kind, so that it cannot pass for complete.
+ */
+function listData({ lineage, training }: ModelFacts): [own: Source[], earlier: Source[]] {
   const runs = listOwnRuns(lineage);
   const data = [...lineage.edges, ...lineage.named].filter(({ relation }) => relation === "trained-on");
   const own = data.filter(({ target }) => runs.has(artifactKey(target)));
-  return [own, data.filter((source) => !own.includes(source) && lineage.cited.has(source.target))];
+  const earlier = data.filter((source) => !own.includes(source) && lineage.cited.has(source.target));
+  if (!own.length) return [[], earlier];
+  return [listDistinct([...training.data, ...own]), earlier.filter((source) => !training.includes(source))];
 }
 
-/** Another author's attestation that only has the same digest does not speak for the model's author (Q5). */
-function findDataset(source: Source | undefined): Claim<"dataset:v1"> | undefined {
-  const work = source && "source" in source && source.basis !== "digest" ? source.source.work : undefined;
-  return work?.kind === "dataset:v1" ? work : undefined;
-}
-
-async function summarizeData(claims: Claims, { lineage, first }: ModelFacts): Promise<Content> {
-  const [[own, earlier], runs] = [listData(lineage), listOwnRuns(lineage)];
-  const sources = [...lineage.edges, ...lineage.named].filter(({ relation }) => !relation.startsWith("trained-"));
+/** Return the base models that the model declares, or else those that its runs declare. */
+function listBases(lineage: Lineage): Source[] {
+  const runs = listOwnRuns(lineage);
+  const sources = [...lineage.edges, ...lineage.named].filter(({ kind }) => kind === "model");
   const declared = sources.filter(({ target }) => artifactKey(target) === artifactKey(lineage.root));
-  const bases = (declared.length ? declared : sources.filter(({ target }) => runs.has(artifactKey(target)))).slice(
-    0,
-    NAMED,
-  );
-  const names = own.map(nameSource);
-  const others = earlier.map(nameSource).filter((name) => !names.includes(name));
+  return declared.length ? declared : sources.filter(({ target }) => runs.has(artifactKey(target)));
+}
+
+async function summarizeData(claims: Claims, known: ModelFacts): Promise<Content> {
+  const { lineage, training, first } = known;
+  const [[own, earlier], bases] = [listData(known), listBases(lineage).slice(0, NAMED)];
+  const nameOf = (source: Source) => nameSource(lineage, source);
+  const names = own.map(nameOf);
+  const others = earlier.map(nameOf).filter((name) => !names.includes(name));
   const detail = [
     ...bases.map((base) =>
-      say("model.card.data.base", { origin: describeOrigin(base.relation, nameSource(base), !("source" in base)) }),
+      say("model.card.data.base", { origin: describeOrigin(base.relation, nameOf(base), !isEdge(base)) }),
     ),
     others.length > 0 && say("model.card.data.earlier", { names: join(others) }),
   ];
@@ -106,8 +108,11 @@ async function summarizeData(claims: Claims, { lineage, first }: ModelFacts): Pr
     const only = own.length === 1 ? (own[0] as Edge) : undefined;
     const [dataset, count] = [findDataset(only), findDataset(only)?.predicate.records];
     const records = count !== undefined && say("model.card.data.records", { count });
+    const raw = training.listOtherRawSources(own).map(nameOf);
+    const sources = raw.length > 0 && say("model.card.data.sources", { names: join(raw, NAMES_SHOWN) });
     const thing = only && dataset && toArtifactRef(only.source);
-    return { value: join(names), detail: [records, ...detail], indices, tone: "stated", ...(thing && { thing }) };
+    const card = { value: join(names), detail: [records, sources, ...detail], indices };
+    return { ...card, tone: "stated", ...(thing && { thing }) };
   }
   const summaries = await findAttestationsAbout(claims, lineage.root, "content-summary:v1", first.author);
   const summary = (await claims.effective(summaries.filter(({ author }) => author === first.author))).at(-1);
@@ -119,10 +124,12 @@ async function summarizeData(claims: Claims, { lineage, first }: ModelFacts): Pr
   return { value: join(named), detail: stated, indices: [...indices, summary.index], tone: "stated" };
 }
 
-/** Report the licences of the training data, never the model's own. */
-async function summarizeRights(claims: Claims, lineage: Lineage): Promise<Content> {
-  const [own, earlier] = listData(lineage);
-  const terms = await Promise.all(own.map((source) => describeRight(claims, source)));
+/** Report the licences of all stages' data and of the datasets that it is derived from, never the model's own. */
+async function summarizeRights(claims: Claims, known: ModelFacts): Promise<Content> {
+  const [data, earlier] = listData(known);
+  const own = known.training.addSources(data);
+  const terms = await Promise.all(own.map((source) => describeRight(claims, known.lineage, source)));
+  const undescribed = terms.find((_, place) => !findDataset(own[place]));
   const values = terms.map(({ value }) => value);
   const inherited = earlier
     .flatMap((source) => findDataset(source)?.predicate.license || [])
@@ -130,7 +137,7 @@ async function summarizeRights(claims: Claims, lineage: Lineage): Promise<Conten
   const others = inherited.filter((licence) => !values.includes(licence));
   const licence = [...values, ...inherited].find((name) => typeof name === "string" && NON_COMMERCIAL.test(name));
   const detail = [
-    ...terms.slice(0, NAMED).map(({ sentence }) => sentence),
+    ...(own.length > NAMED ? [describeCategories(own), undescribed?.sentence] : terms.map(({ sentence }) => sentence)),
     others.length > 0 && say("model.card.data.earlier", { names: join(others) }),
     !!licence && say("model.card.rights.non-commercial", { licence }),
   ];
@@ -140,8 +147,8 @@ async function summarizeRights(claims: Claims, lineage: Lineage): Promise<Conten
 }
 
 /** Return a dataset's licence, or else the kind of right that is stated for it; null if there is none. */
-async function describeRight(claims: Claims, source: Source) {
-  const [dataset, name] = [findDataset(source), nameSource(source)];
+async function describeRight(claims: Claims, lineage: Lineage, source: Source) {
+  const [dataset, name] = [findDataset(source), nameSource(lineage, source)];
   if (!dataset) return { value: null, sentence: say("model.card.data.undescribed", { name }), indices: [] };
   const { author, index, predicate } = dataset;
   const licence = predicate.license === undefined ? null : truncate(predicate.license);

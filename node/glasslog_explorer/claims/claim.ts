@@ -95,6 +95,11 @@ export function digestOf(what: HasDigests, algorithm: string): Uint8Array | null
   return digest instanceof Uint8Array ? digest : null;
 }
 
+/** Return a digest in hexadecimal; empty if there is none. */
+export function hexOf(what: HasDigests, algorithm: string): string {
+  return toHex(digestOf(what, algorithm) ?? new Uint8Array());
+}
+
 /** Return the repository and commit that a Hub reference cites (Q13). It needs a content root, and the same commit in its URI and digests. */
 export function readHubReference(what: Resource, { author, index }: Claim): HubReference | undefined {
   const [, repository, commit] = HUB_PACKAGE.exec(what.uri ?? "") ?? [];

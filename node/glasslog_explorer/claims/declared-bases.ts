@@ -1,6 +1,7 @@
 /** Find the author and name of a model or dataset, and the sources that it declares (disputes.md, DS1 and DS2). */
 
 import { equal } from "../verifier/bytes.ts";
+import { findAddress } from "./artifact.ts";
 import { type Claim, distinct, isAbout, RECORDS, readHubReference } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import { displayName, truncate } from "./formatting.ts";
@@ -57,6 +58,7 @@ export async function findWork(claims: Claims, digest: Uint8Array, called?: stri
   const commitments = await listCommitments(claims, digest, author);
   let unclaimed: LoggedWork | undefined;
   for (const first of distinct(commitments, (each) => each.author)) {
+    if (!author && findAddress(first)) continue; // no search finds the files digest of several files (VD1)
     // An author can attest a dataset with the root of its model, which must not hide that model's runs.
     const own = commitments.filter((each) => each.author === first.author);
     const entry = own.find(({ kind }) => kind !== "pin:v1" && kind !== "dataset:v1") ?? first;

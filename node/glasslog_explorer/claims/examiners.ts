@@ -17,6 +17,7 @@ export type Weight =
   | "outvoted"
   | "common-base"
   | "unordered"
+  | "elsewhere"
   | "uncited"
   | "counts";
 

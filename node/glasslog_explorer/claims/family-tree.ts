@@ -20,6 +20,7 @@ export interface Relative extends Branch {
   /** Its relations to the relative that it hangs on: at most one declared, then the strongest finding. */
   links: Link[];
   licence?: string | undefined;
+  version?: string | undefined;
   /** What its model card is quoted to say about its licence. */
   card?: Sentence[] | undefined;
   /** Its author attests neither a run nor a base model. */

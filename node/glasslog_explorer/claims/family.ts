@@ -45,6 +45,7 @@ import { displayName, formatHubReference, truncate } from "./formatting.ts";
 import { type Edge, type Lineage, listReferences, type Reference, type Relation, trace } from "./lineage.ts";
 import { type LoggedPin, rootOf } from "./logged-pins.ts";
 import { CardAncestors, listCardChildren, listSimilar, quoteCard, toCardLink, toPinRelative } from "./pin-relatives.ts";
+import { listContinuingRuns } from "./predecessors.ts";
 import { namePair } from "./result-sentences.ts";
 import { findShownWork, weighOwnFindings } from "./result-weighing.ts";
 import { listLastSegments, type Run } from "./runs.ts";
@@ -112,6 +113,7 @@ export function buildAncestorTree(lineage: Lineage, found: readonly FoundLink[] 
     const relative = {
       ...toRelative(source),
       thing: { ...artifact, name },
+      ...(source.work?.kind === "model:v1" && { version: lineage.versions.get(source.work.index) }),
       note: describeBasis(edge, artifact),
       isRepeated: grown.has(keyOf(source)) && targets.has(keyOf(source)),
       lacksOrigin: artifact.author !== null && untrained.has(artifactKey(source)),
@@ -138,7 +140,7 @@ function describeBasis({ basis, source, authors }: Edge, { author, pin }: Artifa
 function toRelative(part: Artifact): Relative {
   const [work] = filterKinds(part.work ? [part.work] : (part.stated ?? []), "model:v1", "dataset:v1");
   const bare = { relation: null, index: null, note: null, branches: [], links: [], isRepeated: false };
-  return { ...bare, thing: toArtifactRef(part), licence: work?.predicate.license };
+  return { ...bare, thing: toArtifactRef(part), licence: work?.predicate.license, version: work?.predicate.version };
 }
 
 function declare(relation: Relation, { index }: Claim) {
@@ -204,6 +206,7 @@ function isSame({ thing }: Relative, { thing: other }: Relative): boolean {
 function mergeAncestors(model: Relative): void {
   for (const { branches } of model.branches.filter(({ thing }) => thing.kind === "run")) {
     for (const [place, parent] of branches.entries()) {
+      if (parent.thing.kind !== "model" || model.thing.kind !== "model") continue;
       const base = model.branches.find((other) => isSame(other, parent) && other.note?.name === parent.note?.name);
       if (!base || base.links[0]?.finding) continue;
       model.branches = model.branches.filter((other) => other !== base);
@@ -233,6 +236,7 @@ async function mergeDescendants(relatives: Relative[]): Promise<Relative[]> {
     const outputs = (await run.descend?.())?.relatives ?? [];
     const models = relatives.filter(
       (model) =>
+        model.thing.kind === "model" &&
         !model.links.some(({ finding }) => finding) &&
         model.note?.name === run.note?.name &&
         outputs.some((output) => isSame(output, model)),
@@ -289,7 +293,11 @@ export function listIndices({ thing, index, branches }: Branch): number[] {
  */
 async function findChildren(claims: Claims, parent: Artifact, most?: number, commit?: string) {
   const [run] = filterKinds(parent.stated ?? [], "training-run:v1");
-  if (run) return { relatives: await findOutputs(claims, run), next: null };
+  if (run) {
+    const [outputs, later] = await Promise.all([findOutputs(claims, run), listContinuingRuns(claims, run)]);
+    const continuing = later.map((each) => toChild(claims, artifactOf(each), "continued-from", each));
+    return { relatives: [...outputs, ...continuing], next: null };
+  }
   const author = authorOf(parent);
   const { relatives, hasMore } = await collectChildren(claims, parent, commit, (type, digest) =>
     findMentions(claims, type, digest, author, most),

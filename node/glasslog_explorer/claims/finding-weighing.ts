@@ -1,7 +1,7 @@
 /** Decide whether a finding counts, and which of its two works it can flag (DS1 to DS4), as `finding_weighing.py` does. */
 
 import { toHex } from "../verifier/bytes.ts";
-import { artifactKey } from "./artifact.ts";
+import { artifactKey, findAddress } from "./artifact.ts";
 import {
   type Claim,
   digestOf,
@@ -172,12 +172,20 @@ async function findReference(claims: Claims, claim: AnyFinding): Promise<Uint8Ar
 /** Return the earliest commitment to a work's root, or its own author's if both works have the same root. */
 export async function findFirst(claims: Claims, { suspect, reference }: Sides, work: LoggedWork) {
   const commitments = await listCommitments(claims, work.digest);
-  return commitments.find(({ author }) => author === work.author || !isSameRoot(suspect, reference));
+  const firsts = distinct(commitments, ({ author }) => author);
+  // No search finds the files digest of several files, so another author's attestation of it does not count (VD1).
+  return firsts.find(
+    (first) => first.author === work.author || (!isSameRoot(suspect, reference) && !findAddress(first)),
+  );
 }
 
 /** Return the log index by which a work existed. The finding itself shows that, so no later entry changes it. */
 async function ageOf(claims: Claims, sides: Sides, work: LoggedWork): Promise<number> {
-  return Math.min((await findFirst(claims, sides, work))?.index ?? Infinity, sides.claim.index);
+  return Math.min(
+    (await findFirst(claims, sides, work))?.index ?? Infinity,
+    work.entry?.index ?? Infinity,
+    sides.claim.index,
+  );
 }
 
 // --- its author (DS4) ---

@@ -29,7 +29,7 @@ import type { Resource } from "./declarations.ts";
 import { findWork } from "./declared-bases.ts";
 import { findKey, isExaminer, listWatermarkTests, marksRecords } from "./examiner-checks.ts";
 import { describeFinding, describeGradeBasis, type NamedSide, nameTest } from "./finding-text.ts";
-import { displayName, joinSentences, resourceName, truncate, withdrawalValues } from "./formatting.ts";
+import { addVersion, displayName, joinSentences, resourceName, truncate, withdrawalValues } from "./formatting.ts";
 import { GRADED, type Grade, gradeLogged, WORTH } from "./grading.ts";
 import { listClaiming } from "./root-commitments.ts";
 
@@ -155,9 +155,11 @@ export async function examine(
   };
 }
 
-/** Return the names of both sides, with their authors if the names alone are equal. */
+/** Return the names of both sides, with their versions or authors if the names alone are equal. */
 function distinguish(one: NamedSide, other: NamedSide): [string, string] {
   const [first, second] = [one.author, other.author];
+  if (one.name === other.name && first === second && one.version !== other.version)
+    return [addVersion(one.name, one.version), addVersion(other.name, other.version)];
   if (one.name !== other.name || first === second || !first || !second) return [one.name, other.name];
   return [`${one.name} (${first})`, `${other.name} (${second})`];
 }

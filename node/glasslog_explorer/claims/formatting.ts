@@ -21,6 +21,11 @@ export function displayName(name: string | undefined, digest: Uint8Array | strin
   return name ? truncate(name) : `${(typeof digest === "string" ? digest : toHex(digest)).slice(0, 16)}…`;
 }
 
+/** Return `NAME@VERSION`, or the name alone. */
+export function addVersion(name: string, version: string | undefined): string {
+  return version === undefined ? name : `${name}@${truncate(version)}`;
+}
+
 /** Return a resource's name, else its URI, else any of its digests. */
 export function resourceName({ name, uri, digest = {} }: Resource): string {
   return displayName(name || uri, Object.values(digest)[0]);

@@ -99,7 +99,7 @@ export class PointList {
 
   #addBreaks(recorded: RecordedRun): void {
     const run = nameRun(recorded.claim);
-    if (!recorded.isWhole) this.#add("unchecked", say("site.claims.run.unread"));
+    if (!recorded.stage.tree.isWhole) this.#add("unchecked", say("site.claims.run.unread"));
     const unlinked = findUnlinked(recorded);
     if (unlinked)
       this.#add("unchecked", say("headline.break.segment", { run, number: unlinked.predicate.number }), [

@@ -11,7 +11,7 @@ import { isAdverse, isLink, type WeighedFinding } from "./finding-weighing.ts";
 import { joinSentences, truncate } from "./formatting.ts";
 import { isClaim, isExplained, PointList, type ReplayedRun } from "./headline-points.ts";
 import { findShortfall, findUnlinked, listGaps, listRecordedRuns, type RecordedRun } from "./replay-coverage.ts";
-import { listHeads, matches } from "./replay-weighing.ts";
+import { listHeads, matches, type WeighedReplay } from "./replay-weighing.ts";
 import { explainWeight, joinNames, markFormer, namePair, nameRun, nameWorks } from "./result-sentences.ts";
 import { flags, listDiscounted, type WeighedResults } from "./result-weighing.ts";
 import type { Headline } from "./types.ts";
@@ -31,7 +31,7 @@ export async function writeHeadline(claims: Claims, results: WeighedResults): Pr
   const adverse = writer.stateAdverse();
   // An entry that a limit left unread could outrank any conclusion but an adverse one.
   const decision = adverse ?? (claims.isCut ? NO_HEADLINE : await writer.stateUndecided(runs, replayed));
-  const isDisputed = !!adverse || writer.disputes.length > 0 || replays.some(({ outcome }) => outcome === "diverged");
+  const isDisputed = !!adverse || writer.disputes.length > 0 || replays.some(questions);
   const unclaimed = !model.author && say("headline.unclaimed", { model: nameSide(model) });
   const sentence = decision.sentence && joinSentences(decision.sentence, unclaimed);
 
@@ -182,7 +182,7 @@ class Writer {
 
   /** State the first diverged replay, which does not count. */
   #stateClaimedDivergence(): Sentence | null {
-    const replay = this.#results.replays.find(({ outcome }) => outcome === "diverged");
+    const replay = this.#results.replays.find(questions);
     if (!replay) return null;
     const claimed = say("headline.diverged.claimed", { author: replay.claim.author, run: nameRun(replay.run) });
     return joinSentences(claimed, markFormer(this.#results, replay), explainWeight(replay));
@@ -194,6 +194,11 @@ class Writer {
     const names = { model: nameSide(this.#model), base: nameSide(run.base), data: nameWorks(run.datasets) };
     return say("headline.accounted", { ...values, ...names });
   }
+}
+
+/** Return whether a replay reports a divergence that may concern the model, whether or not it counts. */
+function questions({ outcome, weight }: WeighedReplay): boolean {
+  return outcome === "diverged" && weight !== "elsewhere";
 }
 
 function stateDisagreement(about: "replay" | "link", opposed: readonly Claim[]): Sentence | null {

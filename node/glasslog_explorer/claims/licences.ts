@@ -22,9 +22,10 @@ import {
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Organisation } from "./declarations.ts";
-import { displayName, formatHubReference, formatSource, truncate } from "./formatting.ts";
+import { addVersion, displayName, formatHubReference, formatSource, truncate } from "./formatting.ts";
 import type { Lineage } from "./lineage.ts";
 import { listPinsOfCommit, listPinsOfWeights } from "./logged-pins.ts";
+import { nameWithVersion } from "./source-names.ts";
 import type { CitedSentence } from "./types.ts";
 import { listWithdrawals } from "./withdrawals.ts";
 
@@ -34,6 +35,10 @@ const PINS_MAX = 10;
 /** `isOwn`: the term is attested by the author whose claim is followed. */
 export type Term = CitedSentence & { isOwn: boolean };
 
+type Versions = Pick<Lineage, "versions">;
+/** A dataset's page names no model. */
+const NO_VERSIONS: Versions = { versions: new Map() };
+
 /**
  * Describe each licence that an artifact's author attests, once, then those of the `others` through whom the same
  * digest was followed. A missing licence is reported only if all attestations were read.
@@ -42,6 +47,7 @@ export async function describeLicences(
   whole: Claims,
   part: Artifact,
   others: readonly Artifact[] = [],
+  lineage = NO_VERSIONS,
 ): Promise<Term[]> {
   const claims = whole.within();
   const parts = [part, ...others];
@@ -53,14 +59,14 @@ export async function describeLicences(
     );
   });
   const works = [...parts.flatMap(({ stated }) => filterKinds(stated ?? [], "model:v1", "dataset:v1")), ...releases];
-  const { name, author, index } = toArtifactRef(part);
+  const { author, index } = toArtifactRef(part);
   const named = prioritize(works, (work) => work.author === author).filter(
     ({ predicate }) => predicate.license !== undefined,
   );
   if (!named.length && !claims.isCut && index !== null) {
     return [
       {
-        sentence: say("model.right.unstated", { name: truncate(name), author: author ?? "" }),
+        sentence: say("model.right.unstated", { name: nameWithVersion(lineage, part), author: author ?? "" }),
         indices: [index],
         isOwn: true,
       },
@@ -68,10 +74,8 @@ export async function describeLicences(
   }
   return distinct(named, ({ predicate }) => predicate.license).map((work) => {
     const own = filterKinds(works, "model:v1", "dataset:v1").find((other) => other.author === work.author);
-    const values = {
-      name: displayName(own?.predicate.name ?? work.subjects[0]?.name, part.digest),
-      author: work.author,
-    };
+    const name = displayName(own?.predicate.name ?? work.subjects[0]?.name, part.digest);
+    const values = { name: addVersion(name, own && lineage.versions.get(own.index)), author: work.author };
     const sentence = say("model.right.licence", { ...values, licence: work.predicate.license ?? "" });
     return { sentence, indices: [work.index], isOwn: work.author === author };
   });
@@ -132,16 +136,16 @@ export async function listRights(claims: Claims, part: Artifact): Promise<Claim<
   return claims.effective(inLogOrder([...of, ...named]));
 }
 
-export function describeGrant(part: Artifact, { author, index, predicate, subjects }: Claim<"rights:v1">): Term {
+export function describeGrant(part: Artifact, grant: Claim<"rights:v1">, lineage = NO_VERSIONS): Term {
+  const { author, index, predicate, subjects } = grant;
   const assigner = truncate(predicate.assigner.name === author ? author : partyName(predicate.assigner));
   const by = assigner === author ? assigner : say("model.right.as-stated", { by: assigner, author });
   const to = predicate.assignee ? truncate(partyName(predicate.assignee)) : say("model.right.everybody");
   const isOwn = author === authorOf(part);
-  const called = isOwn
-    ? toArtifactRef(part).name
-    : subjects.find((subject) => hasDigest(subject, null, part.digest))?.name;
+  const called = subjects.find((subject) => hasDigest(subject, null, part.digest))?.name;
+  const name = isOwn ? nameWithVersion(lineage, part) : displayName(called, part.digest);
   return {
-    sentence: say("model.right.grant", { name: displayName(called, part.digest), by, to }),
+    sentence: say("model.right.grant", { name, by, to }),
     indices: [index],
     isOwn,
   };

@@ -12,10 +12,11 @@ import { ALGORITHMS, type Claim, distinct, filterKinds, flatMapAsync, inLogOrder
 import type { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
 import { listReferences } from "./lineage.ts";
+import { findContinuedRun } from "./predecessors.ts";
 import { listRunReferences, resolveRun } from "./runs.ts";
 
 /** Limits: the parts whose references are followed, and the references of each. */
-const VISITS_MAX = 64;
+const VISITS_MAX = 128;
 const REFERENCES_MAX = 64;
 const TYPES = { model: "model:v1", dataset: "dataset:v1", run: "training-run:v1" } as const;
 
@@ -29,6 +30,8 @@ export interface Part extends Pick<Artifact, "kind" | "digest"> {
 
 /** A part with the reference that leads to it, and the attestation that makes that reference. */
 export interface ReferredPart extends Part {
+  /** The digest of the model, dataset or run whose input it is. */
+  target: Uint8Array;
   by: Claim;
   what: Resource;
 }
@@ -97,7 +100,7 @@ export async function followReferences(
       links.push(
         ...bases.map(({ digest, attestations }) => ({ by, what, digest, attestations, isCited: visit.isCited })),
       );
-    return found.map((each) => ({ ...each, part: { ...each.part, by, what } }));
+    return found.map((each) => ({ ...each, part: { ...each.part, target: visit.digest, by, what } }));
   };
   let waiting = [start];
   while (waiting.length) {
@@ -143,7 +146,11 @@ async function listReferencesOf(
     );
   };
   const stated = filterKinds(await listCounted(TYPES[kind]), "model:v1", "dataset:v1", "training-run:v1");
-  const references: Reference[] = stated.flatMap((by) => listReferences(by).map((found) => ({ ...found, by })));
+  const references = await flatMapAsync(stated, async (by): Promise<Reference[]> => {
+    const named = listReferences(by).map((found) => ({ ...found, by }));
+    const earlier = by.kind === "training-run:v1" && (await findContinuedRun(claims, by, before));
+    return earlier ? [...named, { kind: "run", by, what: earlier.segment.predicate.run }] : named;
+  });
   if (kind === "model") {
     const runs = await listRunReferences(claims, { kind, digest, stated, entry: first, before });
     references.push(...runs.map((found) => ({ ...found, kind: "run" as const })));
@@ -151,7 +158,7 @@ async function listReferencesOf(
     const releases = isStart && !stated.length ? filterKinds(await listCounted("release:v1"), "release:v1") : [];
     references.push(...releases.map((by) => ({ kind, by, what: by.predicate.model })));
   }
-  return claims.bound(references, REFERENCES_MAX);
+  return claims.bound(references, REFERENCES_MAX, (reference) => reference.kind !== "dataset");
 }
 
 /** Return the parts that a reference leads to, each with the visit by which the lineage continues, if it does. */

@@ -8,11 +8,13 @@ import { type Basis, type ResolvedReference, resolve } from "./attribution.ts";
 import { ALGORITHMS, type Claim, distinct, filterKinds, flatMapAsync, onlyPublisher } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Model, Resource } from "./declarations.ts";
-import { findProducingRuns } from "./runs.ts";
+import { findVersion } from "./logged-releases.ts";
+import { findContinuedRun } from "./predecessors.ts";
+import { findProducingRuns, resolveRun } from "./runs.ts";
 import type { CitedSentence } from "./types.ts";
 
 /** Limits: artifacts followed, sources per artifact, and candidates tried per reference. */
-const PARTS_MAX = 24;
+const PARTS_MAX = 64;
 const SOURCES_MAX = 64;
 const CANDIDATES_MAX = 4;
 
@@ -50,6 +52,10 @@ export interface Lineage {
   /** The models whose authors attest neither a run nor a base model. */
   untrained: Artifact[];
   missing: CitedSentence[];
+  /** The versions of the models, by the log index of each attestation that has one. */
+  versions: Map<number, string>;
+  /** A limit left sources unread. */
+  isCut: boolean;
 }
 
 export function trace(claims: Claims, root: Artifact): Promise<Lineage> {
@@ -80,10 +86,11 @@ class LineageWalk {
       parts: [],
       cited: new Set([root]),
       edges: [],
-
       named: [],
       untrained: [],
       missing: [],
+      versions: new Map(),
+      isCut: false,
     };
   }
 
@@ -116,8 +123,19 @@ class LineageWalk {
     for (const { source, pin } of lineage.edges) {
       for (const part of this.#sameAs(source)) part.pin ??= pin ?? source.pin;
     }
-    if (!claims.isCut) await this.#recordGaps();
+    lineage.isCut = claims.isCut;
+    await Promise.all([claims.isCut || this.#recordGaps(), this.#isProbe || this.#recordVersions()]);
     return lineage;
+  }
+
+  async #recordVersions(): Promise<void> {
+    const { parts, versions } = this.#lineage;
+    const found = await flatMapAsync(parts, ({ stated, before }) =>
+      flatMapAsync(filterKinds(stated ?? [], "model:v1"), async (model) => [
+        { index: model.index, version: await findVersion(this.#claims.apart(), model, before) },
+      ]),
+    );
+    for (const { index, version } of found) if (version) versions.set(index, version);
   }
 
   /**
@@ -164,8 +182,9 @@ class LineageWalk {
         | CitedSentence
       )[];
     });
-    const [sources, makers] = await Promise.all([
+    const [sources, continued, makers] = await Promise.all([
       references,
+      this.#findContinued(target),
       target.kind === "model" ? findProducingRuns(claims, target) : [],
     ]);
     const runs = makers.map(({ run, by, basis, binds }): Edge => {
@@ -174,7 +193,20 @@ class LineageWalk {
       const called = binds ? run.predicate.name : undefined;
       return { kind: "run", target, relation: "trained-by", by, called, source, basis, authors: [run.author], binds };
     });
-    return [...listUnexplained(target), ...sources, ...runs];
+    return [...listUnexplained(target), ...sources, ...continued, ...runs];
+  }
+
+  /** Return the edge to the earlier run whose weights a run starts from. It is a gap if that run was withdrawn. */
+  async #findContinued(target: Artifact): Promise<Edge[]> {
+    const [by] = filterKinds(target.stated ?? [], "training-run:v1");
+    const earlier = by && (await findContinuedRun(this.#claims, by, target.before));
+    if (!by || !earlier) return [];
+    const { run } = (await resolveRun(this.#claims, by, earlier.segment.predicate.run, target.before)) ?? {};
+    const reference = { kind: "run", target, relation: "continued-from", by, called: run?.predicate.name } as const;
+    const source = { ...artifactOf(run ?? earlier.run), before: target.before };
+    return run
+      ? [{ ...reference, source, basis: "own", authors: [run.author], binds: true }]
+      : [{ ...reference, source: { ...source, stated: [] }, basis: "none", authors: [], binds: false }];
   }
 
   async #toEdge(reference: Reference, what: Resource, resolved: ResolvedReference): Promise<Edge> {
@@ -233,10 +265,10 @@ class LineageWalk {
     const { kind, digest } = part;
     const edge = this.#lineage.edges.find(({ source }) => source === part);
     const citing = onlyPublisher(edge?.by.author ?? authorOf(part));
-    const entered = kind === "run" ? [] : await this.#claims.of(`${kind}:v1`, ALGORITHMS[kind], digest, citing);
+    const type = kind === "run" ? "training-run:v1" : (`${kind}:v1` as const);
+    const entered = await this.#claims.of(type, ALGORITHMS[kind], digest, citing);
     // The gap stays whatever publishers attest, but the page must not say that nobody attested the digest.
-    const relayed =
-      kind === "run" ? [] : await this.#claims.apart().ofPublishers(`${kind}:v1`, ALGORITHMS[kind], digest);
+    const relayed = await this.#claims.apart().ofPublishers(type, ALGORITHMS[kind], digest);
     const values = { author: edge?.by.author ?? authorOf(part) ?? "", digest: toHex(digest).slice(0, 16) };
     const isUncited =
       (await this.#claims.effective(entered)).length > 0 || relayed.some(({ author }) => author !== citing);

@@ -10,6 +10,7 @@ import {
   distinct,
   filterKinds,
   flatMapAsync,
+  hasDigest,
   idsOf,
   inLogOrder,
   STATEMENT,
@@ -49,6 +50,16 @@ async function listCopies(claims: Claims, id: Uint8Array | null, author: string)
 async function pairAll(claims: Claims, releases: readonly Release[]): Promise<LoggedRelease[]> {
   const paired = await Promise.all(inLogOrder(releases).map((release) => pairRelease(claims, release)));
   return paired.filter((released) => released !== null);
+}
+
+/** Return a model's version: that of its attestation, else that of the first release before an index that cites it. */
+export async function findVersion(claims: Claims, model: Claim, before = Infinity): Promise<string | undefined> {
+  if (model.kind !== "model:v1") return undefined;
+  const weights = weightsOf(model);
+  if (model.predicate.version || !weights) return model.predicate.version;
+  const releases = await claims.ofWeights("release:v1", model.author, weights);
+  const citing = releases.filter(({ predicate }) => hasDigest(predicate.model, STATEMENT, model.id));
+  return (await claims.effective(citing, before))[0]?.predicate.version;
 }
 
 /** Return the author's releases that cite a model attestation, including retracted ones, in log order. */

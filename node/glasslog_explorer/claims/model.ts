@@ -39,15 +39,17 @@ import { writeHeadline } from "./headline.ts";
 import { type Lineage, trace } from "./lineage.ts";
 import { listCitedSources, listParts } from "./lineage-parts.ts";
 import { listPinsOfWeights } from "./logged-pins.ts";
+import { findVersion } from "./logged-releases.ts";
 import { toAuthor, toTrustedAs } from "./publishers.ts";
 import { weighReplay } from "./replay-weighing.ts";
 import { describeOtherLinks, weighExaminations } from "./result-flags.ts";
 import { findShownWork, weighForHeadline } from "./result-weighing.ts";
 import { listClaiming } from "./root-commitments.ts";
-import { describeRunCoverage } from "./runs.ts";
 import { describeObjections, findUnclaimed } from "./status.ts";
 import { summarizeClaim } from "./summaries.ts";
-import { buildTimeline, RUNS_MAX } from "./timeline.ts";
+import { buildTimeline } from "./timeline.ts";
+import { listConcerningWeights } from "./training-stages.ts";
+import { readTraining } from "./training-summary.ts";
 import type { MissingClaim, ModelDescription, ModelPage } from "./types.ts";
 import { listSourceWithdrawals, listWithdrawals } from "./withdrawals.ts";
 
@@ -62,8 +64,6 @@ const KINDS = [
 ] as const;
 /** The most results whose thresholds and withdrawals are looked up. */
 const CHECKS_MAX = 24;
-/** The most runs whose weight commitments an answer describes. */
-const COVERED = 2;
 
 /**
  * Describe the claim of `publisher`, by default the first author to attest the weights; null if nothing is attested.
@@ -119,11 +119,11 @@ async function describeFacts(claims: Claims, log: Log, read: ModelFacts, trusted
     findShownWork(weighing, lineage.root).then((model) => weighForHeadline(weighing, model)),
   ]);
   const known = { ...read, examinations: await weighExaminations(claims, lineage.parts, examinations, results) };
-  const [headline, found, cards, timeline] = await Promise.all([
+  const timeline = buildTimeline(known, warnings);
+  const [headline, found, cards] = await Promise.all([
     writeHeadline(weighing, results),
     describeOtherLinks(claims, results),
     listCards(claims.within(), known, warnings, results),
-    buildTimeline(claims, known, warnings),
   ]);
   const same = known.isUnclaimed ? await answerUnclaimed(log, known) : answerSame(known);
   const [answers, up] = [answerAll(known), buildAncestorTree(lineage)];
@@ -164,7 +164,7 @@ async function loadModelFacts(claims: Claims, root: Artifact, first: Claim, othe
   const stated = inLogOrder([first, ...(asLogged(root).stated ?? []), ...models, ...found]);
   const own = listOwn(stated, first.author);
   const runs = lineage.parts.filter((part) => part.kind === "run");
-  const [withdrawals, citedWithdrawn, replays, bars, examinations, rights, releases] = await Promise.all([
+  const [withdrawals, citedWithdrawn, replays, bars, examinations, rights, releases, training] = await Promise.all([
     flatMapAsync(own, (work) => listWithdrawals(claims, work)).then(inLogOrder),
     listCitedWithdrawn(claims, lineage, first),
     flatMapAsync(runs, (run) => claims.of("replay:v1", HEAD, run.digest, onlyPublisher(first.author))),
@@ -172,6 +172,7 @@ async function loadModelFacts(claims: Claims, root: Artifact, first: Claim, othe
     listExaminations(claims, lineage.parts),
     listTerms(claims, lineage),
     claims.effective(filterKinds(own, "release:v1")),
+    readTraining(claims, lineage),
   ]);
   const checks = [...filterKinds(stated, "evaluation:v1", "finding:v1", "audit-report:v1"), ...replays];
   const gone = await flatMapAsync(
@@ -180,10 +181,9 @@ async function loadModelFacts(claims: Claims, root: Artifact, first: Claim, othe
       (await claims.withdrawing(check)).slice(0, 1).map((withdrawal) => [check.index, withdrawal] as const),
   );
   const attested = runs.flatMap((part) => filterKinds(part.stated ?? [], "training-run:v1").slice(0, 1));
-  const coverage = await flatMapAsync(attested.slice(0, RUNS_MAX), (run) => describeRunCoverage(claims, run));
   const weighed = await flatMapAsync(replays, async (replay) => {
     const run = attested.find((each) => hasDigest(replay.predicate.run, HEAD, artifactOf(each).digest));
-    return run ? [await weighReplay(claims, replay, run)] : [];
+    return run ? [await weighReplay(claims, replay, run, await listConcerningWeights(claims, first, root))] : [];
   });
   return {
     lineage,
@@ -192,7 +192,8 @@ async function loadModelFacts(claims: Claims, root: Artifact, first: Claim, othe
     claiming: await listClaiming(claims, filterKinds(stated, "model:v1", "release:v1"), root.digest),
     isUnclaimed: authorOf(asShown(root)) === null && (examinations.length > 0 || !!(await findUnclaimed(claims, root))),
     weighed,
-    coverage: coverage.slice(0, COVERED),
+    training,
+    version: await findVersion(claims.apart(), first),
     releases,
     others,
     withdrawals,

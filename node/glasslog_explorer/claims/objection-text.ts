@@ -5,9 +5,9 @@ import { artifactOf, toArtifactRef } from "./artifact.ts";
 import type { ArtifactRef } from "./artifact-ref.ts";
 import { type Claim, filterKinds, RECORDS, subjectOf, weightsOf } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
-import { displayName, joinSentences, truncate, withdrawalValues } from "./formatting.ts";
+import { addVersion, displayName, joinSentences, truncate, withdrawalValues } from "./formatting.ts";
 import { comparePins, type LoggedPin, namePin, toPinRef } from "./logged-pins.ts";
-import { findLicence, pairRelease } from "./logged-releases.ts";
+import { findLicence, findVersion, pairRelease } from "./logged-releases.ts";
 import type { Objection } from "./objections.ts";
 import { listNames } from "./summaries.ts";
 import type { Remark, Warning } from "./types.ts";
@@ -122,7 +122,9 @@ async function describeWithdrawal(claims: Claims, about: Claim, withdrawal: With
   const work = await findWork(claims, about);
   const ofWork = work.kind === "release:v1" ? [] : await listWithdrawals(claims, work);
   const isOfRelease = !ofWork.some((other) => other.index === index);
-  const values = { author, name: nameOf(work), ...withdrawalValues(predicate) };
+  const version =
+    about.kind === "release:v1" ? about.predicate.version : await findVersion(claims.apart().logged(), work);
+  const values = { author, name: addVersion(nameOf(work), version), ...withdrawalValues(predicate) };
   const ofClaim = isOfRelease ? "site.claims.withdrawn.release" : "site.claims.withdrawn";
   const other = await findOtherForm(claims, work, withdrawal);
   return {

@@ -2,22 +2,24 @@
 
 import { toHex } from "../verifier/bytes.ts";
 import { artifactKey } from "./artifact.ts";
-import { digestOf, distinct, flatMapAsync, type HasDigests, HEAD, RECORDS, TENSORS } from "./claim.ts";
+import { digestOf, distinct, flatMapAsync, hexOf, RECORDS, TENSORS } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Model } from "./declarations.ts";
 import { type LoggedWork, listDeclared, toBase } from "./declared-bases.ts";
-import { EXAMINED_SEGMENTS_MAX, hasSteps, listHeads, type WeighedReplay } from "./replay-weighing.ts";
-import { hexOfHead, listSegments, type Run, SEGMENTS_MAX, type Segment, type Segments } from "./runs.ts";
-import { RUNS_MAX } from "./timeline.ts";
+import { EXAMINED_SEGMENTS_MAX, listHeads, type WeighedReplay } from "./replay-weighing.ts";
+import { hasSteps, hexOfHead, type Run, SEGMENTS_MAX, type Segment } from "./runs.ts";
+import { findStage, type Stage } from "./stage.ts";
+import { listConcerningWeights } from "./training-stages.ts";
 
 export type Shortfall = "unread" | "gap" | "partial" | "inexact" | "start" | "end" | "data";
 
-/** A run that led to the model, with its segments by number and the base and data that it declares. */
-export interface RecordedRun extends Segments {
+/** A run, as far as it led to the model, with the base and data that it declares. */
+export interface RecordedRun {
   digest: Uint8Array;
   claim: Run;
-  /** Also the segments that were withdrawn as errors, because a withdrawal must not hide a gap. */
-  logged: Segment[];
+  stage: Stage;
+  /** With the segments that were withdrawn as errors, because a withdrawal must not hide a gap. */
+  logged: Stage;
   base: LoggedWork | undefined;
   datasets: LoggedWork[];
 }
@@ -31,33 +33,35 @@ export async function listRecordedRuns(claims: Claims, model: LoggedWork, isExam
     sources.filter(({ kind, by }) => kind === "run" && by.author === model.author),
     artifactKey,
   );
-  return flatMapAsync(isExamined ? runs : runs.slice(0, RUNS_MAX), async ({ digest, attestations: [claim] }) => {
+  if (!model.entry || !runs.length) return [];
+  const weights = await listConcerningWeights(claims, model.entry, model);
+  return flatMapAsync(runs, async ({ digest, attestations: [claim] }) => {
     if (claim?.kind !== "training-run:v1") return [];
     const parent = sources.find(({ kind, by }) => kind === "model" && by.index === claim.index);
     const most = isExamined ? EXAMINED_SEGMENTS_MAX : SEGMENTS_MAX;
-    const [segments, logged] = await Promise.all([
-      listSegments(claims, claim, most),
-      listSegments(claims.logged(), claim, most),
+    const [stage, logged] = await Promise.all([
+      findStage(claims, claim, weights, most),
+      findStage(claims.logged(), claim, weights, most),
     ]);
     const data = sources.filter(({ kind, by }) => kind === "dataset" && by.index === claim.index);
     const datasets = distinct(data, artifactKey).map(toBase);
-    return [{ digest, claim, base: parent && toBase(parent), datasets, ...segments, logged: logged.segments }];
+    return [{ digest, claim, base: parent && toBase(parent), datasets, stage, logged }];
   });
 }
 
-/** Return the gaps that the recorder declared. */
-export function listGaps({ logged }: RecordedRun) {
-  return logged.flatMap((segment) =>
+/** Return the gaps that the recorder declared in the steps that led to the model. */
+export function listGaps({ logged, stage }: RecordedRun) {
+  const declared = [...logged.segments, ...stage.segments].flatMap((segment) =>
     segment.predicate.seams.filter(({ kind }) => kind === "gap").map((seam) => ({ segment, seam })),
+  );
+  return distinct([...declared, ...logged.lateGaps, ...stage.lateGaps], ({ segment, seam }) =>
+    JSON.stringify([segment.index, `${seam.step} ${seam.lost}`, seam.reason]),
   );
 }
 
-/** Return the first segment that does not continue the one before it; none if some segments were not read. */
-export function findUnlinked({ digest, segments, isWhole }: RecordedRun): Segment | undefined {
-  const heads = [toHex(digest), ...segments.map(({ predicate }) => hexOf(predicate.head, HEAD))];
-  const isUnlinked = ({ predicate }: Segment, at: number) =>
-    Number(predicate.number) !== at + 1 || hexOf(predicate.previousHead, HEAD) !== heads[at];
-  return isWhole ? segments.find(isUnlinked) : undefined;
+/** Return the first segment that another contradicts, or that does not continue the one before it, as far as is known. */
+export function findUnlinked({ stage: { tree, segments } }: RecordedRun): Segment | undefined {
+  return segments.find((segment) => (tree.isWhole && !tree.isLinked(segment)) || tree.isContradicted(segment));
 }
 
 /** Return the first reason why a successful replay does not account for the weights; undefined if it does. */
@@ -69,14 +73,15 @@ export async function findShortfall(
 ): Promise<Shortfall | undefined> {
   const { claim } = weighed;
   const replay = claim.predicate;
-  const closed = run.segments.at(-1)?.predicate.closed;
+  const { stage } = run;
   const used = replay.dataRoots.map((each) => hexOf(each, RECORDS));
   const declared = run.claim.predicate.datasets.map((each) => hexOf(each, RECORDS)).filter(Boolean);
   // The examiner compared the journal with the log as it was then, and not with a later correction.
-  const wasLogged = [run.claim, ...run.segments].every(({ index }) => index < claim.index);
-  if (!run.isWhole) return "unread";
-  if ((closed !== "finished" && closed !== "aborted") || listGaps(run).length || findUnlinked(run)) return "gap";
-  if (!wasLogged || !isComplete(run, weighed)) return "partial";
+  const wasLogged = [run.claim, ...stage.segments].every(({ index }) => index < claim.index);
+  if (!stage.tree.isWhole) return "unread";
+  if (!stage.hasEnded || listGaps(run).length || findUnlinked(run)) return "gap";
+  const isCovered = stage.ends.every(({ segment }) => weighed.drawnFrom.has(hexOfHead(segment)));
+  if (!wasLogged || !isCovered || !isComplete(run, weighed)) return "partial";
   if (weighed.outcome !== "exact") return "inexact";
   if (!(await startsAtBase(claims, run))) return "start";
   if (!listOutputs(run).includes(artifactKey(model)) && !(await isConvertedOutput(claims, model, run))) return "end";
@@ -90,16 +95,12 @@ export function reliesOnConversion(model: LoggedWork, run: RecordedRun): boolean
   return !listOutputs(run).includes(artifactKey(model)) || !run.base || initial !== artifactKey(run.base);
 }
 
-function hexOf(what: HasDigests, algorithm: string): string {
-  return toHex(digestOf(what, algorithm) ?? new Uint8Array());
-}
-
 /** Return the content roots at the ends of the segments, which a replay reproduces. */
-function listOutputs({ segments }: RecordedRun): string[] {
+function listOutputs({ stage: { segments } }: RecordedRun): string[] {
   return segments.map(({ predicate }) => hexOf(predicate.paramsRoot, TENSORS)).filter(Boolean);
 }
 
-function isComplete({ segments }: RecordedRun, replay: WeighedReplay): boolean {
+function isComplete({ stage: { segments } }: RecordedRun, replay: WeighedReplay): boolean {
   const reproduced = new Set(listHeads(replay));
   return reproduced.size >= replay.total && segments.filter(hasSteps).every((each) => reproduced.has(hexOfHead(each)));
 }

@@ -4,7 +4,7 @@ import { type Sentence, type SentenceValue, say } from "../sentences.ts";
 import { artifactKey } from "./artifact.ts";
 import type { Claim } from "./claim.ts";
 import { type LoggedWork, toWork } from "./declared-bases.ts";
-import { marksRecords } from "./examiner-checks.ts";
+import { marksRecords, worstOutcome } from "./examiner-checks.ts";
 import { isQuoted } from "./examiners.ts";
 import { nameSide, nameTest, summarizeLink } from "./finding-text.ts";
 import type { WeighedFinding } from "./finding-weighing.ts";
@@ -63,9 +63,29 @@ export function describeLink(finding: WeighedFinding): Sentence {
 
 /** Return what a replay's author says. An examiner's numbers are those of the segments in the log. */
 export function describeWeighedReplay(replay: WeighedReplay): Sentence {
-  const { author, predicate } = replay.claim;
-  const sampled = matches(replay) && !isQuoted(replay) ? listHeads(replay) : predicate.sampled;
-  return say(`model.replay.${replay.outcome}`, { author, count: sampled.length, segments: replay.total });
+  const isChecked = replay.outcome !== "diverged" && !isQuoted(replay);
+  const reproduced = isChecked ? listHeads(replay, "exact", "within-tolerance").length : undefined;
+  return describeSample(replay.claim, replay.total, reproduced);
+}
+
+/**
+ * Describe the outcome of a replay of a run with this many `segments`. Skipped segments are counted apart.
+ * `reproduced` is the number of logged segments that it reproduced, unless the page only quotes the replay.
+ */
+export function describeSample(claim: Claim<"replay:v1">, segments: number, reproduced?: number): Sentence {
+  const { author, predicate } = claim;
+  const [outcome, outcomes] = [worstOutcome(predicate), predicate.sampled.map((each) => each.outcome)];
+  const skipped = outcomes.filter((each) => each === "unable").length;
+  const count = reproduced ?? outcomes.length - skipped;
+  if (!skipped || !count)
+    return say(`model.replay.${outcome}`, { author, count: matches({ outcome }) ? count : outcomes.length, segments });
+  const ran = (["diverged", "within-tolerance"] as const).find((worst) => [outcome, ...outcomes].includes(worst));
+  const left = segments - count - skipped;
+  return joinSentences(
+    say(`model.replay.${ran ?? "exact"}`, { author, count, segments }),
+    say("model.sample.skipped", { count: skipped }),
+    left > 0 && say("model.sample.others", { count: left }),
+  );
 }
 
 /** Like `describeWeighedReplay`, with the reason why it does not count. A page labels a party's checks itself. */

@@ -21,6 +21,8 @@ import { isAdverse, isSourceOf, type WeighedFinding, weighFinding } from "./find
 import { listParts, type Part } from "./lineage-parts.ts";
 import { listEarlierOfName, listEarlierOfVersion, type Model, pairRelease } from "./logged-releases.ts";
 import { matches, type WeighedReplay, weighReplay } from "./replay-weighing.ts";
+import type { Roots } from "./stage.ts";
+import { listConcerningWeights } from "./training-stages.ts";
 import { listStanding } from "./withdrawals.ts";
 
 /** Limits: the results about one work by each author who is no examiner, and the earlier versions that are mentioned. */
@@ -189,7 +191,14 @@ class Weighing {
     // Anybody can attest a run again without its segments, so each author's run is weighed.
     const keyOf = (part: Part) =>
       `${part.kind} ${artifactKey(part)} ${part.kind === "run" ? part.attestations[0]?.author : ""}`;
-    const parts = distinct(citedFirst, keyOf).filter((part) => !this.#seen.has(keyOf(part)));
+    const all = distinct(citedFirst, keyOf);
+    const parts = all.filter((part) => !this.#seen.has(keyOf(part)));
+    if (isCited && start !== this.#work) {
+      await this.#weighForReplaced(
+        all.filter((part) => part.isCited && !parts.includes(part)),
+        start,
+      );
+    }
     for (const part of parts) this.#seen.add(keyOf(part));
     const results = await flatMapAsync(parts, async (part) =>
       (await this.#weighPart(part, start)).map(
@@ -207,12 +216,30 @@ class Weighing {
     }
   }
 
+  /** Let a divergence follow the name, if it concerns replaced weights from another part of the same run. */
+  async #weighForReplaced(parts: readonly Part[], replaced: LoggedWork): Promise<void> {
+    const { replays, former } = this.#results;
+    for (const [place, { claim, run, weight }] of replays.entries()) {
+      if (weight !== "elsewhere" || !parts.some(({ attestations }) => attestations[0]?.index === run.index)) continue;
+      const replay = await weighReplay(this.#claims, claim, run, await this.#listWeights(replaced));
+      if (!flags(replay)) continue;
+      replays[place] = replay;
+      former.set(claim.index, replaced);
+    }
+  }
+
+  async #listWeights(start: LoggedWork): Promise<Roots | undefined> {
+    return start.entry && listConcerningWeights(this.#claims, start.entry, start);
+  }
+
   async #weighPart({ digest, attestations: [first] }: Part, start: LoggedWork): Promise<WeighedResult[]> {
     const claims = this.#claims;
     if (first?.kind === "training-run:v1") {
       const replays = this.#limitQuoted(await listReplays(claims, digest, first.author), first.author);
       const wanted = this.#options.onlyDiverged ? replays.filter(isAccusing) : replays;
-      return Promise.all(wanted.map((replay) => weighReplay(claims, replay, first)));
+      return Promise.all(
+        wanted.map(async (replay) => weighReplay(claims, replay, first, await this.#listWeights(start))),
+      );
     }
     const findings = await listFindings(claims, digest, (first ?? start.entry)?.author);
     if (!findings.length) return [];

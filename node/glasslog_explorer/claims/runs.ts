@@ -1,10 +1,9 @@
 /**
- * Find the training runs that produced a model, and summarise their segments. A segment counts only for its own
+ * Find the training runs that produced a model, and read their segments. A segment counts only for its own
  * author's run (Q5, Q6).
  */
 
 import type { Paging } from "../search/types.ts";
-import { type Sentence, say } from "../sentences.ts";
 import { equal, toHex } from "../verifier/bytes.ts";
 import { type Artifact, artifactOf, authorOf, findAttestationsAbout } from "./artifact.ts";
 import { listEffective } from "./bulk.ts";
@@ -17,6 +16,7 @@ import {
   type HasDigests,
   HEAD,
   hasDigest,
+  hexOf,
   inLogOrder,
   isAbout,
   onlyPublisher,
@@ -26,10 +26,7 @@ import {
   TENSORS,
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
-import { describeCoverage } from "./coverage.ts";
 import type { RecordedState, Resource } from "./declarations.ts";
-import { joinSentences, truncate } from "./formatting.ts";
-import type { CitedSentence } from "./types.ts";
 
 export type Run = Claim<"training-run:v1">;
 export type Segment = Claim<"training-segment:v1">;
@@ -54,6 +51,8 @@ const RUNS_MAX = 8;
 /** For a run with more segments, only this many from the start and the last few are read. */
 export const SEGMENTS_MAX = 24;
 const LAST_SEGMENTS = 4;
+/** The most segments that one search by bisection reads. */
+const BISECTIONS_MAX = 24;
 
 /** Return the runs that produced a model according to its author, each with the attestation that says so. */
 export async function findProducingRuns(claims: Claims, model: Artifact): Promise<ProducingRun[]> {
@@ -77,8 +76,15 @@ export async function listRunReferences(claims: Claims, model: Artifact): Promis
       (kind): Promise<Claim[]> => findAttestationsAbout(claims, model, kind),
     ),
   );
+  // A run that saves its initial weights before it trains did not produce them.
+  const trained = await flatMapAsync(filterKinds(own, "training-segment:v1"), async (segment) => {
+    const [run] = await listOwn(
+      await claims.of("training-run:v1", HEAD, digestOf(segment.predicate.run, HEAD), author),
+    );
+    return hasDigest(run?.predicate.initialWeights, TENSORS, model.digest) ? [] : [segment];
+  });
   const named: { by: Claim; what: Resource }[] = [
-    ...filterKinds(own, "training-segment:v1").map((by) => ({ by, what: by.predicate.run })),
+    ...trained.map((by) => ({ by, what: by.predicate.run })),
     ...filterKinds(own, "release:v1").flatMap((by) => by.predicate.runs.map((what) => ({ by, what }))),
   ];
   const recorded = filterKinds(model.stated ?? [], "model:v1").flatMap((by) =>
@@ -137,55 +143,39 @@ async function listCandidates(claims: Claims, by: Claim, what: Resource, horizon
   return { basis: runs.some(isOwn) ? "own" : "digest", runs } as const;
 }
 
-/** Return a run's last segments, newest first, ignoring other authors' segments. */
-export async function listLastSegments(claims: Claims, run: Run): Promise<Segment[]> {
-  return readSegments(claims.apart(), run, { most: LAST_SEGMENTS, newestFirst: true });
+/** Return a run's last segments before a log index, newest first, ignoring other authors' segments. */
+export async function listLastSegments(claims: Claims, run: Run, before?: number): Promise<Segment[]> {
+  const paging = { most: LAST_SEGMENTS, newestFirst: true };
+  return readSegments(claims.apart(), run, before === undefined ? paging : { ...paging, after: before });
 }
 
-/** Describe how far a run is recorded, and whether segments are missing. Null if none was found. */
-export async function describeSteps(claims: Claims, run: Run): Promise<CitedSentence | null> {
-  return summarizeSegments(run, await listSegments(claims, run));
+/**
+ * Search a long run for a segment that was logged before an index, by bisection, starting with the newest.
+ * This assumes that the run was logged in order, so a branch can hide the segment.
+ */
+export async function searchSegments(
+  claims: Claims,
+  run: Run,
+  before: number,
+  locate: (segment: Segment) => "earlier" | "found" | "later",
+): Promise<Segment | undefined> {
+  let [low, high, next] = [0, before, before];
+  for (let count = 0; count < BISECTIONS_MAX && low < high; count++) {
+    const [segment] = await readSegments(claims.apart(), run, { most: 1, newestFirst: true, after: next });
+    const place = segment ? locate(segment) : "later";
+    if (place === "found") return segment;
+    if (segment && place === "earlier") high = segment.index;
+    else low = next;
+    next = Math.ceil((low + high) / 2);
+  }
+  return undefined;
 }
 
-export function summarizeSegments(run: Run, { segments, isWhole }: Segments): CitedSentence | null {
-  const last = segments.at(-1);
-  if (last === undefined) return null;
-  const { number, lastStep, closed } = last.predicate;
-  const numbers = new Set(segments.map((segment) => BigInt(segment.predicate.number)).filter((number) => number > 0n));
-  const count = BigInt(number) - BigInt(numbers.size);
-  const gaps: Sentence = count > 0n ? say("site.claims.run.gaps", { count }) : say("site.claims.run.whole");
-  const sentence = joinSentences(
-    say("site.claims.run.steps", {
-      author: run.author,
-      name: truncate(run.predicate.name),
-      step: lastStep,
-      count: number,
-    }),
-    isWhole ? gaps : say("site.claims.run.unread"),
-    segments.some((segment) => segment.predicate.seams.some((seam) => seam.kind === "gap")) &&
-      say("site.claims.run.lost"),
-    closed === "finished" || closed === "aborted"
-      ? say(`site.claims.run.${closed}`)
-      : isWhole && say("site.claims.run.open"),
+/** Search a long run for a segment that has a step before its end. */
+export function searchStep(claims: Claims, run: Run, step: number | bigint, before: number) {
+  return searchSegments(claims, run, before, ({ predicate: { firstStep, lastStep } }) =>
+    step < firstStep ? "earlier" : step >= lastStep ? "later" : "found",
   );
-  return { sentence, indices: segments.map((segment) => segment.index) };
-}
-
-/** Describe how often a run hashed its weights, in one sentence; none if no segment states it (C6). */
-export async function describeRunCoverage(claims: Claims, run: Run): Promise<Sentence[]> {
-  const { segments, isWhole } = await listSegments(claims, run);
-  const stated = new Map(
-    segments.flatMap(({ predicate: { number, coverage, seams } }) => {
-      const gaps = seams.filter((seam) => seam.kind === "gap").length;
-      return coverage ? [[number, gaps > (coverage.gaps ?? 0) ? { ...coverage, gaps } : coverage] as const] : [];
-    }),
-  );
-  const last = segments.at(-1)?.predicate;
-  if (last === undefined || !stated.size) return [];
-  const isClosed = last.closed === "finished" || last.closed === "aborted";
-  const isPartial = !isWhole || !isClosed || stated.size < segments.length || stated.size < last.number;
-  const coverage = describeCoverage([...stated.values()], isPartial);
-  return [say("coverage.run", { author: run.author, name: truncate(run.predicate.name), coverage })];
 }
 
 /** Return the runs that a head digest identifies: a run's own head, or the head of one of its segments. */
@@ -210,8 +200,7 @@ async function reachedState(
 ): Promise<boolean> {
   const root = digestOf(paramsRoot, TENSORS);
   if (!step || root === null) return false;
-  const hasRoot = ({ predicate, subjects }: Segment) =>
-    [predicate.paramsRoot, predicate.checkpoint, ...subjects].some((resource) => hasDigest(resource, TENSORS, root));
+  const hasRoot = (segment: Segment) => listCommitted(segment).includes(toHex(root));
   const naming = await claims.mentioning("training-segment:v1", root, onlyPublisher(run.author));
   if (
     (
@@ -223,11 +212,10 @@ async function reachedState(
   )
     return true;
   const { segments, isWhole } = await listSegments(claims, run);
-  const mayCommit = ({ predicate: { firstStep, lastStep, coverage, paramsRoot, seams } }: Segment) =>
-    firstStep <= step &&
-    step < lastStep &&
-    (!coverage || (coverage.committed ?? 0) > (paramsRoot && !seams.length ? 1 : 0));
-  if (segments.some((segment) => segment.index < before && (hasRoot(segment) || mayCommit(segment)))) return true;
+  const commits = (segment: Segment) => segment.index < before && (hasRoot(segment) || mayCommit(segment, step));
+  if (segments.some(commits)) return true;
+  const found = !isWhole && (await searchStep(claims, run, step, Math.min(before, claims.log.size)));
+  if (found && commits(found)) return true;
   if (!isWhole) claims.cut();
   return false;
 }
@@ -240,11 +228,10 @@ export async function listSegments(claims: Claims, run: Run, most = SEGMENTS_MAX
   return { segments: byNumber([...first, ...last]), isWhole: !view.isCut };
 }
 
-/** Deduplicate segments, and sort them by number. */
+/** Deduplicate segments, keeping the first entry of each, and sort them by number. */
 export function byNumber(segments: readonly Segment[]): Segment[] {
-  return distinct(segments, (segment) => toHex(segment.id)).sort(
-    (segment, other) =>
-      Number(segment.predicate.number) - Number(other.predicate.number) || segment.index - other.index,
+  return distinct(inLogOrder(segments), (segment) => toHex(segment.id)).sort((segment, other) =>
+    Number(numberOf(segment) - numberOf(other)),
   );
 }
 
@@ -260,7 +247,34 @@ export async function readSegments(claims: Claims, run: Run, paging: Paging): Pr
 }
 
 export function hexOfHead({ predicate }: Segment): string {
-  return toHex(digestOf(predicate.head, HEAD) ?? new Uint8Array());
+  return hexOf(predicate.head, HEAD);
+}
+
+export function numberOf({ predicate }: Segment): bigint {
+  return BigInt(predicate.number);
+}
+
+/** Return whether a segment ends its branch of the run. */
+export function isClosed({ predicate: { closed } }: Segment): boolean {
+  return closed === "finished" || closed === "aborted";
+}
+
+/** Return whether a segment has an update, so that a replay can draw it. A checkpoint or close is a record too. */
+export function hasSteps({ predicate: { coverage, records, skipped, seams, closed } }: Segment): boolean {
+  if (coverage) return !!coverage.steps;
+  return records > Number(skipped ?? 0) + seams.length + Number(closed !== "continues");
+}
+
+/** Return the hexadecimal content roots of the weights that a segment commits to at its end. */
+export function listCommitted({ predicate, subjects }: Segment): string[] {
+  return [predicate.paramsRoot, predicate.checkpoint, ...subjects].flatMap((state) => hexOf(state, TENSORS) || []);
+}
+
+/** Return whether a step is inside a segment, before its end, and may have a weight commitment. */
+export function mayCommit({ predicate }: Segment, step: number | bigint): boolean {
+  const { firstStep, lastStep, coverage, paramsRoot, seams } = predicate;
+  const atEnd = paramsRoot && !seams.length ? 1 : 0;
+  return firstStep <= step && step < lastStep && (!coverage || (coverage.committed ?? 0) > atEnd);
 }
 
 export function belongsToRun(segment: Segment, run: Run): boolean {

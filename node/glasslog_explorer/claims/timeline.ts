@@ -3,26 +3,18 @@
 import { type Sentence, say } from "../sentences.ts";
 import { describeCheck, findDependent, isOfOwnRun, listOwnRuns, type ModelFacts } from "./answers.ts";
 import { type Artifact, artifactKey, artifactOf, asShown } from "./artifact.ts";
-import { type Claim, filterKinds, flatMapAsync, inLogOrder } from "./claim.ts";
-import type { Claims } from "./claim-lookup.ts";
+import { type Claim, filterKinds, inLogOrder } from "./claim.ts";
 import { joinSentences, truncate } from "./formatting.ts";
-import type { Lineage } from "./lineage.ts";
 import { matches } from "./replay-weighing.ts";
-import { describeSteps } from "./runs.ts";
+import type { Stage } from "./stage.ts";
+import { describeSteps } from "./stage-text.ts";
 import { describeKind, summarizeClaim } from "./summaries.ts";
 import type { CitedSentence, TimelineEvent, Warning } from "./types.ts";
 
 type Moment = TimelineEvent & CitedSentence;
 
-/** The most runs whose segments are read. */
-export const RUNS_MAX = 3;
-
-/** Return the timeline in log order. A run's segments form one event, at the last segment. */
-export async function buildTimeline(
-  claims: Claims,
-  known: ModelFacts,
-  warnings: readonly Warning[],
-): Promise<Moment[]> {
+/** Return the timeline in log order. The segments of a run that led to the model form one event, at the last of them. */
+export function buildTimeline(known: ModelFacts, warnings: readonly Warning[]): Moment[] {
   const { lineage, first, stated, bars, replays, withdrawals, examinations, retracted } = known;
   const [dependent, flagged] = [findDependent(known), new Set(warnings.map(({ indices }) => indices[0]))];
   const [root, runs] = [artifactKey(lineage.root), listOwnRuns(lineage)];
@@ -57,7 +49,7 @@ export async function buildTimeline(
     ...examinations.map(({ claim, brief, facts, suspect, isTestedLater }) =>
       at(claim, joinSentences(brief, ...facts), artifactKey(suspect) === root && !isTestedLater, "plain"),
     ),
-    ...(await listSteps(claims, lineage, runs)),
+    ...listSteps(known.training.runs, runs),
   ]);
 }
 
@@ -74,15 +66,12 @@ function describeAttestation({ author, kind, predicate }: NonNullable<Artifact["
   return say(kind === "model:v1" ? "site.claims.stated.model" : "site.claims.stated.dataset", values);
 }
 
-async function listSteps(claims: Claims, { parts }: Lineage, own: ReadonlySet<string>): Promise<Moment[]> {
-  const runs = filterKinds(
-    parts.flatMap((part) => part.stated ?? []),
-    "training-run:v1",
-  );
-  return flatMapAsync(runs.slice(0, RUNS_MAX), async (run) => {
-    const sentence = await describeSteps(claims, run);
+function listSteps(stages: readonly Stage[], own: ReadonlySet<string>): Moment[] {
+  return stages.flatMap((stage) => {
+    const sentence = describeSteps(stage);
     if (sentence === null) return [];
-    const event = { kind: say("site.claims.kind.steps"), title: "", isOwn: own.has(artifactKey(artifactOf(run))) };
+    const isOwn = own.has(artifactKey(artifactOf(stage.run)));
+    const event = { kind: say("site.claims.kind.steps"), title: "", isOwn };
     return [{ ...sentence, ...event, tone: "stated" as const, index: Math.max(...sentence.indices) }];
   });
 }

@@ -7,6 +7,7 @@ import { type Answer, type DatasetPage, describeDataset, listUnweighedAbout } fr
 import type { Finder } from "../search/types.ts";
 import { type SentenceValue, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
+import { showAnswerableSources } from "./answerable-sources.ts";
 import { leadWithClaims, readClaimPlace, showUnclaimed, titleOf } from "./claims.ts";
 import {
   aside,
@@ -54,7 +55,7 @@ export const showDataset: Page = async (screen, argument) => {
   if (!content) return screen.isLive ? showSearch(screen, digest ? toHex(digest) : argument) : undefined;
   if ("publisher" in content) return showUnclaimed(screen, opened, content);
   const { thing, competing, warnings, notes, answers, isCut } = content;
-  const [claims, byline, credit, [dataset], cards, family, unweighed] = await Promise.all([
+  const [claims, byline, credit, [dataset], cards, family, unweighed, answerable] = await Promise.all([
     leadWithClaims(log, competing, thing.author),
     describeByline(opened, thing),
     describePublisher(opened, thing),
@@ -62,6 +63,7 @@ export const showDataset: Page = async (screen, argument) => {
     Promise.all(answers.filter(hasCard).map((answer) => summarize(finder, answer, isCut))),
     drawFamily(screen, opened, content),
     listUnweighedAbout(finder, content.up).then((found) => showUnweighed(opened, found)),
+    thing.index !== null && finder.entry(thing.index).then((entry) => showAnswerableSources(finder, entry)),
   ]);
   const own = element(
     "div",
@@ -90,6 +92,7 @@ export const showDataset: Page = async (screen, argument) => {
       isUndecided && own,
       statusNotices({ warnings, notes }),
       isCut && unreadNotice(),
+      answerable,
       summaryCards(cards),
       family,
     ],

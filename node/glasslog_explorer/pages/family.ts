@@ -5,6 +5,7 @@
 
 import { describeFamily } from "../claims/family.ts";
 import type { Generation, Link, Relative } from "../claims/family-tree.ts";
+import { truncate } from "../claims/formatting.ts";
 import type { ArtifactRef } from "../claims/index.ts";
 import { describeStatusOf } from "../claims/index.ts";
 import { type Sentence, say } from "../sentences.ts";
@@ -207,13 +208,14 @@ class FamilyDrawing {
   }
 
   async #drawBox(relative: Relative, ...more: Child[]): Promise<HTMLElement> {
-    const { thing, licence, card = [], note, links, lacksOrigin } = relative;
+    const { thing, licence, version, card = [], note, links, lacksOrigin } = relative;
     const { kind, author, pinned } = thing;
     const { finder, log } = this.#opened;
     const isRoot = relative === this.#root;
     const status = await describeStatusOf(finder, log, thing);
     const { finding, caveat } = links.find((link) => link.finding) ?? {};
     const lines = [
+      !isRoot && version && say("site.model.version", { version: truncate(version) }),
       author !== null && joined([author, licence && element("span", { class: "licence" }, licence)], " · "),
       pinned && say("site.pin.by", { names: pinned.by }),
       ...card,

@@ -59,8 +59,8 @@ import { describeSeat, showPublisher } from "./publishers.ts";
 import { href, hrefOf } from "./routes.ts";
 import type { Page, Screen } from "./screen.ts";
 import { type Visit, visit } from "./session.ts";
+import { showStages } from "./stages.ts";
 import { isFlagged, listFlags, showHeadline, showNotes, showWarning, statusNotices, unreadNotice } from "./status.ts";
-import { drawTraining } from "./training.ts";
 import { describeCoverage } from "./verification-state.ts";
 
 /** The most files and timeline events that are shown without unfolding. */
@@ -84,7 +84,7 @@ export const showModel: Page = async (screen, argument) => {
     Promise.all(content.timeline.map(({ index }) => describeDay(log, index))),
     listUnweighedAbout(finder, content.up).then((found) => showUnweighed(opened, found)),
     drawFamily(screen, opened, content),
-    drawTraining(screen, opened, content),
+    showStages(screen, opened, content),
     showPinsOfWeights(opened, thing.digest),
   ]);
   const isClaimed = thing.author !== null;

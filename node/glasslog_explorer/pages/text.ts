@@ -12,6 +12,7 @@ import {
 import type { Finder } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
+import { showAnswerableSources } from "./answerable-sources.ts";
 import {
   aside,
   button,
@@ -59,6 +60,7 @@ export const showText: Page = async (screen, argument) => {
   ];
   await screen.show(opened, {
     body: [
+      await showAnswerableSources(finder, named),
       element(
         "ol",
         { class: "steps stack" },

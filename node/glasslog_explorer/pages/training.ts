@@ -1,13 +1,11 @@
-/** Draw a model's training: a strip of segments marked by replays, and the loss curve if the lab published one. */
+/** Draw one stage of training: a strip of segments marked by replays, and the loss curve if the lab published one. */
 
-import type { ModelPage } from "../claims/index.ts";
-import { describeTrainings, STATES, type State, type Stretch, type Training } from "../claims/training.ts";
+import { STATES, type State, type Stretch, type Training } from "../claims/training.ts";
 import { say } from "../sentences.ts";
-import { artifactLink, aside, button, citedSentence, panel, paragraph, type Tone, tag } from "./components.ts";
+import { aside, button, citedSentence, paragraph, type Tone, tag } from "./components.ts";
 import { type Child, element, fill, joined, plainText, svg, textNode } from "./dom.ts";
 import { language } from "./languages.ts";
 import type { Screen } from "./screen.ts";
-import type { Visit } from "./session.ts";
 
 /** Up to this many segments are drawn as separate cells. */
 const CELLS_MAX = 48;
@@ -22,41 +20,39 @@ const TONES: Partial<Record<State, Tone>> = { replayed: "checked", repeated: "st
 /** A stretch with its place on the strip, in percent. */
 type Span = Stretch & { x: number; width: number };
 
-/** Return null if the model's author attests no run. */
-export async function drawTraining(
-  screen: Screen,
-  { finder }: Visit,
-  content: Pick<ModelPage, "thing">,
-): Promise<Child> {
-  const { trainings, omitted } = await describeTrainings(finder, content);
-  const drawings = trainings.map((training) => {
-    const place = element("div", { class: "training", tabindex: "-1" });
-    const draw = ({ readMore, ...known }: Training): Child => {
-      const read = () => {
-        place.focus({ preventScroll: true });
-        void screen.attempt(place, async () => readMore && draw(await readMore()));
-      };
-      const heading = trainings.length > 1 && element("h3", {}, artifactLink(known.run));
-      return [heading, drawRun(known), readMore && paragraph(button(say("site.family.read"), read))];
+export function drawTraining(screen: Screen, training: Training): Child {
+  const place = element("div", { class: "training", tabindex: "-1" });
+  const draw = ({ readMore, ...known }: Training): Child => {
+    const read = () => {
+      place.focus({ preventScroll: true });
+      void screen.attempt(place, async () => readMore && draw(await readMore()));
     };
-    return fill(place, draw(training));
-  });
-  return panel(say("site.training.title"), [drawings, omitted > 0 && aside(say("site.training.omitted", { omitted }))]);
+    return [drawRun(known), readMore && paragraph(button(say("site.family.read"), read))];
+  };
+  return fill(place, draw(training));
 }
 
-function drawRun({ steps, stretches, replays, isUnmarked, isWhole }: Training): Child {
-  const spans = layOut(stretches);
+function drawRun({ steps, branches, others, replays, isUnmarked, isWhole }: Training): Child {
+  const drawings = branches
+    .map(layOut)
+    .map((spans, place) => [
+      branches.length > 1 && element("h4", {}, say("site.training.branch", { number: place + 1 })),
+      spans.length > 0 && [drawCurve(spans), drawStrip(spans), drawLegend(spans)],
+    ]);
+  const hasUnread = branches.flat().some(({ state }) => state === "unread");
   const results = replays.map(({ state, ...sentence }) => {
     const tone = TONES[state];
     const label = tone && tag(say(state === "replayed" ? "model.card.second" : "model.card.stated"), tone);
     return paragraph(citedSentence(sentence), label);
   });
   return [
-    spans.length > 0 && [drawCurve(spans), drawStrip(spans), drawLegend(spans)],
+    drawings,
     element(
       "div",
       { class: "soft small" },
       paragraph(steps?.sentence ?? say(isWhole ? "site.training.empty" : "site.claims.run.unread")),
+      hasUnread && paragraph(say("site.training.unread")),
+      others.map((other) => paragraph(citedSentence(other))),
       results,
       isUnmarked && paragraph(say("site.training.unmarked")),
     ),
@@ -149,7 +145,7 @@ function drawLegend(spans: readonly Span[]): Child {
 /** Return the curve's points in unbroken pieces: it stops wherever a loss is unknown or not finite. */
 function listPieces(spans: readonly Span[]): [x: number, loss: number][][] {
   const pieces: [number, number][][] = [[]];
-  for (const { x, width, losses } of spans) {
+  for (const { x, width, losses } of spans.filter(({ isSkipped }) => !isSkipped)) {
     for (const [place, loss] of (losses.length ? losses : [Number.NaN]).entries()) {
       if (Number.isNaN(loss)) pieces.push([]);
       else pieces.at(-1)?.push([x + (width * (place + 0.5)) / losses.length, loss]);

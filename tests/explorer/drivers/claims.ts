@@ -11,6 +11,7 @@ import { type Kind, readPredicate } from "../../../node/glasslog_explorer/claims
 import { findPins } from "../../../node/glasslog_explorer/claims/logged-pins.ts";
 import { releaseStatus } from "../../../node/glasslog_explorer/claims/release-status.ts";
 import { describePinStatus } from "../../../node/glasslog_explorer/claims/status.ts";
+import { describeStages } from "../../../node/glasslog_explorer/claims/training.ts";
 import { describeFinding, describeGradeBasis } from "../../../node/glasslog_explorer/claims/finding-text.ts";
 import { openFinder } from "../../../node/glasslog_explorer/search/index.ts";
 import type { Finder } from "../../../node/glasslog_explorer/search/types.ts";
@@ -23,7 +24,7 @@ import { folderSource } from "./folder.ts";
 
 type Question =
   /** A model or dataset is asked for as `DIGEST` or `DIGEST/PUBLISHER`. */
-  | [what: "model" | "dataset" | "descendants" | "status" | "attribution" | "unweighed" | "lab", of: string]
+  | [what: "model" | "dataset" | "descendants" | "status" | "attribution" | "unweighed" | "stages" | "trained" | "lab", of: string]
   /** A release is asked for as `INDEX`, or as `INDEX/PUBLISHER` by a reader who gives that name or ID. */
   | [what: "objections", of: string]
   | [what: "identify", digests: string[]]
@@ -61,6 +62,7 @@ function formatLikeCommands(filling: SentenceValue): SentenceValue {
 
 function show(value: unknown): unknown {
   if (value instanceof Uint8Array) return toHex(value);
+  if (typeof value === "bigint") return Number(value);
   if (Array.isArray(value)) return value.map(show);
   if (typeof value !== "object" || value === null) return value;
   if ("leaf" in value && "index" in value) return value.index;
@@ -111,6 +113,15 @@ async function describePages(log: Log, finder: Finder, [what, of]: Question): Pr
       const page = await claims.describeDataset(finder, fromHex(of), log);
       const thing = { kind: page ? "dataset" : "model", digest: fromHex(of), name: "", author: null, index: null } as const;
       return { branches: (await (await describeFamily(finder, thing)).root.descend()).relatives };
+    }
+    case "stages": {
+      const thing = { kind: "model", digest: fromHex(of), name: "", author: null, index: null } as const;
+      const { stages, ...rest } = await describeStages(finder, { thing });
+      return { ...rest, stages: await Promise.all(stages.map(async (stage) => ({ ...stage, drawn: await stage.read() }))) };
+    }
+    case "trained": {
+      const page = await claims.describeDataset(finder, fromHex(of), log);
+      return page && "thing" in page && claims.listTrained(finder, page.thing);
     }
     case "attribution":
       return attribute(log, finder, of);

@@ -1,0 +1,58 @@
+/** List a model's runs in order, and the weights that tell how far each led to it (claims.md, Q22). */
+
+import { toHex } from "../verifier/bytes.ts";
+import { artifactKey } from "./artifact.ts";
+import { type Claim, flatMapAsync } from "./claim.ts";
+import type { Claims } from "./claim-lookup.ts";
+import { followReferences, type Part, type ReferredPart } from "./lineage-parts.ts";
+import { findPredecessor } from "./predecessors.ts";
+import type { Run } from "./runs.ts";
+import { addSources, type Roots } from "./stage.ts";
+
+type Work = Pick<Part, "kind" | "digest">;
+
+/** Return the content roots in the lineage of an author's claim: its models, and those at which a run continues another. */
+export async function listLineageWeights(claims: Claims, entry: Claim, work: Work): Promise<Roots> {
+  const { parts } = await followReferences(claims, entry, work);
+  const sources = await flatMapAsync(parts, async ({ kind, digest, attestations: [first] }) => {
+    if (kind === "model") return [digest];
+    const found = first?.kind === "training-run:v1" && (await findPredecessor(claims, first));
+    return found ? [found.weights] : [];
+  });
+  return (await addSources(claims, entry.author, new Set([work.digest, ...sources].map(toHex)))).roots;
+}
+
+/** Like `listLineageWeights`, with what was withdrawn as an error, because that erases no replay (Q14). */
+export function listConcerningWeights(claims: Claims, entry: Claim, work: Work): Promise<Roots> {
+  return claims.cached(`weights ${entry.author} ${work.kind} ${artifactKey(work)}`, async () => {
+    const views = [claims, claims.logged()];
+    return new Set(await flatMapAsync(views, async (view) => [...(await listLineageWeights(view, entry, work))]));
+  });
+}
+
+/**
+ * Return the runs that led to a model, each after all that it builds on.
+ * A model that only generated training data passes on no weights, so its runs are not among them.
+ */
+export async function orderRuns(claims: Claims, entry: Claim, model: Work): Promise<Run[]> {
+  const { parts } = await followReferences(claims, entry, model, { follows: ({ kind }) => kind !== "dataset" });
+  // Base models come before runs, because a run need not name the base that its model declares.
+  const rank = ({ kind }: ReferredPart) => Number(kind === "run");
+  const indexOf = ({ attestations }: ReferredPart) => attestations[0]?.index ?? 0;
+  const sources = parts
+    .filter(({ kind, attestations }) => kind !== "dataset" && attestations.length)
+    .sort((one, other) => rank(one) - rank(other) || indexOf(one) - indexOf(other));
+  const inputs = Map.groupBy(sources, ({ target }) => toHex(target));
+  const [visited, runs] = [new Set([artifactKey(model)]), [] as Run[]];
+  const visit = (key: string) => {
+    for (const source of inputs.get(key) ?? []) {
+      if (visited.has(artifactKey(source))) continue;
+      visited.add(artifactKey(source));
+      visit(artifactKey(source));
+      const [first] = source.attestations;
+      if (first?.kind === "training-run:v1") runs.push(first);
+    }
+  };
+  visit(artifactKey(model));
+  return runs;
+}

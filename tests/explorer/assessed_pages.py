@@ -1,0 +1,54 @@
+"""Compare the content of a model's page with the assessment of ``glasslog model assess``."""
+
+from __future__ import annotations
+
+import re
+from typing import Any
+
+from explorer.page_content import list_edges
+from glasslog.claims.assessment.model_assessment import Assessment
+from glasslog.claims.lineage.lineage import Lineage
+from glasslog.text.sentences import say
+
+
+def ungroup(text: str) -> str:
+    return re.sub(r"(?<=\d),(?=\d)", "", text)
+
+
+def compare_answers(page: Any, assessment: Assessment) -> None:
+    for ours, theirs in zip(assessment.answers, [page["same"], *page["answers"]], strict=True):
+        said = [ungroup(text) for text in (ours.says, *ours.more) if not text.startswith("Date in the log")]
+        assert [ungroup(text) for text in (theirs["says"], *theirs["more"])] == said
+        assert (theirs["question"], theirs["isAnswered"]) == (ours.question, ours.is_answered)
+        assert theirs["indices"] == list(ours.indices)
+        assert {*ours.indices} <= {*page["indices"]}
+        assert not page["isCut"]
+
+
+def compare_cards_and_notices(page: Any, assessment: Assessment) -> None:
+    assert [
+        (card["key"], card["value"], tuple(card["detail"]), card["tag"] or "", card["tone"], tuple(card["indices"]))
+        for card in page["cards"]
+    ] == [(card.key, card.value, card.detail, card.tag, card.tone, card.indices) for card in assessment.cards]
+    kinds = {warning["kind"] for warning in page["warnings"]}
+    kinds |= {"contested"} if page["competing"]["isContested"] else set()
+    assert kinds == {notice.kind for notice in assessment.notices}
+    assert [(each["kind"], ungroup(each["sentence"]), tuple(each["indices"])) for each in page["warnings"]] == [
+        (each.kind, ungroup(each.sentence), each.indices) for each in assessment.notices if each.kind != "contested"
+    ]
+
+
+def compare_headline(page: Any, assessment: Assessment) -> None:
+    if (headline := assessment.headline) is not None:
+        expected = headline.to_value() | {"sentence": headline.sentence or None}
+        expected["isDisputed"] = expected.pop("is_disputed")
+        assert page["headline"] == expected
+
+
+def compare_lineage(page: Any, lineage: Lineage) -> None:
+    edges = [(edge.source.hex(), edge.target.hex(), edge.relation, edge.index) for edge in lineage.edges]
+    edges += [("", by.target.hex(), say(f"lineage.relation.{by.key}"), by.index) for by in lineage.named]
+    assert sorted(list_edges(page["up"])) == sorted(edges)
+    missing = [(fact, [] if index < 0 else [index]) for fact, index in lineage.missing]
+    assert [(each["sentence"], each["indices"]) for each in page["missing"]] == missing
+    assert {*lineage.indices} - {entry.claim.index for entry in lineage.withdrawn} <= {*page["indices"]}
