@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
 
-from glasslog.custody import Record, Segment, StepProof, prove_step
+from glasslog.custody import Segment, StepProof, prove_step
 from glasslog.predicates.field_types import HEAD, TENSORS, Commitment
 from glasslog.predicates.model import RecordedState
 from glasslog.weights.tensors import Tensor, sort_tensors
@@ -39,11 +39,8 @@ class Run:
         """Map each recorded content root to its last step and, if its segment ended, its (segment, record) index."""
         first = self.start.initial_params
         places: dict[bytes, tuple[int, tuple[int, int] | None]] = {} if first is None else {first: (0, None)}
-        groups = [*(records for _, records in self.journal.segments), self.journal.open_records]
-        for segment, records in enumerate(groups):
-            for number, event in enumerate(Record.decode(data).event for data in records):
-                if event.params is not None:
-                    places[event.params] = event.params_step, (segment, number) if segment < len(groups) - 1 else None
+        for step, root, segment, record in self.journal.commitments:
+            places[root] = step, (segment, record) if segment < len(self.journal.segments) else None
         return places
 
     @cached_property

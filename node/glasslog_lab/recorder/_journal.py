@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import NamedTuple
 from zlib import crc32
 
 from glasslog.custody import Chain, Counts, EventKind, RunEnd, RunStart, Segment, count_event, end_of
@@ -21,6 +23,17 @@ MAGIC = b"glasslog journal v1\n"
 FRAME_BYTES_MAX = 65_535
 START, RECORD, BOUNDARY = b"S", b"R", b"B"
 _HEAD_BYTES = 8
+FRAME_OVERHEAD = _HEAD_BYTES + 1  # with the tag
+_shared = ContextVar["dict[Path, Journal] | None"]("shared_journals", default=None)
+
+
+class WeightCommitment(NamedTuple):
+    """The ``root`` of the parameters after a ``step``, and the indices of its segment and of its record in that."""
+
+    step: int
+    root: bytes
+    segment: int
+    record: int
 
 
 @dataclass(slots=True)
@@ -34,6 +47,7 @@ class Journal:
     unrecorded: dict[str, int] = field(default_factory=dict[str, int])  # reason -> the step before the gap
     size: int = 0
     torn: int = 0
+    commitments: list[WeightCommitment] = field(default_factory=list[WeightCommitment])
 
     @property
     def end(self) -> RunEnd:
@@ -47,12 +61,33 @@ def read_journal(path: Path) -> Journal:
     Raises:
         OperatingError: FILE-01 unreadable, RECORD-02 not a journal, RECORD-03 damaged, RECORD-04 broken hash chain.
     """
-    return parse_journal(_read(path, 0), path.name)
+    shared = _shared.get()
+    if shared is not None and path in shared:
+        return shared[path]
+    journal = parse_journal(read_range(path, 0), path.name)
+    if shared is not None:
+        shared[path] = journal
+    return journal
+
+
+@contextlib.contextmanager
+def sharing_journals() -> Generator[None]:
+    """Let ``read_journal`` read each path once in this context, whose callers must not change a journal."""
+    token = _shared.set({})
+    try:
+        yield
+    finally:
+        _shared.reset(token)
+
+
+def continue_journal(journal: Journal, path: Path) -> None:
+    """Verify and add the frames that follow the first ``journal.size`` bytes of a file; raises as ``read_journal``."""
+    _parse_frames(journal, read_range(path, journal.size), path.name)
 
 
 def read_start(path: Path) -> RunStart:
     """Return a journal's start record without reading the later records; raises as ``read_journal``."""
-    head = _read(path, 0, len(MAGIC) + _HEAD_BYTES + FRAME_BYTES_MAX)
+    head = read_range(path, 0, len(MAGIC) + _HEAD_BYTES + FRAME_BYTES_MAX)
     length = int.from_bytes(head[len(MAGIC) : len(MAGIC) + 4], "big")
     return parse_journal(head[: len(MAGIC) + _HEAD_BYTES + length], path.name).chain.start
 
@@ -89,17 +124,19 @@ class JournalTail:
         """
         if self.journal is None and not self._path.exists():
             return []
-        data = _read(self._path, self.journal.size if self.journal else 0)
+        data = read_range(self._path, self.journal.size if self.journal else 0)
         if self.journal is None and len(data) <= len(MAGIC) and MAGIC.startswith(data):
             return []
         self.journal = _parse_frames(self.journal, data, self._path.name)
         if self.journal is None:
             return []
         ended, self.journal.segments = self.journal.segments, []
+        self.journal.commitments.clear()
         return ended
 
 
-def _read(path: Path, at: int, size: int = -1) -> bytes:
+def read_range(path: Path, at: int, size: int = -1) -> bytes:
+    """Return ``size`` bytes of a file from offset ``at``, by default all the rest; raises FILE-01."""
     try:
         with path.open("rb") as stream:
             stream.seek(at)
@@ -138,6 +175,9 @@ def _apply_frame(journal: Journal, tag: bytes, content: bytes, name: str) -> Non
         event = chain.verify(content).event
         journal.open_records.append(content)
         journal.counts += count_event(event)
+        if event.params is not None:
+            place = chain.segment, chain.pending - 1
+            journal.commitments.append(WeightCommitment(event.params_step, event.params, *place))
         if event.reason and event.kind in (EventKind.GAP, EventKind.CLOSE):
             journal.unrecorded.setdefault(event.reason, event.step - (event.kind is EventKind.GAP))
     elif (
@@ -209,6 +249,11 @@ class JournalFile:
             os.close(descriptor)
             self._descriptor = None
             raise
+
+    @property
+    def size(self) -> int:
+        """The number of bytes up to the end of the last complete frame."""
+        return self._size
 
     @property
     def is_open(self) -> bool:

@@ -11,7 +11,8 @@ from pathlib import Path
 from glasslog.custody import Chain, RunStart
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder._environment import DATASETS, WEIGHTS, is_same_model
-from glasslog_lab.recorder._journal import Journal, JournalFile, read_journal
+from glasslog_lab.recorder._journal import Journal, JournalFile, read_start
+from glasslog_lab.recorder._journal_cache import JournalCache
 
 
 def open_journal(
@@ -20,22 +21,22 @@ def open_journal(
     first_step: int | None,
     apart_from: Collection[str],
     on_damage: Callable[[OperatingError], None],
-) -> tuple[JournalFile, Chain, Journal | None]:
+) -> tuple[JournalFile, JournalCache, Chain, Journal | None]:
     """Open the journal to resume, or a new one under the first name that no other process claims.
 
     Returns:
-        The file, its chain, and the journal's earlier content if it is resumed.
+        The file, its cache, its chain, and the journal's earlier state if it is resumed.
     """
     while True:
-        path, resumed = _find(folder, start, None, apart_from, on_damage)  # the journal that has these weights
+        path, cache, resumed = _find(folder, start, None, apart_from, on_damage)  # the journal with these weights
         is_known = resumed and start.initial_params and resumed.chain.known.find(start.initial_params)
         if first_step is not None and first_step > 1 and not is_known:
-            path, resumed = _find(folder, start, first_step, apart_from, on_damage)
+            path, cache, resumed = _find(folder, start, first_step, apart_from, on_damage)
         file = JournalFile(path, resumed.size if resumed else 0)
         chain = resumed.chain if resumed else Chain(replace(start, name=path.stem))
         with suppress(BlockingIOError, FileExistsError):
             file.open(chain.start)
-            return file, chain, resumed
+            return file, cache, chain, resumed
 
 
 def _find(
@@ -44,7 +45,7 @@ def _find(
     first_step: int | None,
     apart_from: Collection[str],
     on_damage: Callable[[OperatingError], None],
-) -> tuple[Path, Journal | None]:
+) -> tuple[Path, JournalCache, Journal | None]:
     """Return the first journal that can be resumed, or the first unused path."""
     number = 0
     while True:
@@ -53,33 +54,32 @@ def _find(
         if path.stem in apart_from:
             continue
         if not path.exists():
-            return path, None
-        if resumed := _read_if_same(path, start, first_step, on_damage):
-            return path, resumed
+            return path, JournalCache(path), None
+        cache = JournalCache(path)
+        try:
+            if _is_same(start, path, first_step):
+                return path, cache, cache.load(is_resumed=True)
+        except OperatingError as error:
+            if not _is_locked(path):  # otherwise another process is creating it
+                on_damage(error)
 
 
-def _read_if_same(
-    path: Path, start: RunStart, first_step: int | None, on_damage: Callable[[OperatingError], None]
-) -> Journal | None:
-    try:
-        found = path.stat()
-        if _is_same(start, _read_chain(path, found.st_size, found.st_mtime_ns), first_step) and not _is_locked(path):
-            return read_journal(path)
-    except OperatingError as error:
-        if not _is_locked(path):  # otherwise another process is creating it
-            on_damage(error)
-    return None
-
-
-def _is_same(start: RunStart, chain: Chain, first_step: int | None) -> bool:
-    """Return whether an existing journal belongs to the run that is starting."""
-    if not is_same_model(start.environment.get(WEIGHTS), chain.start.environment.get(WEIGHTS)):
+def _is_same(start: RunStart, path: Path, first_step: int | None) -> bool:
+    """Return whether a journal belongs to the run that is starting, and no other process is writing it."""
+    found = path.stat()
+    begun = _read_start(path, found.st_size, found.st_mtime_ns)
+    if not is_same_model(start.environment.get(WEIGHTS), begun.environment.get(WEIGHTS)):
         return False
-    if (datasets := _list_datasets(start)) and datasets != _list_datasets(chain.start):
+    if (datasets := _list_datasets(start)) and datasets != _list_datasets(begun):
         return False  # that run did not commit to these datasets
-    if first_step is not None and first_step > 1:
-        return True
-    root = start.initial_params
+    is_numbered = first_step is not None and first_step > 1
+    if not is_numbered and not _has_weights(_read_chain(path, found.st_size, found.st_mtime_ns), start.initial_params):
+        return False
+    return not _is_locked(path)
+
+
+def _has_weights(chain: Chain, root: bytes | None) -> bool:
+    """Return whether a chain may be continued from the parameters ``root``."""
     known = None if root is None else chain.known.find(root)
     if chain.closed and not chain.aborted:
         return bool(known)  # restarting from step 0 is a new run
@@ -93,7 +93,12 @@ def _list_datasets(start: RunStart) -> set[str]:
 @lru_cache(10_000)
 def _read_chain(path: Path, _size: int, _changed: int) -> Chain:
     """Return a journal's chain, cached because each run of a sweep inspects all earlier journals."""
-    return read_journal(path).chain
+    return JournalCache(path).load(is_resumed=False).chain
+
+
+@lru_cache(10_000)
+def _read_start(path: Path, _size: int, _changed: int) -> RunStart:
+    return read_start(path)
 
 
 def _is_locked(path: Path) -> bool:

@@ -30,6 +30,7 @@ from glasslog_lab.recorder._digests import (
 )
 from glasslog_lab.recorder._exit_report import note, note_run
 from glasslog_lab.recorder._journal import BOUNDARY, RECORD, JournalFile
+from glasslog_lab.recorder._journal_cache import JournalCache
 
 QUEUE_MAX = 4_096
 SYNC_SECONDS = 1.0
@@ -79,6 +80,7 @@ class Writer:
         self,
         chain: Chain,
         file: JournalFile,
+        cache: JournalCache,
         every: int,
         seconds: float,
         *,
@@ -89,6 +91,7 @@ class Writer:
         self.faults: list[str] = []
         self.form: Form | None = None  # of the last parameters written
         self._chain, self._file, self._path = chain, file, file.path.absolute()
+        self._cache = cache
         self._every, self._seconds, self._charge = every, seconds, charge
         self._queue = queue.Queue[Callable[[], None] | None](QUEUE_MAX)
         self._warn, self._overflows = warn, 0
@@ -279,7 +282,7 @@ class Writer:
             self._end_segment()
         if now - self._synced >= SYNC_SECONDS:
             self._synced = now
-            self._file.sync()
+            self._sync()
 
     def _end_segment(self) -> None:
         if self._chain.pending:
@@ -288,7 +291,12 @@ class Writer:
             self._chain.end_segment(now)
         self._at_checkpoint = False
         self._ended = time.monotonic()
+        self._sync()
+
+    def _sync(self) -> None:
         self._file.sync()
+        if self._file.is_open:  # after the sync, so that a power failure leaves no snapshot ahead of the journal
+            self._cache.save(self._chain, self.counts, self._file.size)
 
     def _note(self, fact: str) -> None:
         if not self.faults or self.faults[-1] != fact:

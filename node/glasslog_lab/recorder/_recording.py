@@ -9,7 +9,6 @@ import time
 from collections import deque
 from collections.abc import Callable, Collection, Generator, Iterable, Mapping
 from contextlib import contextmanager, suppress
-from copy import deepcopy
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Self
@@ -40,6 +39,7 @@ from glasslog_lab.recorder._environment import (
 from glasslog_lab.recorder._exit_report import note, print_warning
 from glasslog_lab.recorder._job_failure import has_failed
 from glasslog_lab.recorder._journal import Journal, JournalFile
+from glasslog_lab.recorder._journal_cache import JournalCache
 from glasslog_lab.recorder._journal_choice import open_journal
 from glasslog_lab.recorder._journal_writer import Draft, MergeHeads, Values, Writer
 from glasslog_lab.recorder._recorder_options import (
@@ -427,13 +427,14 @@ class Recorder:
         self._start = replace(self._start, initial_params=root, environment=environment)
         try:
             self._folder.mkdir(parents=True, exist_ok=True)
-            file, chain, resumed = open_journal(self._folder, self._start, first_step, apart_from, self._on_damage)
+            opened = open_journal(self._folder, self._start, first_step, apart_from, self._on_damage)
+            file, cache, chain, resumed = opened
         except (OSError, OperatingError) as error:
             if self._strict:
                 raise
             self._warn(str(error))
             file = JournalFile(self._folder / f"{self._start.name}.journal")  # retried with each record
-            chain, resumed = Chain(self._start), None
+            cache, chain, resumed = JournalCache(file.path), Chain(self._start), None
         self._start = chain.start
         if chain.start.level is Level.L2 and self.level is not Level.L2:
             self.level, self.budget.percent = Level.L2, None
@@ -441,9 +442,9 @@ class Recorder:
         if (is_public := LOSS_CURVE in chain.start.environment) != (LOSS_CURVE in environment):
             kept = "public" if is_public else "private"
             print_warning(f"glasslog: {file.path} is resumed as it began, with a {kept} loss curve")
-        self._roots = deepcopy(chain.known)
+        self._roots = chain.known.copy()
         self._path = file.path
-        self._writer = Writer(chain, file, *self.segment_limits, charge=self.budget.charge, warn=self._warn)
+        self._writer = Writer(chain, file, cache, *self.segment_limits, charge=self.budget.charge, warn=self._warn)
         self._writer.form = None if self._state is None else self._state.form
         if resumed:
             self._writer.counts = resumed.counts

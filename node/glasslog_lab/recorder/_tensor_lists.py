@@ -11,7 +11,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from glasslog.custody import Record
 from glasslog.encoding import codec
 from glasslog.errors import DecodeError
 from glasslog.weights.tensor_proofs import LIST_BYTES_MAX, decode_list, encode_list
@@ -63,9 +62,7 @@ def read_states(journal_path: Path, journal: Journal | None = None) -> Sequence[
     if not files:
         return ()
     journal = journal or read_journal(journal_path)
-    records = [*(data for _, segment in journal.segments for data in segment), *journal.open_records]
-    events = (Record.decode(data).event for data in records)
-    recorded = {(0, journal.chain.start.initial_params), *((event.params_step, event.params) for event in events)}
+    recorded = {(0, journal.chain.start.initial_params), *((each.step, each.root) for each in journal.commitments)}
     return tuple(_read_state(path, step, root) for step, root, path in files if (step, root) in recorded)
 
 

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import asdict, dataclass, field, fields, replace
 from hashlib import sha256
+from itertools import takewhile
+from typing import Any
 
 from glasslog.crypto import merkle
 from glasslog.crypto.merkle import HASH_BYTES
@@ -33,7 +35,8 @@ PROOF_BYTES_MAX = RECORD_BYTES_MAX + START_BYTES_MAX + 4_096
 _PATH_HASHES_MAX = 63
 STEP_DOMAIN = b"glasslog/step/v1\x00"
 _PAGE_STEPS = 64
-_NOTHING = bytes(_PAGE_STEPS * HASH_BYTES)
+PAGE_BYTES = _PAGE_STEPS * HASH_BYTES
+_NOTHING = bytes(PAGE_BYTES)
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,6 +100,7 @@ class Roots:
 
     def __init__(self) -> None:
         self._pages = dict[int, bytearray]()
+        self._changed: int | None = None  # the first page that differs from the changes that were last taken or applied
 
     def __getitem__(self, step: int) -> bytes | None:
         """Return the root after ``step``, None where it is not known."""
@@ -107,8 +111,10 @@ class Roots:
     def __setitem__(self, step: int, root: bytes) -> None:
         """Record the root after ``step``."""
         page, at = divmod(step, _PAGE_STEPS)
-        hashes = self._pages.setdefault(page, bytearray(len(_NOTHING)))
+        if (hashes := self._pages.get(page)) is None:
+            hashes = self._pages[page] = bytearray(PAGE_BYTES)
         hashes[at * HASH_BYTES : (at + 1) * HASH_BYTES] = root
+        self._note_change(page)
 
     def find(self, root: bytes) -> int | None:
         """Return the last step that produced these parameters, or None if no step did."""
@@ -135,6 +141,32 @@ class Roots:
             del self._pages[later]
         if page in self._pages:
             self._pages[page][at * HASH_BYTES :] = bytes(len(_NOTHING) - at * HASH_BYTES)
+        self._note_change(page)
+
+    def copy(self) -> Roots:
+        """Return an independent map with the same roots."""
+        copied = Roots()
+        copied.apply_changes(0, self._pages.items())
+        return copied
+
+    def take_changes(self, *, is_all: bool) -> tuple[int, list[tuple[int, bytes]]]:
+        """Return the first page that changed since the last call, or 0, and the numbered pages from there on.
+
+        A chain sets only the root of its last step, so its pages are in ascending order.
+        """
+        first = 0 if is_all else next(reversed(self._pages), 0) + 1 if self._changed is None else self._changed
+        numbers, self._changed = list(takewhile(lambda page: page >= first, reversed(self._pages))), None
+        return first, [(page, bytes(self._pages[page])) for page in reversed(numbers)]
+
+    def apply_changes(self, first: int, pages: Iterable[tuple[int, bytes | bytearray]]) -> None:
+        """Replace the pages from ``first`` on, as ``take_changes`` returned them."""
+        while self._pages and next(reversed(self._pages)) >= first:
+            self._pages.popitem()
+        self._pages.update((page, bytearray(hashes)) for page, hashes in pages)
+
+    def _note_change(self, page: int) -> None:
+        if self._changed is None or page < self._changed:
+            self._changed = page
 
 
 @dataclass(slots=True)
@@ -169,6 +201,33 @@ class Chain:
     def pending(self) -> int:
         """The number of records in the open segment."""
         return len(self._pending)
+
+    @property
+    def open_records(self) -> Sequence[bytes]:
+        """The records of the open segment."""
+        return self._pending
+
+    def save_state(self) -> dict[str, Any]:
+        """Return as JSON values what ``restore`` needs besides the start, the roots and the open segment's records."""
+        state = dict[str, Any]()
+        for name in _SAVED_FIELDS:
+            value = getattr(self, name)
+            if isinstance(value, Counts | Coverage):
+                value = asdict(value)
+            state[name] = value.hex() if isinstance(value, bytes) else value
+        return state
+
+    @classmethod
+    def restore(cls, start: RunStart, state: Mapping[str, Any], known: Roots, open_records: Iterable[bytes]) -> Chain:
+        """Return the chain whose ``save_state`` gave ``state``, unverified; raises ValueError if it is not one."""
+        chain = cls(start)
+        if state.keys() != set(_SAVED_FIELDS) or state["_run"] != chain._run.hex():
+            raise ValueError("not a saved state of this run")
+        for name, saved in state.items():
+            value = type(getattr(chain, name))(**saved) if isinstance(saved, dict) else saved
+            setattr(chain, name, bytes.fromhex(value) if isinstance(value, str) else value)
+        chain.known, chain._pending = known, list(open_records)
+        return chain
 
     @property
     def coverage(self) -> Coverage:
@@ -220,23 +279,26 @@ class Chain:
                 STEP-07 if parameters are missing at L2; STEP-08 if parameters contradict those recorded.
         """
         kind, step = event.kind, event.step
-        place = f"record {self.number} ({kind.name.lower()})"
         if self.closed and kind is not EventKind.RESUME:
-            raise ProofError("STEP-04", f"{place} follows the close of the run")
+            raise ProofError("STEP-04", f"{self._name(event)} follows the close of the run")
         going_back = kind in (EventKind.RESUME, EventKind.ROLLBACK)
         due = self.step + 1 if kind in (EventKind.STEP, EventKind.SKIP, EventKind.GAP) or going_back else self.step
         if not (1 <= step <= due if going_back else step == due):
-            raise ProofError("STEP-05", f"{place} is about step {step}, but step {due} was due")
+            raise ProofError("STEP-05", f"{self._name(event)} is about step {step}, but step {due} was due")
         count = due - step if going_back else None if kind is EventKind.GAP else 0
         if count is not None and event.count != count:
-            raise ProofError("STEP-06", f"{place} states {event.count} steps, but the correct count is {count}")
-        self._check_committed(event, place)
+            raise ProofError(
+                "STEP-06", f"{self._name(event)} states {event.count} steps, but the correct count is {count}"
+            )
+        self._check_committed(event)
         recorded = (self.known[step - 1] if step else None) if going_back else self.params
         contradicts = event.params is not None and recorded is not None and event.params != recorded
         if kind not in (EventKind.STEP, EventKind.GAP) and contradicts:
-            raise ProofError("STEP-08", f"{place} at step {step} has other parameters than were recorded there")
+            raise ProofError(
+                "STEP-08", f"{self._name(event)} at step {step} has other parameters than were recorded there"
+            )
 
-    def _check_committed(self, event: Event, place: str) -> None:
+    def _check_committed(self, event: Event) -> None:
         if event.kind is EventKind.STEP:
             needed = self.start.commits
         elif event.kind is EventKind.CHECKPOINT and self.start.level is Level.L2:
@@ -247,8 +309,12 @@ class Chain:
         missing = [state for state, root in roots if root is None and state in needed]
         if missing:
             raise ProofError(
-                "STEP-07", f"{place} of step {event.step} commits to no {missing[0]}, which the run requires"
+                "STEP-07",
+                f"{self._name(event)} of step {event.step} commits to no {missing[0]}, which the run requires",
             )
+
+    def _name(self, event: Event) -> str:
+        return f"record {self.number} ({event.kind.name.lower()})"
 
     def end_segment(self, ended: int) -> Segment:
         """End the open segment, at ``ended`` (seconds since 1970), and return it; it has at least one record."""
@@ -312,6 +378,9 @@ class Chain:
         return Coverage(
             steps=steps, committed=int(due), distance=since, frozen_reads=int(read == 1), frozen_reused=int(read == 0)
         )
+
+
+_SAVED_FIELDS = tuple(each.name for each in fields(Chain) if each.name not in ("start", "known", "_pending"))
 
 
 def verify_segment(chain: Chain, records: Iterable[bytes], ended: int) -> Segment:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
 from enum import IntEnum
+from functools import lru_cache
 from hashlib import sha256
 from struct import pack, unpack
 from typing import cast
@@ -204,9 +205,9 @@ class Record:
         items = _read_array(data, RECORD_BYTES_MAX, 17)
         _, run, number, previous, kind, step, count, epoch, *roots, tokens, flop, bits, reason = items
         _need(_is_hash(run) and _is_hash(previous), "its run or previous head")
-        _need(all(_is_count(value) for value in (number, step, count, epoch, tokens)), "a number")
+        _need(all(map(_is_count, (number, step, count, epoch, tokens))), "a number")
         _need(_is_count(kind) and kind in _KINDS, "its kind")
-        _need(all(value is None or _is_hash(value) for value in roots), "a root")
+        _need(all(map(_is_root, roots)), "a root")
         _need(isinstance(flop, bytes) and len(flop) <= FLOP_BYTES_MAX and flop[:1] != b"\x00", "its FLOP")
         _need(isinstance(reason, str) and len(reason) <= REASON_MAX, "its reason")
         batch, rng, gradients, params, optimizer = roots
@@ -239,8 +240,12 @@ class Counts:
 
     def __add__(self, other: Counts) -> Counts:
         return Counts(
-            **{counter.name: getattr(self, counter.name) + getattr(other, counter.name) for counter in fields(self)}
-        )
+            steps=self.steps + other.steps, skips=self.skips + other.skips, gaps=self.gaps + other.gaps,
+            missing=self.missing + other.missing, resumes=self.resumes + other.resumes,
+            rollbacks=self.rollbacks + other.rollbacks, redone=self.redone + other.redone,
+            unbound=self.unbound + other.unbound, checkpoints=self.checkpoints + other.checkpoints,
+            tokens=self.tokens + other.tokens, flop=self.flop + other.flop,
+        )  # fmt: skip
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -342,14 +347,21 @@ class RunEnd:
 def count_event(event: Event) -> Counts:
     """Return one event's contribution to its run's counts."""
     kind, count = event.kind, event.count
+    if kind is EventKind.STEP:
+        return _count_step(event.tokens, event.flop)
     back = kind in (EventKind.RESUME, EventKind.ROLLBACK)
     return Counts(
-        steps=int(kind is EventKind.STEP), skips=int(kind is EventKind.SKIP), gaps=int(kind is EventKind.GAP),
+        skips=int(kind is EventKind.SKIP), gaps=int(kind is EventKind.GAP),
         missing=count if kind is EventKind.GAP else 0, resumes=int(kind is EventKind.RESUME),
         rollbacks=int(kind is EventKind.ROLLBACK), redone=count if back else 0,
         unbound=int(back and event.params is None), checkpoints=int(kind is EventKind.CHECKPOINT), tokens=event.tokens,
         flop=event.flop,
     )  # fmt: skip
+
+
+@lru_cache(1)  # most steps are like the one before
+def _count_step(tokens: int, flop: int) -> Counts:
+    return Counts(steps=1, tokens=tokens, flop=flop)
 
 
 # --- bytes ------------------------------------------------------------------------------------------
@@ -398,12 +410,16 @@ def _is_hash(value: object) -> bool:
     return isinstance(value, bytes) and len(value) == 32
 
 
+def _is_root(value: object) -> bool:
+    return value is None or (isinstance(value, bytes) and len(value) == 32)
+
+
 def _is_int(value: object) -> bool:
     return isinstance(value, int) and not isinstance(value, bool)
 
 
 def _is_count(value: object) -> bool:
-    return isinstance(value, int) and not isinstance(value, bool) and 0 <= value < 1 << 63
+    return type(value) is int and 0 <= value < 1 << 63
 
 
 def _read_texts(value: codec.Value) -> dict[str, str]:
