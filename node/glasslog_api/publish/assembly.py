@@ -10,12 +10,11 @@ from typing import TYPE_CHECKING, Any
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.verdict.objections import NOTES_OF_WITHDRAWALS, Code, Level
 from glasslog.claims.verdict.release_status import release_status
-from glasslog.encoding.statement import Statement, encode_statement
+from glasslog.encoding.statement import Statement
 from glasslog.gate.submission_check import GATE
 from glasslog.predicates.field_types import HEAD, TENSORS, Resource
 from glasslog.predicates.model import EXPORT_FORMATS, Model, read_pin
 from glasslog.predicates.training import TrainingSegment
-from glasslog.rule_versions import NEWEST
 from glasslog_api.arguments import (
     NoteCollector,
     OnProgress,
@@ -289,7 +288,7 @@ def _assemble(
         plan.statements[-1:-1] = restate_bases(plan.statements, own.lookup, own.author, plan.on_note)
     planned = compare_with_log(plan.statements, own)
     plan.check_is_corrected(any(item.logged is None and not item.retracted for item in planned[:-1]))
-    problems = _check([item.statement for item in planned if item.logged is None], own, request, tolerated)
+    problems = _check([item for item in planned if item.logged is None], own, request, tolerated)
     gaps = dict.fromkeys(f"{each.rule}: {each.fact}" for each in problems if not each.is_contradiction)
     warnings = dict.fromkeys(_warn_of_licence(each) for each in problems if each.is_contradiction)
     return Assembled(plan, planned, tuple(gaps), tuple(warnings))
@@ -369,12 +368,12 @@ def _take_fingerprint(request: PublishRequest, measured: ModelMeasurement) -> St
 
 
 def _check(
-    statements: Sequence[Statement], own: OwnEntries, request: PublishRequest, tolerated: Sequence[str]
+    pending: Sequence[PlannedAttestation], own: OwnEntries, request: PublishRequest, tolerated: Sequence[str]
 ) -> list[Problem]:
     """Check the planned attestations for secrets, typos and contradictions; return the problems that stop nothing."""
     if not request.as_is:
-        GATE.check([encode_statement(statement, NEWEST) for statement in statements], request.waivers)
-    problems = precheck(statements, own.author, own.lookup)
+        GATE.check([item.encoded for item in pending], request.waivers)
+    problems = precheck([item.statement for item in pending], own.author, own.lookup)
     refuse_contradictions([problem for problem in problems if problem.rule not in tolerated])
     return problems
 

@@ -117,7 +117,8 @@ class ReleasePlan:
     @property
     def cites_base(self) -> bool:
         """Whether a planned model or run cites an attestation of its base."""
-        found = [read_statement(statement) for statement in self.statements]
+        types = (*Model.type_uris(), *TrainingRun.type_uris())
+        found = [read_statement(statement) for statement in self.statements if statement["predicateType"] in types]
         bases = [base for model in found if isinstance(model, Model) for base in model.base_model]
         parents = [run.parent for run in found if isinstance(run, TrainingRun)]
         return any(digest_of(base, STATEMENT) for base in (*bases, *parents))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -13,7 +14,7 @@ from glasslog.predicates.pin import HUB_PREFIX
 from glasslog_api.arguments import OnNote, StrPath
 from glasslog_api.publish.destinations.base import is_proof_file
 from glasslog_api.publish.plan import ReleasePlan
-from glasslog_api.publish.submission import LogSession, PlannedAttestation, compare_with_log, make_proof
+from glasslog_api.publish.submission import LogSession, PlannedAttestation, find_in_log, make_proof
 from glasslog_api.verify.search.proof_file import (
     find_proof_name,
     locate_proof,
@@ -73,12 +74,12 @@ def choose_proof_output(location: Location, given: StrPath | None, on_note: OnNo
 
 
 def write_proof(
-    plan: ReleasePlan, session: LogSession, output: ProofOutput
+    plan: ReleasePlan, sent: Sequence[PlannedAttestation], session: LogSession, output: ProofOutput
 ) -> tuple[list[PlannedAttestation], ModelProof]:
     """Write the proof file, and return the attestations with their entries, and the proof."""
     own, location, path = session.own, output.location, output.path
     assert own.lookup is not None, "only a dry run has no log"
-    planned = compare_with_log(plan.statements, own)
+    planned = find_in_log(sent, own)
     entries = [item.logged for item in planned if item.logged is not None]
     if len(entries) < len(planned):
         fact = "the node reports the attestations as published, but its log does not have them all"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 from contextlib import ExitStack
 from dataclasses import asdict, dataclass, field
@@ -10,9 +9,9 @@ from pathlib import Path
 from typing import Any
 
 from glasslog.claims.index.logged_releases import LoggedRelease
-from glasslog.encoding.statement import to_json
+from glasslog.encoding.statement import to_json_value
 from glasslog.gate.rejections_and_waivers import Waive, read_waivers
-from glasslog.predicates.base import list_subjects
+from glasslog.predicates.base import read_subjects
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.model import Model
 from glasslog.predicates.registry import read_statement
@@ -270,7 +269,7 @@ def _release(
             destination.prepare()
         session.send(pending, as_is=request.as_is, waivers=request.waivers)
         logged = _find_logged(session.own, request, planned[-1].id)
-        planned, proof = write_proof(assembled.plan, session, output)
+        planned, proof = write_proof(assembled.plan, planned, session, output)
         if destination is not None:
             assert logged is not None, "write_proof found the release in the log"
             copied = deliver(destination, copy, logged, proof, request.on_progress)
@@ -303,7 +302,11 @@ def _find_logged(own: OwnEntries, request: PublishRequest, release: bytes) -> Lo
 
 
 def _describe(planned: PlannedAttestation, *, is_new: bool) -> PublishedAttestation:
-    predicate, title = read_statement(planned.statement), list_subjects(planned.statement)[0].called
+    title, value = read_subjects(planned.statement)[0].called, to_json_value(planned.statement)
+    index = None if planned.logged is None else planned.logged.index
+    if planned.is_segment:
+        return PublishedAttestation(_KINDS["training-segment"], title, planned.id.hex(), index, is_new, value)
+    predicate = read_statement(planned.statement)
     assert predicate is not None, "publish makes only attestations of its own types"
     kind = _KINDS.get(predicate.NAME, predicate.NAME)
     if isinstance(predicate, Model):
@@ -312,6 +315,4 @@ def _describe(planned: PlannedAttestation, *, is_new: bool) -> PublishedAttestat
         title = describe_evaluation(predicate)
     elif isinstance(predicate, Release):
         title = f"{predicate.purl}, {predicate.license}"
-    index = None if planned.logged is None else planned.logged.index
-    value = json.loads(to_json(planned.statement))
     return PublishedAttestation(kind, title, planned.id.hex(), index, is_new, value)

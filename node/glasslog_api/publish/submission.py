@@ -9,19 +9,20 @@ import time
 from collections import defaultdict
 from collections.abc import Generator, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from hashlib import sha256
 from pathlib import Path
 
 from glasslog.bundle.model_proof import ATTACHMENTS_MAX, BUNDLES_MAX, ModelProof
 from glasslog.claims.index.typed_attestation import digest_of
 from glasslog.codes import find_next_step
-from glasslog.encoding.statement import Statement
-from glasslog.predicates.base import statement_id
+from glasslog.encoding.statement import Statement, encode_statement
+from glasslog.gate.rejections_and_waivers import Fault
 from glasslog.predicates.field_types import HEAD
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingSegment
+from glasslog.rule_versions import NEWEST
 from glasslog.trust.policy import Policy
 from glasslog.weights.tensor_proofs import encode_list
 from glasslog_api.arguments import StrPath, translate_errors
@@ -34,11 +35,11 @@ from glasslog_lab._locations import mask_credentials
 from glasslog_lab._rejected_keys import skip_rejected
 from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab.client import Client, ClientError
-from glasslog_lab.spool import pack
+from glasslog_lab.spool import Waiting, pack
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._log_view import open_lookup
 from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching.log_entry import Entry, select
+from glasslog_reader._searching.log_entry import Entry, read_id, select
 from glasslog_reader._trust_files import load_policy
 
 TIMEOUT_SECONDS = 600.0
@@ -63,6 +64,7 @@ class PlannedAttestation:
         logged: Its entry, if the log already has one that counts.
         retracted: The log indices of its earlier entries that were disowned or withdrawn as errors.
         key: Its idempotency key, if that must not depend on its content.
+        encoded: Its canonical CBOR, which a long run would otherwise compute several times for each segment.
     """
 
     statement: Statement
@@ -70,14 +72,37 @@ class PlannedAttestation:
     logged: Entry | None
     retracted: tuple[int, ...]
     key: str | None = None
+    encoded: bytes = field(default=b"", repr=False)
+
+    @property
+    def is_segment(self) -> bool:
+        """Whether it is a segment of a training run."""
+        return self.statement["predicateType"] == TrainingSegment.type_uri()
+
+
+class _CheckedSubmission(Waiting):
+    """A submission that has already passed the pre-submission check in this process. The node checks it again."""
+
+    def judge(self, first: int = 0) -> list[Fault]:
+        """Return no findings."""
+        del first
+        return []
 
 
 def compare_with_log(statements: Sequence[Statement], own: OwnEntries) -> list[PlannedAttestation]:
     """Return each distinct attestation with its log entry, if it is already logged."""
-    by_id = {statement_id(statement): statement for statement in statements}
-    segments = {key for key, statement in by_id.items() if statement["predicateType"] == TrainingSegment.type_uri()}
-    runs = {digest_of(TrainingSegment.read(by_id[key]).run, HEAD) or b"" for key in segments}
-    found = [*own.find([*by_id.keys() - segments]), *own.find([*runs], [TrainingSegment])]  # one search for a run
+    encoded = {encode_statement(statement, NEWEST): statement for statement in statements}
+    return find_in_log(
+        [PlannedAttestation(each, sha256(data).digest(), None, (), encoded=data) for data, each in encoded.items()], own
+    )
+
+
+def find_in_log(planned: Sequence[PlannedAttestation], own: OwnEntries) -> list[PlannedAttestation]:
+    """Return distinct attestations with the log entries that they have now."""
+    by_id = {item.id: item for item in planned}
+    runs = {read_id(item.statement, "predicate", "run", "digest", HEAD) or b"" for item in planned if item.is_segment}
+    others = [item.id for item in planned if not item.is_segment]
+    found = [*own.find(others), *own.find([*runs], [TrainingSegment])]  # one search for a run
     entries = [entry for entry in found if entry.id in by_id]
     withdrawals = [] if own.lookup is None else own.lookup.find_withdrawals(entries)
     claims = make_claims([*entries, *withdrawals] if withdrawals else []).with_publishers
@@ -86,11 +111,11 @@ def compare_with_log(statements: Sequence[Statement], own: OwnEntries) -> list[P
         claim = claims.at(entry.index)
         copies[entry.id].append((entry, entry.disowned_at is not None or bool(claim and claims.is_retracted(claim))))
     return [
-        PlannedAttestation(
-            statement, key, next((entry for entry, retracted in copies[key] if not retracted), None),
-            tuple(entry.index for entry, retracted in copies[key] if retracted),
+        replace(
+            item, logged=next((entry for entry, retracted in copies[key] if not retracted), None),
+            retracted=tuple(entry.index for entry, retracted in copies[key] if retracted),
         )
-        for key, statement in by_id.items()
+        for key, item in by_id.items()
     ]  # fmt: skip
 
 
@@ -188,27 +213,41 @@ class LogSession:
     ) -> None:
         """Submit attestations in order, and wait until a checkpoint covers them all, witnessed if that is required.
 
+        Each is a submission of its own, under the key that every other sender of it uses, so that none is logged twice.
+        Segments must come from ``compare_with_log``, and have passed the pre-submission check.
+
         Raises:
             OperatingError: PUBLISH-05 another release came first; PUBLISH-08 not published in time; CLIENT-nn; as
                 ``await_witnesses``.
         """
-        items, keys = self._client.encode([planned.statement for planned in pending]), list[str]()
+        others = iter(self._client.encode([planned.statement for planned in pending if not planned.is_segment]))
+        items, keys = [planned.encoded if planned.is_segment else next(others) for planned in pending], list[str]()
         for planned, item in zip(pending, items, strict=True):
             # An attestation that corrects its own withdrawn entry needs a new key, or it would be taken for a retry.
             key = sha256(item + b"".join(index.to_bytes(8, "big") for index in planned.retracted)).hexdigest()
             keys.append(
                 self._release_key if planned.statement["predicateType"] == Release.type_uri() else planned.key or key
             )
+            single, kind = next(pack([item])), _CheckedSubmission if planned.is_segment else Waiting
             try:
-                self._client.submit_packed(replace(next(pack([item])), key=keys[-1], as_is=as_is, waivers=waivers))
+                self._client.submit_packed(kind(keys[-1], single.body, single.media_type, single.ids, as_is, waivers))
             except ClientError as error:
                 if error.code != "SUBMIT-09":
                     raise
                 fact = "another release of this name and version reached the node first"
                 raise OperatingError("PUBLISH-05", fact) from error
             self._progress = _ACCEPTED if len(keys) == len(items) else _PARTLY_ACCEPTED
-        self._wait(keys)
+        self._await_sent(pending, keys)
         self.await_witnesses()
+
+    def _await_sent(self, sent: Sequence[PlannedAttestation], keys: Sequence[str]) -> None:
+        """Wait for submissions. The log takes them in order, so segments are asked for only if it then lacks them."""
+        self._wait([key for planned, key in zip(sent, keys, strict=True) if not planned.is_segment])
+        segments = {key: planned for planned, key in zip(sent, keys, strict=True) if planned.is_segment}
+        found = find_in_log([*segments.values()], self.own) if segments else []
+        if missing := [key for key, planned in zip(segments, found, strict=True) if planned.logged is None]:
+            self._progress = _ACCEPTED
+            self._wait(missing)
 
     def await_witnesses(self) -> None:
         """If the trust policy requires witnesses, search a witnessed checkpoint that covers the present one (N9).
@@ -260,7 +299,7 @@ class LogSession:
                     fact = f"the node accepted the attestations, but they were not published within {self._timeout:g} s"
                     refuse("PUBLISH-08", fact, f"see why with `{self.status_command}`, then run the same command again")
         self._size, self._progress = max(size, self._size), self._progress and _LOGGED
-        self.open(size)
+        self.open(self._size)
 
     def open(self, at_least: int = 1) -> None:
         """Search the log's newest checkpoint from now on, once it has this size. Raises as ``open_lookup``."""

@@ -14,6 +14,7 @@ import struct
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import lru_cache
+from operator import itemgetter
 from typing import Any, NamedTuple, TypeAlias
 
 from glasslog.errors import DecodeError
@@ -161,10 +162,12 @@ def _read_array(data: bytes, at: int, after: int, argument: int, depth: int, rul
     item: Value
     size = len(data)
     for _ in range(argument):
-        # Most items of messages are small numbers, hashes and signatures, so these are read inline.
+        # Most items of messages are small numbers, nulls, hashes and signatures, so these are read inline.
         initial = data[after] if after < size else 0xFF
         if initial < 24:
             item, after = initial, after + 1
+        elif initial == 0xF6:
+            item, after = None, after + 1
         elif initial == 0x58 and after + 1 < size and 24 <= (length := data[after + 1]) <= size - after - 2:
             item, after = data[after + 2 : after + 2 + length], after + 2 + length
         else:
@@ -194,7 +197,9 @@ def _read_map(data: bytes, at: int, after: int, argument: int, depth: int, rules
             raise DecodeError("CBOR-03", f"{fact} at byte {start}")
         last = encoded
         initial = data[after] if after < size else 0xFF
-        if 0xA0 <= initial < 0xB8:
+        if initial < 24:
+            fields[key], after = initial, after + 1
+        elif 0xA0 <= initial < 0xB8:
             fields[key], after = _read_map(data, after, after + 1, initial - 0xA0, depth + 1, rules)
         elif initial == 0x58 and after + 1 < size and 24 <= (length := data[after + 1]) <= size - after - 2:
             fields[key], after = data[after + 2 : after + 2 + length], after + 2 + length
@@ -312,9 +317,9 @@ def _write_array(out: bytearray, value: list[Value]) -> None:
 
 def _write_map(out: bytearray, value: Map) -> None:
     out += encode_head(5, len(value))
-    for key, item in sorted([(_encode_key(key), item) for key, item in value.items()], key=_first):
+    for key, item in sorted(zip(map(_encode_key, value), value.values(), strict=True), key=_first):
         out += key
-        _write(out, item)
+        _WRITERS.get(type(item), _write)(out, item)
 
 
 @lru_cache(1024, typed=True)  # a network's statements share few keys
@@ -324,8 +329,7 @@ def _encode_key(key: object) -> bytes:
     return encode(key)
 
 
-def _first(pair: tuple[bytes, Value]) -> bytes:
-    return pair[0]
+_first = itemgetter(0)
 
 
 def _write_tag(out: bytearray, value: Tagged) -> None:

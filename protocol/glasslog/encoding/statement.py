@@ -14,7 +14,7 @@ import json
 import re
 from collections import Counter
 from collections.abc import Callable
-from typing import TypeAlias, cast
+from typing import Any, TypeAlias, cast
 
 from glasslog.encoding import codec
 from glasslog.encoding.codec import Key, Map, Value
@@ -32,6 +32,8 @@ STATEMENT_DEPTH_MAX = CBOR_DEPTH_MAX - 1
 JSON_BYTES_MAX = 8 * STATEMENT_BYTES_MAX
 
 _FIELDS = {"_type", "subject", "predicateType", "predicate"}
+_STRINGS = bytes, str
+_PLAIN = frozenset((str, int, bool))  # most values, which need no check outside a digest
 _LATER = "a network with version 2 of the rules accepts it"
 _HEX = re.compile(r"(?:[0-9a-f]{2})+")
 _URI = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*:[!-~]+")  # RFC 3986: a scheme, then no space and nothing beyond ASCII
@@ -129,26 +131,27 @@ _Path: TypeAlias = "tuple[_Path | None, Key]"
 def _check_strings(value: Value, path: _Path, depth: int) -> None:
     """Require bytes exactly where a digest is hexadecimal in JSON (STMT-13), and JSON's types everywhere else."""
     if isinstance(value, dict):
-        _check_depth(path, depth)
+        if depth > STATEMENT_DEPTH_MAX:
+            raise _too_deep(path)
         in_digest = path[1] == "digest"
         for key, item in value.items():
             if not isinstance(key, str):
                 raise DecodeError("STMT-07", f"{_show(path)} has a field whose name is not text")
-            if in_digest and isinstance(item, bytes | str):
+            if in_digest and isinstance(item, _STRINGS):
                 check_digest(item, (path, key))
-            else:
+            elif type(item) not in _PLAIN:
                 _check_strings(item, (path, key), depth + 1)
     elif isinstance(value, list):
-        _check_depth(path, depth)
+        if depth > STATEMENT_DEPTH_MAX:
+            raise _too_deep(path)
         for index, item in enumerate(value):
             _check_strings(item, (path, index), depth + 1)
     elif isinstance(value, bytes | codec.Tagged):
         raise DecodeError("STMT-13", f"{_show(path)} holds bytes outside a digest")
 
 
-def _check_depth(path: _Path, depth: int) -> None:
-    if depth > STATEMENT_DEPTH_MAX:
-        raise DecodeError("STMT-05", f"nested deeper than {STATEMENT_DEPTH_MAX} at {_show(path)}")
+def _too_deep(path: _Path) -> DecodeError:
+    return DecodeError("STMT-05", f"nested deeper than {STATEMENT_DEPTH_MAX} at {_show(path)}")
 
 
 def check_digest(item: bytes | str, path: _Path) -> None:
@@ -204,8 +207,20 @@ def to_json(statement: Statement) -> str:
         DecodeError: STMT-nn, it is not a statement.
     """
     check_statement(statement)
-    plain = _map_strings(statement, "", lambda item, _in_digest: item.hex() if isinstance(item, bytes) else item, 0)
-    return json.dumps(plain, ensure_ascii=False, separators=(",", ":"), allow_nan=False)
+    return json.dumps(to_json_value(statement), ensure_ascii=False, separators=(",", ":"), allow_nan=False)
+
+
+def to_json_value(statement: Statement) -> dict[str, Any]:
+    """Return a copy of a statement that is already validated, as the values of its JSON."""
+    return {cast("str", key): item if type(item) in _PLAIN else _to_json_item(item) for key, item in statement.items()}
+
+
+def _to_json_item(value: Value) -> object:
+    if isinstance(value, dict):
+        return to_json_value(value)
+    if isinstance(value, list):
+        return [_to_json_item(item) for item in value]
+    return value.hex() if isinstance(value, bytes) else value
 
 
 def _read_fields(pairs: list[tuple[str, Value]]) -> Map:

@@ -10,9 +10,10 @@ from functools import cache
 from importlib import import_module
 from typing import TYPE_CHECKING, TypeAlias
 
-from glasslog.encoding.statement import Statement, check_statement
+from glasslog.encoding.statement import Statement, check_fields, check_statement
 from glasslog.predicates.base import TYPE_PREFIX, Predicate
 from glasslog.predicates.schema import list_unknown
+from glasslog.rule_versions import NEWEST
 
 PredicateType: TypeAlias = type[Predicate]
 
@@ -95,9 +96,11 @@ def read_statement(statement: Statement) -> Predicate | None:
     Raises:
         DecodeError: STMT-nn, malformed statement; PRED-nn, the predicate does not match its schema.
     """
-    check_statement(statement)
-    predicate = BY_TYPE.get(str(statement["predicateType"]))
-    return None if predicate is None else predicate.read(statement)
+    predicate = BY_TYPE.get(str(check_fields(statement, NEWEST)["predicateType"]))
+    if predicate is None:
+        check_statement(statement)
+        return None
+    return predicate.read(statement)
 
 
 def list_misspelt(statement: Statement) -> list[str]:

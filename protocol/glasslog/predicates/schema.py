@@ -253,7 +253,7 @@ def load_record(record: type[T], value: Value, path: str) -> T:
     if not isinstance(value, dict):
         raise DecodeError("PRED-03", f"{path} is not an object")
     arguments = dict[str, object]()
-    for member in list_members(record):
+    for member in _MEMBERS.get(record) or list_members(record):
         name = member.name
         if name in value:
             arguments[member.field] = member.kind.load(value[name], path + member.step)
@@ -284,21 +284,25 @@ def dump_record(value: object) -> Map:
     Raises:
         DecodeError: as ``load_record``, which validates the result.
     """
-    record = type(value)
+    members = _dump_members(value)
+    load_record(type(value), members, type(value).__name__)  # with its nested records
+    return members
+
+
+def _dump_members(value: object) -> Map:
     members: Map = {}
-    for member in list_members(record):
+    for member in list_members(type(value)):
         content = getattr(value, member.field)
         if content is None or (content == () and not member.required):
             continue
         members[member.name] = _dump(member.kind, content)
-    load_record(record, members, record.__name__)
     return members
 
 
 def _dump(kind: ValueKind, value: Any) -> Value:  # noqa: ANN401 - each kind has its own
     match kind:
         case RecordKind():
-            return dump_record(value)
+            return _dump_members(value)
         case ListKind():
             return [_dump(kind.item, item) for item in value]
         case DigestSetKind():

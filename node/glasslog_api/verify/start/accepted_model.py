@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -10,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from glasslog.claims.index.logged_pins import LoggedPin
 from glasslog.claims.verdict.objections import Code, Level
-from glasslog.encoding.statement import to_json
+from glasslog.encoding.statement import to_json_value
 from glasslog.ledger.timestamps import format_timestamp
 from glasslog.publishers.statements import ADMISSION_TYPE, KEY_SET_TYPE
 from glasslog_api.verify.result import Reason, VerifiedModel
@@ -95,7 +94,7 @@ def _describe_entries(evidence: Evidence) -> tuple[dict[str, object], ...]:
         {
             "author": entry.author,
             "log_index": entry.index,
-            "statement": json.loads(to_json(entry.statement)),
+            "statement": to_json_value(entry.statement),
             **({} if entry.credit is None else {"publisher": entry.credit.publisher.hex()}),
         }
         for entry in sorted(evidence.lineage, key=lambda entry: entry.index)

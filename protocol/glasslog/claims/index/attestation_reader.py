@@ -90,7 +90,7 @@ class ClaimsReader(Listener):
             if self._up_to is not None and index >= self._up_to:
                 return
             if leaf[:2] == STATEMENT_START and _OURS in leaf:
-                self._take(index, author, number + place, leaf)
+                self._take(index, author, number + place, leaf, read_entry(leaf)[2])
             elif leaf[:2] == SEALED_START:
                 self.batch.sealed.append(SealedCommitment(index, author, leaf[-_COMMITMENT_BYTES:]))
             else:
@@ -125,15 +125,14 @@ class ClaimsReader(Listener):
             return
         author, number, statement = read_entry(leaf)
         if credit is None:
-            self._take(index, author, number, leaf)
+            self._take(index, author, number, leaf, statement)
             return
         inner = unwrap(statement)
         inner_id, envelope_id = ids or (statement_id(inner), statement_id(statement))
         by = Attribution(credit.author, credit, envelope_id, inner_id, disowned_at)
         _add_credited(self.batch, _read_rows(Batch(), index, credit.name, leaf, inner, by.id or b""), by)
 
-    def _take(self, index: int, author: str, number: int, leaf: bytes) -> None:
-        _, _, statement = read_entry(leaf)
+    def _take(self, index: int, author: str, number: int, leaf: bytes, statement: Statement) -> None:
         identifier = sha256(leaf[len(entry_prefix(LeafKind.STATEMENT, author, number)) :]).digest()
         if statement["predicateType"] not in OUTER_TYPES:
             _read_rows(self.batch, index, author, leaf, statement, identifier)
