@@ -29,7 +29,7 @@ def make_claims(
     reader = ClaimsReader(genesis_hash=genesis_hash)
     for index, entry in sorted({entry.index: entry for entry in entries}.items()):
         if entry.rejection is None:  # the entries here may be too few to reject it again
-            reader.take_entry(index, entry.leaf, entry.credit, entry.disowned_at, entry.ids)
+            reader.take_entry(index, entry.leaf, entry.credit, entry.disowned_at, entry.ids, entry.predicate)
     dated = [Height(index + 1, time, b"") for index, time in (times or {}).items()]
     reader.batch.heights += sorted([*dated, *beacons])
     claims = Claims(MemoryClaimStore(), registry=Registry(checks_sequence=False))

@@ -15,6 +15,8 @@ from decimal import Decimal
 from fractions import Fraction
 from typing import Any, Literal, cast
 
+import cbor2
+
 from glasslog.crypto import merkle
 from glasslog.custody import Event, EventKind, Record, RunStart, Segment
 from glasslog.custody.run_records import LOSS, ROWS, SHUFFLED
@@ -91,12 +93,12 @@ def run_statement(start: RunStart, facts: RunDetails | None = None) -> Statement
 
 
 def segment_statement(start: RunStart, segment: Segment, records: Sequence[bytes]) -> Statement:
-    """Return a segment's ``training-segment`` attestation, deterministically; raises STEP-01 or PRED-nn.
+    """Return a segment's ``training-segment`` attestation, deterministically; raises PRED-nn.
 
     At a checkpoint the weights are a second subject, so that a search for them finds the run. Optional fields
     depend on keys of the start, so that the journals of earlier releases keep their attestations.
     """
-    events = [Record.decode(data).event for data in records]
+    events = [Record.from_items(cbor2.loads(data)).event for data in records]  # the journal's reader has verified them
     at_checkpoint = bool(events) and events[-1].kind is EventKind.CHECKPOINT
     optimizer = next(
         (event.optimizer for event in reversed(events) if event.kind in (EventKind.STEP, EventKind.CHECKPOINT)), None

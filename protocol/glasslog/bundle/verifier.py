@@ -10,7 +10,7 @@ from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from hashlib import sha256
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from glasslog.bundle.checkpoint_tree import CheckpointTree
 from glasslog.bundle.date_proofs import check_date
@@ -33,10 +33,10 @@ from glasslog.ledger.entry import (
     LeafKind,
     Member,
     MembershipLeaf,
-    StatementEntry,
     check_entry,
     decode_leaf,
     leaf_kind,
+    read_valid_entry,
 )
 from glasslog.ledger.independence import Independence, Kind, name_jurisdiction
 from glasslog.ledger.membership import Membership, read_members
@@ -446,8 +446,8 @@ def _check_content(
     """Return the entry's statement or, for a sealed entry, the statement or field that its opening reveals."""
     opening = bundle.opening
     if opening is None:
-        entry = decode_leaf(bundle.entry)
-        return decode_statement(entry.statement) if isinstance(entry, StatementEntry) else None, None
+        entry = read_valid_entry(bundle.entry) if kind is LeafKind.STATEMENT else None  # ``_check_entry`` accepted it
+        return None if entry is None else cast("Statement", entry[1]), None
     if kind is not LeafKind.SEALED:
         raise ProofError("BUNDLE-08", "an opening was given for an entry that is not sealed")
     content, statement, field = _read_opening(opening)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields
 from enum import IntEnum
 from functools import lru_cache
 from hashlib import sha256
 from struct import pack, unpack
-from typing import cast
+from typing import Any, cast
 
 from glasslog.encoding import codec
 from glasslog.errors import DecodeError
@@ -210,13 +210,20 @@ class Record:
         _need(all(map(_is_root, roots)), "a root")
         _need(isinstance(flop, bytes) and len(flop) <= FLOP_BYTES_MAX and flop[:1] != b"\x00", "its FLOP")
         _need(isinstance(reason, str) and len(reason) <= REASON_MAX, "its reason")
-        batch, rng, gradients, params, optimizer = roots
+        _check_bits(bits)
+        return cls.from_items(items)
+
+    @classmethod
+    def from_items(cls, items: Sequence[Any]) -> Record:
+        """Return the record with these decoded CBOR items, whose bytes ``decode`` has accepted."""
+        _, run, number, previous, kind, step, count, epoch, batch, rng, gradients, params, optimizer = items[:13]
+        tokens, flop, bits, reason = items[13:]
         event = Event(
-            kind=EventKind(kind), step=step, count=count, epoch=epoch, batch=batch, rng=rng, gradients=gradients,  # type: ignore[arg-type]  # checked above
-            params=params, optimizer=optimizer, tokens=tokens, flop=int.from_bytes(flop, "big"),  # type: ignore[arg-type]  # checked above
-            values=_read_bits(bits), reason=reason,  # type: ignore[arg-type]  # checked above
+            kind=_KINDS[kind], step=step, count=count, epoch=epoch, batch=batch, rng=rng, gradients=gradients,
+            params=params, optimizer=optimizer, tokens=tokens, flop=int.from_bytes(flop, "big"),
+            values={name: unpack(">d", value)[0] for name, value in bits.items()}, reason=reason,
         )  # fmt: skip
-        return cls(run, number, previous, event)  # type: ignore[arg-type]  # checked above
+        return cls(run, number, previous, event)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -366,7 +373,7 @@ def _count_step(tokens: int, flop: int) -> Counts:
 
 # --- bytes ------------------------------------------------------------------------------------------
 
-_KINDS: frozenset[object] = frozenset(int(kind) for kind in EventKind)
+_KINDS: Mapping[object, EventKind] = {int(kind): kind for kind in EventKind}
 
 
 def _plain(start: RunStart) -> list[codec.Value]:
@@ -433,12 +440,9 @@ def _read_texts(value: codec.Value) -> dict[str, str]:
     return found
 
 
-def _read_bits(value: codec.Value) -> dict[str, float]:
+def _check_bits(value: codec.Value) -> None:
     if not isinstance(value, dict) or len(value) > VALUES_MAX:
         raise DecodeError("STEP-01", f"the values are not a map of at most {VALUES_MAX}")
-    found = dict[str, float]()
     for key, item in value.items():
         if not isinstance(key, str) or not isinstance(item, bytes) or len(item) != 8:
             raise DecodeError("STEP-01", "a recorded value, such as the loss, is not 8 bytes or has no text name")
-        found[key] = unpack(">d", item)[0]
-    return found

@@ -116,26 +116,30 @@ class ClaimsReader(Listener):
         credit: Credit | None = None,
         disowned_at: int | None = None,
         ids: Sequence[bytes] = (),
+        record: Predicate | None = None,
     ) -> None:
         """Collect one proved entry, in log order. An envelope that the caller has verified comes with its credit.
 
-        ``ids`` are those of its attestation and of the envelope, if the caller has computed them already.
+        ``ids`` are those of its attestation and of the envelope, and ``record`` is its predicate, if the caller has
+        computed them already.
         """
         if leaf[:2] != STATEMENT_START:
             return
         author, number, statement = read_entry(leaf)
         if credit is None:
-            self._take(index, author, number, leaf, statement)
+            self._take(index, author, number, leaf, statement, record)
             return
         inner = unwrap(statement)
         inner_id, envelope_id = ids or (statement_id(inner), statement_id(statement))
         by = Attribution(credit.author, credit, envelope_id, inner_id, disowned_at)
-        _add_credited(self.batch, _read_rows(Batch(), index, credit.name, leaf, inner, by.id or b""), by)
+        _add_credited(self.batch, _read_rows(Batch(), index, credit.name, leaf, inner, by.id or b"", record), by)
 
-    def _take(self, index: int, author: str, number: int, leaf: bytes, statement: Statement) -> None:
+    def _take(
+        self, index: int, author: str, number: int, leaf: bytes, statement: Statement, record: Predicate | None = None
+    ) -> None:
         identifier = sha256(leaf[len(entry_prefix(LeafKind.STATEMENT, author, number)) :]).digest()
         if statement["predicateType"] not in OUTER_TYPES:
-            _read_rows(self.batch, index, author, leaf, statement, identifier)
+            _read_rows(self.batch, index, author, leaf, statement, identifier, record)
             return
         if self.genesis_hash is None:
             self.batch.others += 1
@@ -154,8 +158,16 @@ class ClaimsReader(Listener):
         self.batch.relayed.append(Relayed(index, author, identifier, entry, rows))
 
 
-def _read_rows(batch: Batch, index: int, author: str, leaf: bytes, statement: Statement, identifier: bytes) -> Batch:
-    """Add the rows of one attestation to a batch, and return the batch."""
+def _read_rows(
+    batch: Batch,
+    index: int,
+    author: str,
+    leaf: bytes,
+    statement: Statement,
+    identifier: bytes,
+    record: Predicate | None = None,
+) -> Batch:
+    """Add the rows of one attestation to a batch, and return the batch. ``record`` is its predicate, if known."""
     name = str(statement["predicateType"])
     by = None if sponsor_of(author) is None else Attribution(author)
     if (withdrawal := read_unreadable(statement)) is not None:  # it is also counted below, like others of its kind
@@ -166,7 +178,7 @@ def _read_rows(batch: Batch, index: int, author: str, leaf: bytes, statement: St
         batch.others += 1
         return batch
     try:
-        record = load_record(predicate, statement.get("predicate", {}), "predicate")
+        record = record or load_record(predicate, statement.get("predicate", {}), "predicate")
     except ProtocolError as error:
         batch.unreadable.append((index, str(error)))
         return batch

@@ -23,7 +23,7 @@ from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, C
 from glasslog.predicates.files_digest import find_files_digest
 from glasslog.predicates.model import read_pin
 from glasslog.predicates.registry import BY_TYPE
-from glasslog.predicates.schema import ListKind, RecordKind, list_members, rebuild_record
+from glasslog.predicates.schema import ListKind, RecordKind, list_members, list_records, rebuild_record
 from glasslog.predicates.withdrawal import Key, list_keys, read_unreadable
 from glasslog.publishers.registry import Credit
 from glasslog.publishers.statements import unwrap
@@ -179,5 +179,7 @@ def _list_fields(record: Hashable) -> tuple[tuple[str, bool, bool | None], ...]:
         is_list = isinstance(member.kind, ListKind)
         kind = member.kind.item if isinstance(member.kind, ListKind) else member.kind
         if member.field != "evidence" and isinstance(kind, RecordKind):
-            found.append((member.field, is_list, {Resource: True, Commitment: False}.get(kind.record)))
+            names = {Resource: True, Commitment: False}.get(kind.record)
+            if names is not None or not {Resource, Commitment}.isdisjoint(list_records(kind.record)):
+                found.append((member.field, is_list, names))
     return tuple(found)
