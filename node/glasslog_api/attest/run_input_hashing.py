@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from hashlib import sha256
 from pathlib import Path
 
-from glasslog_api.arguments import OnNote, OnProgress
+from glasslog_api.arguments import OnNote, OnProgress, ignore_progress
 from glasslog_api.attest.dataset import index_dataset
 from glasslog_api.model_argument_resolution import report_reading
 from glasslog_host.errors import OperatingError
@@ -18,6 +18,8 @@ from glasslog_lab._digest_cache import Cache, find_cache_folder
 from glasslog_lab._locations import Location, Where, resolve
 from glasslog_lab._weights.model_digests import ModelMeasurement, measure
 from glasslog_lab.recorder._artifact_locations import BaseInput, RunInputs
+
+_DETAILED_DATASETS_MAX = 10  # with more, progress counts datasets instead of the stages of each
 
 
 def measure_inputs(
@@ -37,7 +39,11 @@ def measure_inputs(
         root, _ = measure_base(model, on_progress)
         base_input = BaseInput(_stable_location(model), root)
         on_note(f"base model {model.pin.url if model.pin else model.text}: content root {root.hex()[:16]}")
-    datasets = [index_input(location, records, on_progress, on_note) for location in locations]
+    datasets, is_mixture = list[DatasetInput](), len(locations) > _DETAILED_DATASETS_MAX
+    for location in locations:
+        if is_mixture:
+            on_progress("hashing datasets", len(datasets), len(locations))
+        datasets.append(index_input(location, records, ignore_progress if is_mixture else on_progress, on_note))
     return RunInputs(base_input, tuple({dataset.root: dataset for dataset in datasets}.values()))
 
 

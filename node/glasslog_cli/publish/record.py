@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
-from contextlib import suppress
+from collections import Counter
+from collections.abc import Callable, Generator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Any
@@ -12,6 +13,7 @@ from typing import Annotated, Any
 import typer
 
 from glasslog.errors import ProtocolError
+from glasslog.text.plurals import count_of
 from glasslog_cli.options import location_option, with_headings
 from glasslog_cli.output import print_error
 from glasslog_host.errors import OperatingError
@@ -21,7 +23,11 @@ from glasslog_lab.recorder._artifact_locations import RunInputs
 from glasslog_lab.recorder._environment import DATASETS
 from glasslog_lab.recorder._exit_report import DEFAULT_FOLDER
 from glasslog_lab.recorder._launch import check_command, launch, read_options
+from glasslog_lab.recorder._recorder_options import check_dataset_count
 from glasslog_lab.recorder._resume_words import parse_resume_words
+
+_ENVIRONMENT_BYTES = 1_200  # kept free in the start record for what the training process adds
+_NOTES_MAX = 3  # of one kind
 
 _BudgetOption = Annotated[
     float | None,
@@ -110,19 +116,19 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     """
     options = _choose_pace(context, {"level": level, "every": every, "seconds": seconds}, budget, gather=gather)
     options |= {"seed": seed, "hyperparameters": _parse_pairs(hyperparameter), "publish_loss": publish_loss}
-    _check_start(folder, name, options | _make_data_options(dataset, data_order))
+    roots = _resolve_roots(dataset or ())
+    check_dataset_count(max(len(roots), len(set(data or ()))))
+    _check_start(folder, name, options | _make_data_options(roots, data_order))
     check_command(command)
     resume_words = None if resume_with is None else parse_resume_words(resume_with, command)
     inputs = RunInputs()
     if base is not None or data:
         from glasslog_api.attest.run_input_hashing import measure_inputs
 
-        with show_stages() as on_progress:
-            inputs = measure_inputs(
-                base, data or (), folder, on_progress, lambda line: print_error(f"glasslog: {line}")
-            )
+        with _printing_few("glasslog: ") as on_note, show_stages() as on_progress:
+            inputs = measure_inputs(base, data or (), folder, on_progress, on_note)
     inputs = replace(inputs, index_folders=_list_index_folders(dataset or ()))
-    options |= _make_data_options(dataset, data_order, [measured.root for measured in inputs.datasets])
+    options |= _make_data_options(roots, data_order, [measured.root for measured in inputs.datasets])
     _check_start(folder, name, options)
     launch(command, {
         **options, "folder": str(folder.absolute()), "shared_name": name, "gradients": gradients,
@@ -176,17 +182,46 @@ def _parse_pairs(texts: list[str] | None) -> dict[str, str]:
     return {key: value for key, _, value in pairs}
 
 
-def _make_data_options(datasets: list[str] | None, order: str | None, measured: Sequence[bytes] = ()) -> dict[str, Any]:
-    """Return the recorder's options for the datasets and their order, as JSON values."""
-    roots, found = list[str](), dict[str, Any]()
-    if datasets or order is not None:  # otherwise these imports would only delay the training
-        from glasslog.predicates.field_types import RECORDS
-        from glasslog_cli.publish.training_run import parse_digest, resolve_references
+@contextmanager
+def _printing_few(prefix: str = "") -> Generator[Callable[[str], None]]:
+    """Yield a function that prints notes. Only the first few of each kind are printed, and the rest are counted."""
+    counts = Counter[str]()
 
-        digests = [(resource.digest or {})[RECORDS] for resource in resolve_references("datasets", datasets or ())]
-        roots = [digest.hex() for digest in digests if isinstance(digest, bytes)]
-        if order is not None:
-            found["data_order"] = parse_digest(order, "RECORD-10", "the data order").hex()
+    def on_note(line: str) -> None:
+        # Notes of one kind differ only in the dataset's name, and in paths, digests and numbers.
+        words = line.rpartition(": ")[2].split()
+        kind = " ".join(word for word in words if word.isalpha())
+        counts[kind] += 1
+        if counts[kind] <= _NOTES_MAX:
+            print_error(prefix + line)
+
+    try:
+        yield on_note
+    finally:
+        if more := sum(max(0, count - _NOTES_MAX) for count in counts.values()):
+            print_error(f"{prefix}{count_of(more, 'more line')} like those above, for the other datasets")
+
+
+def _resolve_roots(datasets: Sequence[str]) -> list[str]:
+    """Return the records roots of the datasets in hexadecimal."""
+    if not datasets:  # these imports would only delay the training
+        return []
+    from glasslog.predicates.field_types import RECORDS
+    from glasslog_api.attest.attestation_lookup import LookupSources
+    from glasslog_cli.publish.training_run import resolve_references
+
+    with _printing_few() as on_note:
+        found = resolve_references("datasets", datasets, LookupSources(on_note=on_note))
+    return [digest.hex() for resource in found if isinstance(digest := (resource.digest or {})[RECORDS], bytes)]
+
+
+def _make_data_options(declared: Sequence[str], order: str | None, measured: Sequence[bytes] = ()) -> dict[str, Any]:
+    """Return the recorder's options for the datasets and their order, as JSON values."""
+    roots, found = list(declared), dict[str, Any]()
+    if order is not None:
+        from glasslog_cli.publish.training_run import parse_digest
+
+        found["data_order"] = parse_digest(order, "RECORD-10", "the data order").hex()
     roots += [root.hex() for root in measured if root.hex() not in roots]
     if len(roots) > 1:
         found["environment"] = {DATASETS: " ".join(roots)}
@@ -198,6 +233,10 @@ def _make_data_options(datasets: list[str] | None, order: str | None, measured: 
 def _check_start(folder: Path, name: str, options: dict[str, Any]) -> None:
     """Reject invalid options before training starts; afterwards the run would go unrecorded."""
     try:
-        Recorder(folder, name, **read_options(options)).start.encode()
+        start = Recorder(folder, name, **read_options(options)).start
+        replace(start, environment={**start.environment, "reserved": " " * _ENVIRONMENT_BYTES}).encode()
     except ProtocolError as error:
-        raise OperatingError("RECORD-06", f"the recorder cannot start with these options: {error}") from error
+        fact = f"the recorder cannot start with these options: {error}"
+        if count := len(options.get("environment", {}).get(DATASETS, "").split()):
+            fact += f"; the start record needs 65 bytes for each of the {count:,} datasets, and has the hyperparameters"
+        raise OperatingError("RECORD-06", fact) from error

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from decimal import Decimal
 from fractions import Fraction
@@ -21,6 +21,7 @@ from glasslog.crypto import merkle
 from glasslog.custody import Event, EventKind, Record, RunStart, Segment
 from glasslog.custody.run_records import LOSS, ROWS, SHUFFLED
 from glasslog.encoding.statement import Statement
+from glasslog.errors import DecodeError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import Replay, ReplayedSegment
 from glasslog.predicates.field_types import HEAD, RECORDS, STEPS, TENSORS, Commitment, Resource
@@ -89,7 +90,19 @@ def run_statement(start: RunStart, facts: RunDetails | None = None) -> Statement
         world_size=start.world_size,
         started=format_time(start.started),
     )
-    return predicate.statement(Subject(start.name, {HEAD: start.run}))
+    subject = Subject(start.name, {HEAD: start.run})
+    try:
+        return predicate.statement(subject)
+    except DecodeError as error:
+        if error.code != "STMT-01":
+            raise
+    # A large mixture fits only without the IDs of its datasets' attestations. Readers find those by their roots.
+    return replace(predicate, datasets=tuple(map(_cite_by_root, predicate.datasets))).statement(subject)
+
+
+def _cite_by_root(dataset: Resource) -> Resource:
+    root = (dataset.digest or {}).get(RECORDS)
+    return dataset if root is None else Resource(digest={RECORDS: root})
 
 
 def segment_statement(start: RunStart, segment: Segment, records: Sequence[bytes]) -> Statement:

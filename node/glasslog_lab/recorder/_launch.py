@@ -42,6 +42,7 @@ _SAVERS = (
     "safetensors.torch", "torch.onnx", "deepspeed.runtime.engine",
     "torch.distributed.checkpoint.state_dict_saver", "torch.distributed.checkpoint.state_dict_loader",
 )  # fmt: skip
+_VARIABLE_BYTES_MAX = 120_000  # Linux refuses to start a command with a variable of 128 KiB
 _OWN_OPTIONS = "launch", "replay", "resume_with"  # the others are the recorder's
 _OTHERS = {"jax": "JAX", "tensorflow": "TensorFlow"}
 
@@ -61,6 +62,11 @@ def launch(command: Sequence[str], options: Mapping[str, Any], undeclared: Seque
         (notes / "undeclared").write_text(" ".join(undeclared))
     started = {"process": _name_process(), "program": command[0], "cwd": str(Path.cwd())}
     environment = {**launch_environment(os.environ, {**options, "launch": started}), NOTES: str(notes)}
+    if len(environment[OPTIONS]) > _VARIABLE_BYTES_MAX:  # as with hundreds of datasets
+        from glasslog_host.files.output_files import write_output
+
+        write_output(notes / "options", environment[OPTIONS].encode())
+        environment[OPTIONS] = json.dumps({"file": str(notes / "options")})
     watch(notes, command)
     try:
         os.execvpe(command[0], list(command), environment)  # noqa: S606  the user's command
@@ -114,6 +120,8 @@ def install() -> None:
     if OPTIONS not in os.environ:
         return
     options, imports = json.loads(os.environ[OPTIONS]), _AfterImport()
+    if "file" in options:
+        options = json.loads(Path(options["file"]).read_bytes())
     note("python")
     if options.get("launch", {}).get("process") == _name_process():
         note("command")

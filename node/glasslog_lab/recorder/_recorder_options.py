@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection
+from dataclasses import replace
 
-from glasslog.custody import STATES, Level
+from glasslog.custody import STATES, Level, RunStart
+from glasslog.errors import ProtocolError
 from glasslog_host.errors import refuse
+from glasslog_lab.recorder._environment import TIED
 
 _BUDGETED_EVERY, _BUDGETED_SECONDS = 50_000, 3_600.0  # an open segment is kept in memory
+DATASETS_MAX = 900  # their roots nearly fill a start record, and the run's attestation
 _NAME = re.compile(r"[A-Za-z0-9_-][A-Za-z0-9._-]{0,99}")
 
 
@@ -29,6 +33,17 @@ def check_name(name: str) -> None:
         refuse("RECORD-06", f"a run's name may contain letters, digits, '.', '_' and '-', not {name!r:.60}")
 
 
+def check_dataset_count(count: int) -> None:
+    """Raise RECORD-06 if a run cannot declare so many datasets."""
+    if count > DATASETS_MAX:
+        fact = (
+            f"the run declares {count:,} datasets, and at most {DATASETS_MAX} fit into its start record and its "
+            "attestation"
+        )
+        step = "put datasets with the same source and licence into one folder, and declare that folder as one dataset"
+        refuse("RECORD-06", fact, step)
+
+
 def choose_segment_limits(every: int, seconds: float, budget: float | None) -> tuple[int, float]:
     """Return the records and seconds after which a segment ends. Raises RECORD-06 if an argument is invalid."""
     if budget is not None and not 0 < budget <= 100:
@@ -46,6 +61,15 @@ def choose_level(level: Level, budget: float | None) -> Level:
     if level not in list(Level):
         refuse("RECORD-06", f"level {level!r:.20} cannot be recorded")
     return Level(level) if budget is None else Level.L0  # the command line passes a plain number
+
+
+def fit_start(start: RunStart) -> RunStart:
+    """Return a start record without its list of tied tensors, which is only a hint, if it would otherwise not fit."""
+    try:
+        start.encode()
+    except ProtocolError:  # any other fault is reported when the journal is opened
+        return replace(start, environment={key: value for key, value in start.environment.items() if key != TIED})
+    return start
 
 
 def list_commits(level: Level, more: Collection[str]) -> tuple[str, ...]:

@@ -30,6 +30,7 @@ from glasslog_lab.recorder._digests import (
 )
 from glasslog_lab.recorder._environment import (
     BUDGET,
+    DATASETS,
     LOSS_CURVE,
     describe_claim,
     describe_counts,
@@ -45,9 +46,11 @@ from glasslog_lab.recorder._journal_writer import Draft, MergeHeads, Values, Wri
 from glasslog_lab.recorder._recorder_options import (
     DEFAULT_EVERY,
     DEFAULT_SECONDS,
+    check_dataset_count,
     check_name,
     choose_level,
     choose_segment_limits,
+    fit_start,
     list_commits,
 )
 from glasslog_lab.recorder._resume_record import describe_resume
@@ -84,7 +87,8 @@ class Recorder:
         environment: Facts to add to the detected software environment.
 
     Raises:
-        OperatingError: RECORD-06 if ``name``, ``level``, ``every``, ``seconds`` or ``budget`` is invalid.
+        OperatingError: RECORD-06 if ``name``, ``level``, ``every``, ``seconds`` or ``budget`` is invalid, or
+            if the run declares more than 900 datasets.
         ValueError: ``commits`` has an unknown name.
     """
 
@@ -111,6 +115,7 @@ class Recorder:
         environment: Mapping[str, str] | None = None,
     ) -> None:
         check_name(name)
+        check_dataset_count(len((environment or {}).get(DATASETS, "").split()))
         self.segment_limits = choose_segment_limits(every, seconds, budget)
         self.level = level = choose_level(level, budget)
         self.budget = Budget(budget)
@@ -424,7 +429,7 @@ class Recorder:
 
     def _begin(self, root: bytes | None, first_step: int | None, apart_from: Collection[str]) -> None:
         environment = {**describe_environment(), **self._start.environment}
-        self._start = replace(self._start, initial_params=root, environment=environment)
+        self._start = fit_start(replace(self._start, initial_params=root, environment=environment))
         try:
             self._folder.mkdir(parents=True, exist_ok=True)
             opened = open_journal(self._folder, self._start, first_step, apart_from, self._on_damage)

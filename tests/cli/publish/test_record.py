@@ -9,13 +9,21 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
+from hashlib import sha256
 from pathlib import Path
 
 import pytest
 
+from glasslog.predicates.field_types import RECORDS, STATEMENT, Resource
+from glasslog.predicates.training import TrainingRun
 from glasslog_api.attest.dataset import attest_dataset
 from glasslog_lab._weights.model_digests import measure
+from glasslog_lab.recorder import Recorder
 from glasslog_lab.recorder._artifact_locations import BaseInput, RunInputs
+from glasslog_lab.recorder._attestations import RunDetails, run_statement
+from glasslog_lab.recorder._environment import DATASETS, TIED
+from glasslog_lab.recorder._journal import read_start
+from glasslog_lab.recorder._recorder_options import DATASETS_MAX
 from support.hub_server import Hub, serve_hub
 from support.waiting import PATIENCE
 from support.weights_files import make_raw_safetensors
@@ -169,3 +177,41 @@ def test_inputs_from_the_hub_are_pinned_to_their_commits(tmp_path: Path, hub: Hu
     assert inputs.base == BaseInput(f"hf://lab/tiny@{commits[0]}", measure(tmp_path / "model").content_root)
     (dataset,) = inputs.datasets
     assert (dataset.location, dataset.root.hex()) == (f"hf://datasets/lab/rows@{commits[1]}", options["dataset"])
+
+
+def declare(count: int) -> list[str]:
+    return [f"--dataset={sha256(b'%d' % number).hexdigest()}" for number in range(count)]
+
+
+def test_the_largest_mixture_is_recorded_and_attested_with_a_few_lines(tmp_path: Path) -> None:
+    done = record(tmp_path, *declare(DATASETS_MAX), "--", *SHOW_OPTIONS)
+    assert done.stderr.count("is taken as a root") == 3
+    assert f"{DATASETS_MAX - 3} more lines" in done.stderr
+    environment = json.loads(done.stdout)["environment"] | {TIED: "first=second;" * 2_000}
+    with Recorder(tmp_path, strict=True, environment=environment).begin(bytes(range(32))) as recorder:
+        roots = [bytes.fromhex(root) for root in recorder.start.environment[DATASETS].split()]
+    cited = tuple(Resource(digest={RECORDS: root, STATEMENT: root[::-1]}) for root in roots)
+    run = TrainingRun.read(run_statement(read_start(tmp_path / "run.journal"), RunDetails(datasets=cited)))
+    assert [dataset.digest for dataset in run.datasets] == [{RECORDS: root} for root in roots]
+    assert len(roots) == DATASETS_MAX
+
+
+def test_a_larger_mixture_is_refused_before_any_data_is_read(tmp_path: Path) -> None:
+    done = record(tmp_path, *(f"--data=absent-{number}" for number in range(1_000)), "--", *SHOW_OPTIONS)
+    assert (done.returncode, done.stdout) == (2, "")
+    assert f"RECORD-06 the run declares 1,000 datasets, and at most {DATASETS_MAX} fit" in done.stderr
+
+
+def test_inputs_that_are_too_long_for_a_variable_reach_the_command(tmp_path: Path) -> None:
+    datasets = [{"location": f"/{n}" + "x" * 200, "root": "ab" * 32, "index": None, "secret": None} for n in range(600)]
+    options = {"folder": str(tmp_path), "inputs": {"base": None, "datasets": datasets, "outputs": []}}
+    code = (
+        "import json, sys; from glasslog_lab.recorder._launch import launch;"
+        "launch([sys.executable, '-c', 'pass'], json.load(sys.stdin))"
+    )
+    done = subprocess.run(
+        [sys.executable, "-c", code], input=json.dumps(options), capture_output=True, text=True, timeout=PATIENCE,
+        check=True,
+    )  # fmt: skip
+    assert "no Python process that loaded the recorder imported torch" in done.stderr
+    assert "RECORD-05" not in done.stderr
