@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from glasslog.claims import Outcome
+from glasslog.claims import Claims, Outcome
 from glasslog.claims.assessment.model_assessment import assess
 from glasslog.claims.index.logged_releases import list_releases
 from glasslog.claims.index.segment_tree import SegmentTree
@@ -119,6 +119,20 @@ def test_a_swap_between_jobs_shows_in_a_run_that_states_no_coverage(reason):
     swap = Seam(kind="resume", step=11, lost=0, reason=f"after a close; its parameters {reason}")
     found = Answers(train_once().change("one", seams=(swap,)), "one")
     assert (found.list_rules(Outcome.UNABLE), "no-run" in found.unmet) == ({"step-gap"}, True)
+
+
+def test_the_work_for_a_chain_of_runs_grows_with_its_length(monkeypatch):
+    def count_searches(length):
+        story = Training()
+        for number in range(length):
+            story.start(f"run {number}", f"{number}", "books").train(f"{number + 1}", f"run {number}")
+        own, searches, find = story.tell().claims.by(LAB), [], Claims.of
+        with monkeypatch.context() as patch:
+            patch.setattr(Claims, "of", lambda *arguments: searches.append(1) or find(*arguments))
+            assert len(list_stages(own, root(f"{length}"))) == length
+        return len(searches)
+
+    assert count_searches(40) < 2.2 * count_searches(20)
 
 
 def test_stages_count_the_steps_that_led_to_the_model():

@@ -152,7 +152,8 @@ def find_stage(claims: Claims, run: Claim[TrainingRun], weights: frozenset[bytes
     own = claims.by(run.author)
     tree, commitments = _index_run(own, run.digest(HEAD))
     roots = add_sources(own, weights)
-    found = filter(commitments.__contains__, roots) if len(roots) < len(commitments) else roots & commitments.keys()
+    fewer = roots if len(roots) < len(commitments) else commitments
+    found = (root for root in fewer if root in roots and root in commitments)
     initial = digest_of(run.predicate.initial_weights, TENSORS)
     ends = (commitments[root] for root in found if root != initial)
     return Stage(run, tree, sorted(ends, key=lambda end: (end.segment.index, end.step)))
@@ -174,6 +175,7 @@ def add_sources(own: Claims, weights: frozenset[bytes]) -> frozenset[bytes]:
             added = {root for source in sources if (root := digest_of(source, TENSORS)) and root not in found}
             found |= added
             waiting += added
+    own.cache.reads += len(found)  # searches that find nothing take time too, and each run asks for this result
     return frozenset(found)
 
 
@@ -247,8 +249,8 @@ def find_predecessor(claims: Claims, run: Claim[TrainingRun]) -> Predecessor | N
     """
     own = claims.by(run.author).logged
     link = found = _find_producer(own, digest_of(run.predicate.initial_weights, TENSORS))
-    if found is None:
-        return None
+    if found is None or (found.logged_at < run.index and found.run.digest(HEAD) != run.digest(HEAD)):
+        return found  # in a cycle, the link into this run would be logged no earlier
     later, logged_at = run, max(run.index, found.logged_at)
     for _ in range(_CYCLE_MAX):
         if link is None or max(later.index, link.logged_at) > logged_at:
