@@ -253,9 +253,12 @@ def test_a_base_that_is_a_cast_of_a_checkpoint_is_linked_to_its_run(lab):
     lab.job("one", data="books")
     save("wide", load("one"), "F64")
     lab.job("two", data="maths", load_from="wide", base="wide")
-    lab.publish("two", *DECLARED)
-    assert lab.list_datasets("two") == {"books", "maths"}
-    lab.verify("two")
+    lab.job("three", data="code", load_from="two", base="two")
+    lab.attest()  # without parents
+    published = lab.publish("three", *DECLARED)
+    assert list_new(published, "model") == ["run (step 4)", f"m{lab.seed}"]
+    assert lab.list_datasets("three") == {"books", "maths", "code"}
+    lab.verify("three")
 
 
 @pytest.mark.parametrize("base", [None, "base"])

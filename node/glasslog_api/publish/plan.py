@@ -176,15 +176,24 @@ class ReleasePlan:
             is_based = any(stage is each for each in based)
             wanted = provenance.run_parent if is_based else stage.base
             parent = self._add_run(stage, wanted, datasets if stage.is_source else ())
+            if self._is_implied(stage, wanted):
+                parent = wanted
             if is_based:
                 parents.append(parent)
-            elif wanted is not None and not _is_same_weights(parent, wanted) and not stage.is_checkpoint(wanted):
+            elif wanted is not None and not _is_same_weights(parent, wanted):
                 self._uncited_bases.append(wanted)
         for line in describe_branches(self.statements, self.own.lookup, self.own.key):
             self.on_note(line)
         sources = {stage.head: stage.name for stage in provenance.sources}
         self._runs = tuple(Resource(name=name, digest={HEAD: head}) for head, name in sources.items())
         return next(filter(None, parents), None)
+
+    def _is_implied(self, stage: RecordedRun, base: Resource | None) -> bool:
+        """Return whether readers reach a base through the run's initial weights, so that the model need not cite it."""
+        released = () if self.earlier is None else self.earlier.released.model.predicate.base_model
+        if base != Resource(digest={TENSORS: stage.initial_weights or b""}) or base in released:
+            return False
+        return any(each.root == stage.initial_weights and each.recipe is None for each in stage.checkpoints)
 
     def _add_run(self, stage: RecordedRun, wanted: Resource | None, datasets: Sequence[Resource]) -> Resource | None:
         """Add a run, its initial weights and its segments to the plan; return the run's attested parent model."""
@@ -196,7 +205,7 @@ class ReleasePlan:
             self._check_logged_datasets(TrainingRun.read(run), logged, is_named=bool(datasets))
             run = logged
         parent = TrainingRun.read(run).parent
-        cited = {digest_of(parent, TENSORS), digest_of(wanted, TENSORS)}
+        cited = {digest_of(parent, TENSORS), None if self._is_implied(stage, wanted) else digest_of(wanted, TENSORS)}
         for checkpoint in stage.checkpoints:
             if self._lacks_link(checkpoint, is_cited=checkpoint.root in cited):
                 self.statements.append(checkpoint.statement)
