@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import pickle
 import re
 import shlex
 import shutil
@@ -163,6 +164,7 @@ def test_only_a_model_with_loaded_weights_counts_as_loaded(
         monkeypatch.setattr(owner, name, getattr(owner, name))  # so that the hooks are removed afterwards
     loaded, path = LoadedWeights(lambda _: None), tmp_path / "saved.pt"
     loaded.watch(torch)
+    assert pickle.loads(pickle.dumps(torch.load)) is torch.load, "a script may send it to a worker"
     other, model = torch.nn.Linear(4, 4), torch.nn.Linear(4, 4)
     torch.save({"module": other, "nested": {"model": other.state_dict(), "step": 3}}.get(way, other.state_dict()), path)
     if way == "module":

@@ -54,6 +54,7 @@ class LoadedWeights:
                     self._note(loaded, getattr(first, "name", None) if hasattr(first, "read") else first)
             return loaded
 
+        watched.__module__ = module.__name__  # pickle finds it there, as for ``Pool.map(torch.load, files)``
         setattr(module, function, watched)
         if module.__name__ == "torch":
             self._watch_state_dicts(module.nn.Module)
