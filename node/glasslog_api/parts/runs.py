@@ -45,10 +45,8 @@ def find_provenance(  # noqa: PLR0913  one keyword for each option about the lin
         OperatingError: PUBLISH-06 the model is not from the run; PUBLISH-07 the base changed; MODEL-nn.
     """
     from glasslog_api.publish.lineage_discovery import ProvenanceFinder
-    from glasslog_lab.recorder._journal import sharing_journals
 
-    with sharing_journals():
-        return ProvenanceFinder(location, measured, read, on_note, operation, dry_run).find(run, base, adapters)
+    return ProvenanceFinder(location, measured, read, on_note, operation, dry_run).find(run, base, adapters)
 
 
 def prepare_origin_search(

@@ -29,7 +29,7 @@ from glasslog_lab._model_layout import RECORDS_FOLDER
 from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab.recorder._artifact_locations import RunInputs, read_inputs
 from glasslog_lab.recorder._environment import SAME_RUN
-from glasslog_lab.recorder._journal import list_journals, read_start
+from glasslog_lab.recorder._journal import list_journals, read_start, sharing_journals
 
 _ADAPTER_CONFIG = "adapter_config.json"
 _CONFIG_BYTES_MAX = 1 << 20
@@ -69,6 +69,7 @@ class ProvenanceFinder:
     _bases: dict[str, Weights] = field(default_factory=dict[str, Weights])
     _produced_base: set[Path] = field(default_factory=set[Path])  # the runs of which the given base is an output
 
+    @sharing_journals()
     def find(self, run: Sequence[Path] | bool | None, base: str | None, adapters: Sequence[Path]) -> Provenance:
         """Return the provenance. ``run`` lists journals or folders of them; None is to search, and False is no run.
 

@@ -134,7 +134,8 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
     model: StrPath, *, name: str | None = None, answerable: bool | None = None, contact: str | None = None,
     license: str | None = None,  # noqa: A002  the field's name
     description: str | None = None, evaluations: OneOrMany | None = None, harness: str | None = None,
-    run: StrPath | Iterable[StrPath] | bool | None = None, base: StrPath | None = None, adapter: OneOrMany | None = None,
+    run: StrPath | Iterable[StrPath] | bool | None = None,
+    base: StrPath | None = None, adapter: OneOrMany | None = None,
     data: OneOrMany | None = None, data_source: str | None = None, data_license: str | None = None,
     fingerprint: bool = True, main: str | None = None, proof: StrPath | None = None, base_publisher: str | None = None,
     node: StrPath | None = None, token_file: StrPath | None = None, policy: StrPath | None = None,
