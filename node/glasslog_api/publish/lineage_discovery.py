@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from glasslog.predicates.field_types import Resource
 from glasslog.predicates.model import EXPORT
 from glasslog_api.arguments import OnNote
 from glasslog_api.attest.model_origin import link_to_sources
@@ -299,11 +300,12 @@ class ProvenanceFinder:
         stages = self._stages.list_stages(link, match.runs)
         for line in link.lines:
             self.on_note(line)
+        reference: Resource | None = None
+        location: Location | None = None
         if given is not None:
             reference, location = cite_base(given), given.location
-        else:
-            based = _choose_based_stage(stages)
-            reference, location = (None, None) if based is None else (based.base, based.base_location)
+        elif (based := _choose_based_stage(stages)) is not None:
+            reference, location = based.base, based.base_location
         recipes = () if link.recipe is None else (link.recipe,)
         found = Provenance(tuple(stages), reference, location, dict(link.fields), recipes)
         return found if output is None else found.with_output_as_base(cite_base(output), output.location)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Generator, Sequence
+from collections.abc import Callable, Generator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -126,6 +126,7 @@ class RunSubmitter:
         start = journal.chain.start
         statements = [segment_statement(start, segment, records) for segment, records in ended]
         segments = [TrainingSegment.read(statement) for statement in statements]
+        check: Callable[[Sequence[Statement], str | None], Sequence[str]]
         if followed.run is None:
             if self.base is not None and not ended and not read_states(file):
                 return False  # the first tensor list is written just after the start

@@ -242,7 +242,7 @@ def _replay_command(
         refuse("REPLAY-07", f"nothing was run: {fact}", step)
     check_sandbox(options.sandbox)
     outcome = replay_sample(journal, replayer.replay, beacon, options.count, options.tolerance)
-    same = "unknown" if replayer.different is None else "different" if replayer.different else "same"
+    same: Sameness = "unknown" if replayer.different is None else "different" if replayer.different else "same"
     return outcome, same, list_roots(copies)
 
 

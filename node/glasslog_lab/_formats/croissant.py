@@ -22,7 +22,7 @@ from glasslog_lab._formats.bom import drop_empty, hex_digests
 from glasslog_lab._formats.import_result import DatasetFacts, Digests, FileFact, Imported, Original, Reference
 from glasslog_lab._formats.licences import note_unknown, read_licences
 from glasslog_lab._formats.omissions import Omissions
-from glasslog_lab._formats.parsing import Cursor, find_cycle, is_digest, keep_own_digests
+from glasslog_lab._formats.parsing import Cursor, find_cycle, is_digest, keep_own_digests, split_identifier
 from glasslog_lab._strict_json import Json, load_json, refusal
 
 _CONFORMS_TO = "http://mlcommons.org/croissant/1.1"
@@ -200,7 +200,7 @@ def read_description(data: bytes, where: str) -> Description:
     _check_places(top, [*files, *sets])
     licence, unknown = read_licences(_names(top, "license", _LICENCE_BY))
     lost = Omissions()
-    own = keep_own_digests((text.partition(":")[::2] for text in _names(top, "identifier")), lost)
+    own = keep_own_digests(map(split_identifier, _names(top, "identifier")), lost)
     facts = DatasetFacts(
         name=top.need("name").text(), version=_text(top, "version"), description=_text(top, "description"),
         license=licence, uri=_text(top, "url"), digests=own, languages=_names(top, "inLanguage"),

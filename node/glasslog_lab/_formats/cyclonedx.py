@@ -291,7 +291,9 @@ def _read_used(dataset: Cursor, by_reference: dict[str, Cursor]) -> Reference:
 def _read_reference(component: Cursor, lost: Omissions) -> Reference:
     addresses = (link.text_of("url") for link in component.list("externalReferences"))
     uri = component.text_of("purl") or next(filter(None, addresses), None)
-    lost.select_digests(_list_own_digests(component), lambda *_: False, "only an ancestor's hashes are imported")
+    lost.select_digests(
+        _list_own_digests(component), lambda _name, _value: False, "only an ancestor's hashes are imported"
+    )
     return Reference(name=component.need("name").text(), uri=uri, digests=_read_hashes(component, lost))
 
 

@@ -120,6 +120,12 @@ def keep_valid_digests(
     return lost.select_digests(stated, is_digest)
 
 
+def split_identifier(identifier: str) -> tuple[str, str]:
+    """Return the parts of ``NAME:VALUE``; the value is empty if there is no colon."""
+    name, _, value = identifier.partition(":")
+    return name, value
+
+
 def keep_own_digests(pairs: Iterable[tuple[str, str]], lost: Omissions) -> dict[str, str]:
     """Return the valid glasslog digests among (name, value) pairs, of which the others are not digests."""
     own = (pair for pair in pairs if pair[0].startswith("glasslog"))

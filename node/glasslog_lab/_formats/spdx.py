@@ -32,7 +32,14 @@ from glasslog_lab._formats.import_result import (
 )
 from glasslog_lab._formats.licences import note_unknown, read_licences
 from glasslog_lab._formats.omissions import Omissions
-from glasslog_lab._formats.parsing import Cursor, find_cycle, format_decimal, keep_own_digests, keep_valid_digests
+from glasslog_lab._formats.parsing import (
+    Cursor,
+    find_cycle,
+    format_decimal,
+    keep_own_digests,
+    keep_valid_digests,
+    split_identifier,
+)
 from glasslog_lab._strict_json import load_json, refusal
 from glasslog_lab._weights.reading_versions import is_weights
 
@@ -395,5 +402,5 @@ def _read_hashes(element: Cursor, lost: Omissions) -> dict[str, str]:
 
 
 def _read_digests(element: Cursor, lost: Omissions) -> Digests:
-    pairs = ((item.text_of("identifier") or "").partition(":")[::2] for item in element.list("externalIdentifier"))
+    pairs = (split_identifier(item.text_of("identifier") or "") for item in element.list("externalIdentifier"))
     return _read_hashes(element, lost) | keep_own_digests(pairs, lost)

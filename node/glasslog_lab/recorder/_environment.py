@@ -136,8 +136,8 @@ def describe_claim(start: RunStart, end: RunEnd) -> str:
     if (reason := start.environment.get(UNWATCHED)) and BUDGET in start.environment:
         if SAME_RUN in start.environment:
             return "rank 0's journal has the weight commitments"
-        covered = "" if end.coverage is None else f" ({end.coverage.describe()})"
-        return f"only saved checkpoints commit to the weights, which are {reason}{covered}"
+        coverage = "" if end.coverage is None else f" ({end.coverage.describe()})"
+        return f"only saved checkpoints commit to the weights, which are {reason}{coverage}"
     if reason:
         return f"{weights or 'its weights'}: not watched, {reason}"
     claim = EVERY_UPDATE if end.every_update_committed else f"not {EVERY_UPDATE}"

@@ -124,7 +124,7 @@ class JournalCache:
         """Return the roots and the state of the last complete snapshot; raises ValueError if there is none."""
         data, roots, state = memoryview(self._path.read_bytes()), Roots(), b""
         self._size, self._crc = len(MAGIC), 0
-        while data[: len(MAGIC)] == MAGIC and self._size + _FRAME.size <= len(data):
+        while bytes(data[: len(MAGIC)]) == MAGIC and self._size + _FRAME.size <= len(data):
             length, crc = _FRAME.unpack_from(data, self._size)
             content = data[self._size + _FRAME.size :][:length]
             if not length or crc32(content, self._crc) != crc:

@@ -73,7 +73,7 @@ class OwnFolders:
     def after_step(self) -> None:
         """Note that a step has ended, so that only later files belong to its checkpoint."""
         self._stepped, self._saved_since = time.time(), None
-        self._now, self._earlier = set(), self._now or self._earlier
+        self._now, self._earlier = set[Stamp](), self._now or self._earlier
 
     def after_save(self, path: Path) -> None:
         """Express the end of the step by the file system's clock, which differs from ours on a network."""

@@ -221,7 +221,7 @@ class Chain:
     def restore(cls, start: RunStart, state: Mapping[str, Any], known: Roots, open_records: Iterable[bytes]) -> Chain:
         """Return the chain whose ``save_state`` gave ``state``, unverified; raises ValueError if it is not one."""
         chain = cls(start)
-        if state.keys() != set(_SAVED_FIELDS) or state["_run"] != chain._run.hex():
+        if set(state) != set(_SAVED_FIELDS) or state["_run"] != chain._run.hex():
             raise ValueError("not a saved state of this run")
         for name, saved in state.items():
             value = type(getattr(chain, name))(**saved) if isinstance(saved, dict) else saved

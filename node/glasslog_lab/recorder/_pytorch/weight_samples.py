@@ -200,9 +200,9 @@ def hash_saved(
 
     chosen = list[tuple[Sequence[Sample], str]]()
     for samples, prefixes in ranks:
-        if (prefix := next((prefix for prefix in prefixes if is_match(samples, prefix)), None)) is None:
+        if (matching := next((prefix for prefix in prefixes if is_match(samples, prefix)), None)) is None:
             return None
-        chosen.append((samples, prefix))
+        chosen.append((samples, matching))
     keeps_prefixes = len({prefix for _, prefix in chosen}) > 1  # pipeline stages may use the same names
     form, contents, casts = Form(), dict[bytes, bytes](), dict[bytes, bytes]()
     for samples, prefix in chosen:

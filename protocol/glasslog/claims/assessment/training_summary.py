@@ -179,7 +179,8 @@ class Training:
         self._stages = [stage for stage in list_stages(self._own, lineage.root) if _identify(stage) in cited]
         self._numbers = {_identify(stage): number for number, stage in enumerate(self._stages, 1)}
         self._inputs = defaultdict[tuple[bytes, str, str], list[Source]](list)
-        for source in (*lineage.edges, *lineage.named):
+        sources: list[Source] = [*lineage.edges, *lineage.named]
+        for source in sources:
             self._inputs[source.target, source.author, source.key].append(source)
 
     def includes(self, source: Source) -> bool:

@@ -156,7 +156,7 @@ class SegmentTree:
         """Return the segments from the run's start up to any of these, sorted by number and log index."""
         found = set[Segment]()
         for end in ends:
-            segment = end
+            segment: Segment | None = end
             while segment is not None and segment not in found:
                 found.add(segment)
                 segment = self._parents[segment]

@@ -58,9 +58,9 @@ def _order_runs(root: bytes, links: Iterable[Link]) -> Iterator[Claim[TrainingRu
     stack: list[tuple[Link | None, Iterator[Link]]] = [(None, _in_log_order(inputs[root]))]
     while stack:
         reached, remaining = stack[-1]
-        if (link := next((each for each in remaining if each.source.digest not in visited), None)) is not None:
-            visited.add(link.source.digest)
-            stack.append((link, _in_log_order(inputs[link.source.digest])))
+        if (unvisited := next((each for each in remaining if each.source.digest not in visited), None)) is not None:
+            visited.add(unvisited.source.digest)
+            stack.append((unvisited, _in_log_order(inputs[unvisited.source.digest])))
             continue
         stack.pop()
         if reached is not None and reached.source.kind is TrainingRun:
