@@ -15,7 +15,6 @@ from dataclasses import dataclass, replace
 from hashlib import sha256
 
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, Bundle, decode_bundle
-from glasslog.bundle.packed_bundles import pack_bundles, unpack_bundles
 from glasslog.crypto.signed_note import NOTE_BYTES_MAX
 from glasslog.encoding import codec
 from glasslog.encoding.codec import ArrayReader
@@ -69,6 +68,8 @@ class ModelProof:
         (checkpoint,) = {bundle.checkpoint for bundle in self.bundles}
         bundles: codec.Value
         if len(self.bundles) > UNPACKED_BUNDLES_MAX:
+            from glasslog.bundle.packed_bundles import pack_bundles
+
             domain, bundles = PACKED_DOMAIN, pack_bundles(self.bundles)
         else:
             domain, bundles = DOMAIN, [replace(bundle, checkpoint=b"").encode() for bundle in self.bundles]
@@ -113,6 +114,8 @@ def _read(reader: ArrayReader, *, is_packed: bool) -> ModelProof:
     release = reader.bytes("release", exactly=32)
     checkpoint = reader.bytes("checkpoint", most=NOTE_BYTES_MAX)
     if is_packed:
+        from glasslog.bundle.packed_bundles import unpack_bundles
+
         unpacked = _collect_bundles(unpack_bundles(reader.bytes("bundles"), checkpoint))
         bundles = tuple(sorted(unpacked, key=lambda bundle: bundle.index))
     else:

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 
 from glasslog.bundle.model_proof import ModelProof
 from glasslog.errors import ProtocolError
-from glasslog.weights.tensor_proofs import decode_list
 from glasslog.weights.tensors import Tensor, content_root
 from glasslog_api.verify.files.difference_causes import DOWNLOAD_AGAIN
 from glasslog_api.verify.files.model_files import Reading
@@ -67,6 +66,8 @@ def _read_tensor_list(proof: ModelProof | None, released: Attested) -> Sequence[
 
     The list only serves to name differing tensors.
     """
+    from glasslog.weights.tensor_proofs import decode_list
+
     try:
         tensors = [] if proof is None else decode_list(proof.tensors, count_max=released.contents.tensors)
     except ProtocolError:

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.logged_pins import LoggedPin, list_pins_of_commit
 from glasslog.claims.index.logged_releases import LoggedRelease
-from glasslog.claims.index.run_history import Stage, find_predecessor, find_stage
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.weights_attribution import (
     add_continued_runs,
@@ -31,6 +31,9 @@ from glasslog.text.quoting import quote_name
 from glasslog_api.verify.result import LoggedBase, Observation, PinFacts, PinnedBaseFacts, ReleaseFacts, WeightsClaim
 from glasslog_api.verify.search.evidence import Evidence
 
+if TYPE_CHECKING:
+    from glasslog.claims.index.run_history import Stage
+
 
 def list_runs(claims: Claims, released: LoggedRelease) -> list[Claim[TrainingRun]]:
     """Return the publisher's runs that the release or its model cites, without retracted ones."""
@@ -42,6 +45,8 @@ def list_runs(claims: Claims, released: LoggedRelease) -> list[Claim[TrainingRun
 
 def list_own_stages(own: Claims, runs: Sequence[Claim[TrainingRun]], root: bytes | None) -> list[Stage]:
     """Return the stages of some runs that produced a content root, and of the runs that they continue, oldest first."""
+    from glasslog.claims.index.run_history import find_predecessor, find_stage
+
     runs = add_continued_runs(own, runs)
     starts = (found.weights for run in runs if (found := find_predecessor(own, run)) is not None)
     weights = frozenset(filter(None, (root, *starts)))
@@ -81,7 +86,7 @@ def summarize(claims: Claims, released: LoggedRelease) -> ReleaseFacts:
     """Return the release and its direct lineage."""
     claims = claims.effective()
     release, model, cited = released.release, released.model.predicate, list_runs(claims, released)
-    stages = list_own_stages(claims.by(released.author), cited, released.root)
+    stages = list_own_stages(claims.by(released.author), cited, released.root) if cited else []
     runs = [stage.run for stage in stages]
     bases: list[tuple[Claim[Predicate], Resource]] = [
         (run, run.predicate.parent) for run in runs if run.predicate.parent

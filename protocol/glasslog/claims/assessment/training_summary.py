@@ -11,8 +11,7 @@ from dataclasses import asdict, dataclass
 from functools import cached_property
 
 from glasslog.claims.assessment.source_names import Source, find_dataset, list_names, name_node, name_source
-from glasslog.claims.index.run_history import Stage, find_predecessor
-from glasslog.claims.index.run_segments import RunCoverage
+from glasslog.claims.index.run_history import RunCoverage, Stage, find_predecessor
 from glasslog.claims.index.typed_attestation import digest_of
 from glasslog.claims.lineage.lineage import Derivation, Lineage, NamedSource
 from glasslog.claims.lineage.lineage_parts import PartKind

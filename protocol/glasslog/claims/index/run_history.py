@@ -13,13 +13,15 @@ from functools import cached_property, reduce
 from typing import NamedTuple
 
 from glasslog.claims.index.attestation_index import Claims, cached
-from glasslog.claims.index.run_segments import RunCoverage, find_segments, list_committed
+from glasslog.claims.index.run_segments import find_segments, list_committed
 from glasslog.claims.index.segment_tree import Break, LateGap, Segment, SegmentTree, Totals, find_latest
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.predicates.coverage import Coverage
 from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog.predicates.model import Model, RecordedState
 from glasslog.predicates.training import Seam, TrainingRun, TrainingSegment
+from glasslog.text.quoting import truncate
+from glasslog.text.sentences import say
 
 _CYCLE_MAX = 16  # runs; a longer cycle keeps its last link, and every traversal still visits each run once
 
@@ -30,6 +32,20 @@ class End(NamedTuple):
     segment: Segment
     step: int
     logged_at: int
+
+
+@dataclass(frozen=True, slots=True)
+class RunCoverage:
+    """The weight commitments that a run's segments state. ``is_partial`` if the run may have further steps."""
+
+    run: Claim[TrainingRun]
+    coverage: Coverage
+    is_partial: bool
+
+    def describe(self) -> str:
+        """Return the coverage as a sentence that names the run and its author."""
+        clauses = self.coverage.describe(is_partial=self.is_partial)
+        return say("coverage.run", author=self.run.author, name=truncate(self.run.predicate.name), coverage=clauses)
 
 
 @dataclass(frozen=True)

@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.typed_attestation import Claim, digest_of
-from glasslog.predicates.coverage import Coverage
 from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
-from glasslog.text.quoting import truncate
-from glasslog.text.sentences import say
 
 
 def list_segments(claims: Claims, run: Claim[TrainingRun]) -> Sequence[Claim[TrainingSegment]]:
@@ -65,17 +61,3 @@ def _only_starts_run(own: Claims, root: bytes | None) -> bool:
 def is_trained(model: Model) -> bool:
     """Return whether a model attestation names a state of a run after at least one step."""
     return any(state.step for state in model.recorded)
-
-
-@dataclass(frozen=True, slots=True)
-class RunCoverage:
-    """The weight commitments that a run's segments state. ``is_partial`` if the run may have further steps."""
-
-    run: Claim[TrainingRun]
-    coverage: Coverage
-    is_partial: bool
-
-    def describe(self) -> str:
-        """Return the coverage as a sentence that names the run and its author."""
-        clauses = self.coverage.describe(is_partial=self.is_partial)
-        return say("coverage.run", author=self.run.author, name=truncate(self.run.predicate.name), coverage=clauses)

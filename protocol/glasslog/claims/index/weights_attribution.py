@@ -9,11 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
-from typing import Any, Generic, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.root_commitments import group_commitments, only_dates
-from glasslog.claims.index.run_history import Predecessor, find_predecessor, list_outputs
 from glasslog.claims.index.run_segments import find_runs, is_first_state
 from glasslog.claims.index.typed_attestation import Claim, P, P_co, digest_of
 from glasslog.claims.index.withdrawals import list_all_withdrawals
@@ -24,6 +23,9 @@ from glasslog.predicates.model import Model, PinnedBase, read_pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.predicates.withdrawal import Withdrawal
+
+if TYPE_CHECKING:  # only a lineage with a run imports run_history, which keeps the trusted base of verify small
+    from glasslog.claims.index.run_history import Predecessor
 
 Work = TypeVar("Work", bound=Model | Dataset | TrainingRun)
 ALGORITHMS: dict[type[Predicate], str] = {Model: TENSORS, Dataset: RECORDS, TrainingRun: HEAD}
@@ -188,6 +190,8 @@ def list_run_references(own: Claims, root: bytes) -> list[tuple[object, Claim[Pr
     named += [(run, release) for release in releases for run in release.predicate.runs]
     for model in own.of(Model, TENSORS, root):
         for state in model.predicate.recorded:
+            from glasslog.claims.index.run_history import list_outputs
+
             runs = own.of(TrainingRun, HEAD, digest_of(state.run, HEAD)) if state.step else []
             if any(digest_of(state.params_root, TENSORS) in list_outputs(own, run) for run in runs):
                 named.append((state.run, model))
@@ -210,6 +214,8 @@ def list_producing_runs(own: Claims, root: bytes) -> Sequence[tuple[Resolution[T
 
 def find_continued_run(claims: Claims, run: Claim[TrainingRun]) -> Predecessor | None:
     """Return a run's predecessor, unless the parent model that the run declares already leads there (Q21)."""
+    from glasslog.claims.index.run_history import find_predecessor
+
     if (found := find_predecessor(claims, run)) is None or run.predicate.parent is None:
         return found
     parent = resolve(claims, run, Model, run.predicate.parent)

@@ -12,8 +12,7 @@ from typing import Generic, NamedTuple, TypeAlias, cast
 
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.logged_releases import find_version
-from glasslog.claims.index.run_history import Stage, find_stage
-from glasslog.claims.index.run_segments import RunCoverage
+from glasslog.claims.index.run_history import RunCoverage, Stage, find_stage
 from glasslog.claims.index.typed_attestation import Claim, P_co
 from glasslog.claims.index.weights_attribution import (
     Basis,

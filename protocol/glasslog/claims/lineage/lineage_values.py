@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from glasslog.claims.index.run_segments import RunCoverage
+from glasslog.claims.index.run_history import RunCoverage
 from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.index.weights_attribution import Claimant
 from glasslog.ledger.timestamps import DateOf
