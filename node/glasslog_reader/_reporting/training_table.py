@@ -73,14 +73,11 @@ def _list_heads() -> list[str]:
 
 def _describe_stage(stage: ShownStage, limits: _Limits, attribution: str) -> list[str]:
     unstated = say("model.claims.unstated")
-    sources = say("page.stages.same") if stage.raw_sources else unstated
-    if stage.has_derived_data:
-        sources = _name_datasets(stage.raw_sources, stage.raw_sources_count, limits)
     return [
         f"{stage.number}. {quote(truncate(stage.run, limits.run_letters))}{attribution}",
         say("page.stages.unknown") if stage.steps is None else f"{stage.steps:,}",
         _name_datasets(stage.datasets, stage.datasets_count, limits) or unstated,
-        sources,
+        _name_datasets(stage.raw_sources, stage.raw_sources_count, limits) or unstated,
         " ".join(quote(sentence) for sentence in stage.describe_history()),
     ]
 

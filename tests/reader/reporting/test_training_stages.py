@@ -186,6 +186,7 @@ def test_a_partly_reproduced_replay_says_how_many_segments_had_each_outcome() ->
 def test_page_1_names_the_raw_text_and_has_the_family(document: ReportDocument) -> None:
     page = read_first_page(document)
     assert all(text in page for text in (*RAW, "Restarts: 2", "6. sft", "stages 4, 5", "THIS MODEL", BASE))
+    assert "chat chat" in page, "a dataset that was derived from no other is named as its own raw source"
 
 
 @pytest.mark.extended
