@@ -9,9 +9,12 @@ from typing import TYPE_CHECKING, cast
 
 from glasslog.claims import CUSTODY_RULES, Claims, Outcome, Question, Severity
 from glasslog.claims.index.allowance import LimitedClaims
+from glasslog.claims.index.logged_releases import list_releases
+from glasslog.claims.lineage.training_stages import list_concerning_weights
 from glasslog.claims.rules.rule_engine import Case, CustodyRule, RuleInstance
 from glasslog.encoding.statement import ENVELOPE_TYPE, Statement, decode_statement, encode_statement
 from glasslog.ledger.entry import number_entry
+from glasslog.predicates.model import Model
 from glasslog.predicates.training import TrainingSegment
 from glasslog.publishers.registry import Credit
 from glasslog.publishers.statements import check_relayable, sponsor_of
@@ -133,10 +136,11 @@ def _list_added(before: Claims, after: Claims, related: RelatedEntries, author: 
 
     Both have all relevant attestations, except those that ``related`` reports as omitted.
     """
-    known = {(rule.name, instance) for rule, instance in _run_rules(before.by(author))}
+    weights = _list_released_weights(before.by(author), after.by(author))
+    known = {(rule.name, instance) for rule, instance in _run_rules(before.by(author), weights)}
     others = {entry.index for entry in related.entries if entry.author != author}
     problems: list[Problem] = []
-    for rule, instance in _run_rules(after.by(author)):
+    for rule, instance in _run_rules(after.by(author), weights):
         if (rule.name, instance) not in known:
             is_own = rule.name in _DECIDED_BY_ONE_AUTHOR and others.isdisjoint(instance.indices)
             is_certain = not related.omitted or is_own or _is_decided(rule, instance)
@@ -144,15 +148,34 @@ def _list_added(before: Claims, after: Claims, related: RelatedEntries, author: 
     return problems
 
 
-def _run_rules(claims: Claims) -> Iterator[tuple[CustodyRule, RuleInstance]]:
-    """Run the custody rules, and yield each failed or undetermined check once, the most severe rules first."""
+def _list_released_weights(before: Claims, after: Claims) -> frozenset[bytes]:
+    """Return the content roots in the lineages of the releases that only ``after`` has."""
+    new = (released for released in list_releases(after) if before.at(released.release.index) is None)
+    roots = filter(None, (released.root for released in new))
+    return frozenset[bytes]().union(*(list_concerning_weights(after.effective(), Model, root) for root in roots))
+
+
+def _run_rules(claims: Claims, weights: frozenset[bytes] = frozenset()) -> Iterator[tuple[CustodyRule, RuleInstance]]:
+    """Run the custody rules, and yield each failed or undetermined check once, the most severe rules first.
+
+    A failure counts anywhere in a run. A check is undetermined only in the training that led to ``weights``, if given.
+    """
     case = Case(claims.effective(), cast("Report", None))  # only rules about the ledger and signers read the report
     for severity in Severity:
         for rule in CUSTODY_RULES.values():
             if rule.severity is severity and rule.question is Question.CLAIMS and rule.name not in _SKIPPED:
-                for instance in () if _passes_within_allowance(rule, case) else dict.fromkeys(rule.check(case)):
-                    if instance.outcome in (Outcome.FAIL, Outcome.UNABLE):
-                        yield rule, instance
+                yield from ((rule, instance) for instance in _list_unpassed(rule, case, weights))
+
+
+def _list_unpassed(rule: CustodyRule, case: Case, weights: frozenset[bytes]) -> list[RuleInstance]:
+    """Return a rule's failed and undetermined checks, as ``_run_rules`` describes them."""
+    checked = () if _passes_within_allowance(rule, case) else dict.fromkeys(rule.check(case))
+    unpassed = [instance for instance in checked if instance.outcome in (Outcome.FAIL, Outcome.UNABLE)]
+    failures = [instance for instance in unpassed if instance.outcome is Outcome.FAIL]
+    if not weights or failures == unpassed:
+        return unpassed
+    leading = dict.fromkeys(rule.check(replace(case, weights=weights)))
+    return [*failures, *(instance for instance in leading if instance.outcome is Outcome.UNABLE)]
 
 
 def _passes_within_allowance(rule: CustodyRule, case: Case) -> bool:

@@ -15,6 +15,7 @@ import numpy as np
 import pytest
 
 import glasslog
+from glasslog.custody import Event, EventKind
 from glasslog.encoding.statement import decode_statement
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.training import TrainingRun, TrainingSegment
@@ -25,6 +26,7 @@ from glasslog_lab.recorder import Memory, Recorder, _journal
 from glasslog_lab.recorder._digests import content_root
 from glasslog_lab.recorder._journal import read_journal, read_start
 from glasslog_reader._log_view import open_lookup
+from support.budgeted_runs import make_saved, make_steps, root_after, save_after, write_run
 from support.command_line import invoke, run_cli
 from support.single_operator import OPERATOR, init_log
 from support.waiting import PATIENCE, wait_until
@@ -187,6 +189,38 @@ def test_a_stage_can_start_from_any_step_of_an_earlier_run(lab, end, step, base)
     assert lab.list_datasets("two") == {"books", "maths"}
     lab.verify("two")
     assert read_journal(journal).open_records == []
+
+
+def test_publish_reports_no_gap_for_an_open_run_whose_steps_up_to_the_next_stage_are_logged(lab):
+    lab.job("one", data="books", end="killed")
+    lab.job("two", data="maths", load_from="one")
+    rules = {gap.partition(":")[0] for gap in lab.publish("two", *DECLARED)["gaps"]}
+    assert "release-unevaluated" in rules
+    assert "step-gap" not in rules
+
+
+def test_verify_gives_the_coverage_of_a_whole_run_or_none(lab):
+    resumed = Event(kind=EventKind.RESUME, step=5, count=2, params=root_after(4))
+    first = [*make_steps(1, 4), make_saved(EventKind.CHECKPOINT, 4)]
+    second = [*make_steps(5, 6), resumed, *make_steps(5, 8), make_saved(EventKind.CHECKPOINT, 8)]
+    write_run(Path(RECORDS, "run.journal"), first, second)
+    save_after(8, Path("one"))
+    lab.publish("one")
+    whole = " ".join(lab.verify("one").stdout.split())
+    assert "10 steps chained" in whole
+    assert "The chained steps include discarded ones." in whole
+    searched = lab.run("verify", "one", "--publisher", OPERATOR, "--log", lab.log.config).stdout
+    assert searched.count("steps chained") == searched.count("10 steps chained")
+
+
+def test_publishing_again_does_not_warn_of_a_base_that_was_released_in_between(lab):
+    save("base", lab.weights_after(0))
+    lab.job("tuned", data="books", base="base")
+    lab.publish("tuned", *DECLARED)
+    lab.publish("base", "--no-run")
+    repeated = lab.publish("tuned", "--run", RECORDS)
+    assert list_new(repeated, "model", "release") == []
+    assert repeated["warnings"] == []
 
 
 @EXTENDED

@@ -198,6 +198,8 @@ def _assemble_with_proved_base(
         assembled = _assemble(replace(empty, on_note=held.append), request, cited, inputs, _LICENCE_RULES)
     except OperatingError as error:
         assembled = _assemble(empty, request, provenance, inputs)
+        if empty.earlier is not None:  # a repeated release keeps its logged lineage, with or without the citation
+            return _add_warnings(assembled, request)
         cause = error.fact.removeprefix(NOT_SENT)
         fact = f"the base's release by {proved.author} is not cited, because with that citation {cause}"
         warning = Reason("base-not-cited", fact, f"check with {proved.author} that you may build on the base")

@@ -28,6 +28,7 @@ from glasslog.predicates.pin import Pin
 from glasslog.predicates.training import TrainingRun
 from glasslog.reconfiguration.epoch_history import epoch_at
 from glasslog.text.quoting import quote_name
+from glasslog.text.sentences import say
 from glasslog_api.verify.result import LoggedBase, Observation, PinFacts, PinnedBaseFacts, ReleaseFacts, WeightsClaim
 from glasslog_api.verify.search.evidence import Evidence
 
@@ -98,7 +99,6 @@ def summarize(claims: Claims, released: LoggedRelease) -> ReleaseFacts:
     step = f", step {model.recorded[0].step:,}" if model.recorded and len(cited) == 1 else ""
     if any(operation.repeated == "no" for operation in model.operations):
         step += " (self-reported link)"
-    coverage = (stage.find_coverage() for stage in stages)
     credit = release.credit
     return ReleaseFacts(
         publisher=released.author,
@@ -115,12 +115,20 @@ def summarize(claims: Claims, released: LoggedRelease) -> ReleaseFacts:
         datasets=tuple(dict.fromkeys(datasets)),
         runs=tuple(dict.fromkeys(quote_name(run.predicate.name) + (step if run in cited else "") for run in runs)),
         evaluations=tuple(map(describe_evaluation, list_evaluations(claims, released))),
-        coverage=tuple(dict.fromkeys(each.describe() for each in coverage if each is not None)),
+        coverage=tuple(dict.fromkeys(filter(None, map(_describe_coverage, stages)))),
         publisher_id=None if credit is None else credit.publisher.hex(),
         published_as=None if credit is None else credit.name,
         sponsor=None if credit is None else credit.name.partition("@")[2],
         envelope=None if release.envelope is None else release.envelope.hex(),
     )
+
+
+def _describe_coverage(stage: Stage) -> str | None:
+    """Return a stage's coverage. None if only some of its segments were read, because their sum is not the run's."""
+    stated = stage.find_coverage()
+    if stated is None or stage.totals.missing:
+        return None
+    return f"{stated.describe()} {say('model.stage.chained')}" if stage.counts_discarded(stated) else stated.describe()
 
 
 def summarize_pin(evidence: Evidence, pinned: LoggedPin) -> PinFacts:

@@ -190,7 +190,7 @@ class Training:
         """Return whether a run's coverage also counts steps that a restart discarded."""
         number = self._numbers.get((stated.run.digest(HEAD) or b"", stated.run.author))
         stage = None if number is None else self._stages[number - 1]
-        return stage is not None and stage.discarded_steps > 0 and stated.coverage.steps > stage.steps
+        return stage is not None and stage.counts_discarded(stated)
 
     def describe_coverage(self, stated: RunCoverage) -> str:
         """Return a run's coverage, and say so if it counts discarded steps."""

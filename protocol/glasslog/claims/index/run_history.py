@@ -153,6 +153,10 @@ class Stage:
         is_whole = self.has_ended and len(stated) == len(self.segments) and not self.totals.missing
         return RunCoverage(self.run, replace(total, gaps=total.gaps + len(self.late_gaps)), not is_whole)
 
+    def counts_discarded(self, stated: RunCoverage) -> bool:
+        """Return whether the stage's coverage also counts steps that a restart discarded."""
+        return self.discarded_steps > 0 and stated.coverage.steps > self.steps
+
     @property
     def _last_steps(self) -> dict[Segment, int]:
         if not self.ends:
