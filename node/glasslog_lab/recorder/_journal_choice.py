@@ -5,14 +5,18 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import replace
-from functools import lru_cache
+from functools import lru_cache, partial
 from pathlib import Path
+from typing import TypeAlias
 
 from glasslog.custody import Chain, RunStart
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder._environment import DATASETS, WEIGHTS, is_same_model
 from glasslog_lab.recorder._journal import Journal, JournalFile, read_start
 from glasslog_lab.recorder._journal_cache import JournalCache
+from glasslog_lab.recorder._start_origin import find_earlier_run
+
+_WeightsTest: TypeAlias = Callable[[Chain, bytes | None], bool]
 
 
 def open_journal(
@@ -27,11 +31,17 @@ def open_journal(
     Returns:
         The file, its cache, its chain, and the journal's earlier state if it is resumed.
     """
+    root, find = start.initial_params, partial(_find, folder, start, apart_from, on_damage)
     while True:
-        path, cache, resumed = _find(folder, start, None, apart_from, on_damage)  # the journal with these weights
-        is_known = resumed and start.initial_params and resumed.chain.known.find(start.initial_params)
+        path, cache, resumed = find(_may_have_weights)
+        is_known = resumed and root and resumed.chain.known.find(root)
         if first_step is not None and first_step > 1 and not is_known:
-            path, cache, resumed = _find(folder, start, first_step, apart_from, on_damage)
+            path, cache, resumed = find(None)  # the script says that it resumes, whatever its weights are
+        if resumed and root and resumed.chain.known.find(root) is None:
+            # An unbound resume would leave the run that trained these weights, and its data, out of the lineage.
+            others = (other for other in folder.glob("*.journal") if other != path)
+            if find_earlier_run(others, root, start.rank) is not None:
+                path, cache, resumed = find(_has_weights)
         file = JournalFile(path, resumed.size if resumed else 0)
         chain = resumed.chain if resumed else Chain(replace(start, name=path.stem))
         with suppress(BlockingIOError, FileExistsError):
@@ -42,11 +52,11 @@ def open_journal(
 def _find(
     folder: Path,
     start: RunStart,
-    first_step: int | None,
     apart_from: Collection[str],
     on_damage: Callable[[OperatingError], None],
+    accepts: _WeightsTest | None,
 ) -> tuple[Path, JournalCache, Journal | None]:
-    """Return the first journal that can be resumed, or the first unused path."""
+    """Return the first journal that can be resumed from weights that a test ``accepts``, or the first unused path."""
     number = 0
     while True:
         number += 1
@@ -57,14 +67,14 @@ def _find(
             return path, JournalCache(path), None
         cache = JournalCache(path)
         try:
-            if _is_same(start, path, first_step):
+            if _is_same(start, path, accepts):
                 return path, cache, cache.load(is_resumed=True)
         except OperatingError as error:
             if not _is_locked(path):  # otherwise another process is creating it
                 on_damage(error)
 
 
-def _is_same(start: RunStart, path: Path, first_step: int | None) -> bool:
+def _is_same(start: RunStart, path: Path, accepts: _WeightsTest | None) -> bool:
     """Return whether a journal belongs to the run that is starting, and no other process is writing it."""
     found = path.stat()
     begun = _read_start(path, found.st_size, found.st_mtime_ns)
@@ -72,18 +82,25 @@ def _is_same(start: RunStart, path: Path, first_step: int | None) -> bool:
         return False
     if (datasets := _list_datasets(start)) and datasets != _list_datasets(begun):
         return False  # that run did not commit to these datasets
-    is_numbered = first_step is not None and first_step > 1
-    if not is_numbered and not _has_weights(_read_chain(path, found.st_size, found.st_mtime_ns), start.initial_params):
+    if accepts is not None and not accepts(_read_chain(path, found.st_size, found.st_mtime_ns), start.initial_params):
         return False
     return not _is_locked(path)
 
 
 def _has_weights(chain: Chain, root: bytes | None) -> bool:
-    """Return whether a chain may be continued from the parameters ``root``."""
+    """Return whether a chain has committed to the parameters ``root``, and may be continued from them."""
     known = None if root is None else chain.known.find(root)
-    if chain.closed and not chain.aborted:
-        return bool(known)  # restarting from step 0 is a new run
-    return known is not None or root is None or chain.params is None or chain.step == 0
+    return bool(known) if _is_finished(chain) else known is not None  # after a finish, step 0 begins a new run
+
+
+def _may_have_weights(chain: Chain, root: bytes | None) -> bool:
+    """Like ``_has_weights``, but also true if an unfinished chain's last parameters cannot be compared with them."""
+    is_undecided = root is None or chain.params is None or chain.step == 0
+    return _has_weights(chain, root) or (is_undecided and not _is_finished(chain))
+
+
+def _is_finished(chain: Chain) -> bool:
+    return chain.closed and not chain.aborted
 
 
 def _list_datasets(start: RunStart) -> set[str]:

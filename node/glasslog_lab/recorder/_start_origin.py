@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
@@ -24,7 +25,8 @@ def describe_origin(journal_path: Path, root: bytes | None, source: str | None, 
     """
     if source is None and not has_base:
         return ""
-    if root is not None and (earlier := _find_earlier_run(journal_path, root)) is not None:
+    journals = journal_path.parent.glob("*.journal")
+    if root is not None and (earlier := find_earlier_run(journals, root)) is not None:
         return (
             f"glasslog: {journal_path.name} continues from the weights of {earlier[0].name} after step {earlier[1]:,}"
         )
@@ -41,13 +43,13 @@ def describe_origin(journal_path: Path, root: bytes | None, source: str | None, 
     )
 
 
-def _find_earlier_run(journal_path: Path, root: bytes) -> tuple[Path, int] | None:
-    """Return another journal in the folder whose run trained these weights, and the step."""
-    for path in sorted(journal_path.parent.glob("*.journal")):
+def find_earlier_run(journals: Iterable[Path], root: bytes, rank: int | None = None) -> tuple[Path, int] | None:
+    """Return the journal whose run trained these weights, and the step. ``rank`` limits it to one rank's."""
+    for path in sorted(journals):
         with suppress(OSError, OperatingError, ProtocolError):  # the recorder reports a damaged journal elsewhere
             start = read_start(path)
-            is_candidate = SAME_RUN not in start.environment and start.initial_params != root
-            if is_candidate and (step := _find_step(path, root)) is not None:
+            is_candidate = SAME_RUN not in start.environment if rank is None else start.rank == rank
+            if is_candidate and start.initial_params != root and (step := _find_step(path, root)) is not None:
                 return path, step
     return None
 

@@ -78,6 +78,29 @@ def test_a_retry_inside_the_handler_continues_the_run_and_finishes_it(tmp_path: 
     assert (end.counts.resumes, end.every_update_committed, end.aborted) == (1, True, False)
 
 
+@pytest.mark.parametrize("first_step", [None, 3])
+@pytest.mark.parametrize(
+    ("name", "dataset", "expected"),
+    [("run", b"b" * 32, "run-3"), ("mix", b"a" * 32, "run-2"), ("run", b"a" * 32, "run-2")],
+    ids=["other data", "another name", "the same data"],
+)
+def test_weights_that_another_run_trained_do_not_resume_a_failed_one(
+    tmp_path: Path, name: str, dataset: bytes, expected: str, first_step: int | None
+) -> None:
+    """An unbound resume of the failed run would leave the other run and its data out of the lineage."""
+    mixed = b"\3" * 32
+    with suppress(MemoryError), Recorder(tmp_path, dataset=b"a" * 32, budget=2).begin(INITIAL) as failed:
+        failed.step(TRAINED)
+        failed.checkpoint()
+        with Recorder(tmp_path, name, dataset=dataset).begin(TRAINED) as other:
+            other.step(mixed)
+        failed.step()
+        raise MemoryError
+    with Recorder(tmp_path, dataset=b"a" * 32).begin(mixed, first_step=first_step) as last:
+        last.step(b"\4" * 32)
+    assert last.path == tmp_path / f"{expected}.journal"
+
+
 @pytest.mark.extended
 @pytest.mark.processes
 @pytest.mark.parametrize(
