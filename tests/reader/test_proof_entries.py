@@ -5,7 +5,8 @@ import pytest
 from explorer.mirrors import write_mirror
 from glasslog.claims.index.logged_releases import list_releases
 from glasslog.claims.verdict.release_status import release_status
-from glasslog.predicates.field_types import TENSORS
+from glasslog.predicates.field_types import HEAD, TENSORS
+from glasslog.predicates.model import RecordedState
 from glasslog_api.parts.runs import check_training
 from glasslog_api.publish.author_search import AuthorSearch
 from glasslog_api.publish.own_entries import OwnEntries
@@ -14,8 +15,9 @@ from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._log_view import open_lookup
 from glasslog_reader._proof_entries import list_proof_entries
 from glasslog_reader._status_search import search_status
+from support import claims_ledger as told
 from support.audit_ledger import LAB
-from support.claims_ledger import names, root
+from support.claims_ledger import Step, fixes, names, root
 from support.training_stories import Training, gap, resume, train_twice
 
 
@@ -61,9 +63,17 @@ def test_a_proof_has_later_segments_only_if_they_decide_something(later, needed,
     assert (steps & {"b", "c"}, found) == (needed, unmet)
 
 
-@pytest.mark.parametrize("closed", ["checkpoint", "continues"])
-def test_a_search_finds_the_withdrawal_of_the_first_stages_data(closed, tmp_path):
-    story = train_twice(closed).withdraw_data("books")
+def save_at_once():
+    """The second run starts from inside a segment of the first, and its own first segment ends in those weights."""
+    story = Training().start("first", "noise", "books").train("one", "first")
+    state = RecordedState(run=fixes(HEAD, "first"), step=5, params_root=fixes(TENSORS, "inside"))
+    story.add("link", Step(LAB, told.model("inside", recorded=(state,)))).start("second", "inside", "maths")
+    return story.train("saved", "second", weights="inside").train("two", "saved").publish("two", "second")
+
+
+@pytest.mark.parametrize("make", [lambda: train_twice("checkpoint"), lambda: train_twice("continues"), save_at_once])
+def test_a_search_finds_the_withdrawal_of_the_first_stages_data(make, tmp_path):
+    story = make().withdraw_data("books")
     with open_story(story, tmp_path) as lookup:
         works = [lookup.entry(story.indices[name]) for name in ("model two", "release two")]
         claims = search_status(lookup, works, LAB).claims

@@ -298,8 +298,9 @@ class _Walk:
         self._starts.update(product([author], starts))
         segments = self._by_author(author, starts, _MENTION, _SEGMENT)
         self.add(segments)
-        ends = {digest_of(segment.params_root, TENSORS) for _, segment in select(segments, TrainingSegment)}
-        runs = {head for start in starts - ends for head in self._recorded[author, start]}
+        stated = (segment for _, segment in select(segments, TrainingSegment))
+        ends = {(digest_of(segment.run, HEAD), digest_of(segment.params_root, TENSORS)) for segment in stated}
+        runs = {head for start in starts for head in self._recorded[author, start] if (head, start) not in ends}
         self.add(self._by_author(author, runs, DIGEST_ROLES, _SEGMENT))
 
     def _cites_own(self, author: str, identifier: bytes) -> bool:
