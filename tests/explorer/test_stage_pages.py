@@ -27,7 +27,15 @@ from support.pretraining_log import (
     make_long_training,
     make_pretraining,
 )
-from support.training_stories import Training, gap, resume, train_once, train_twice
+from support.training_stories import (
+    Training,
+    blame_an_unused_checkpoint,
+    gap,
+    publish_inside_a_branch,
+    resume,
+    train_once,
+    train_twice,
+)
 
 LONG = 300  # segments, which is more than the page reads of a replayed run
 
@@ -148,6 +156,8 @@ CASES: Mapping[str, tuple[Callable[[], Story], Sequence[str]]] = {
     "skipped branch": (lambda: branch_twice().replay("b", "b", outcome="unable"), ("a",)),
     "average": (average_branches, ("soup",)),
     "inside": (publish_inside, ("inside",)),
+    "inside a branch": (lambda: publish_inside_a_branch("a"), ("inside",)),
+    "rival's dataset": (blame_an_unused_checkpoint, ("two",)),
     "continued from inside": (continue_from_inside, ("two",)),
     "fork": (fork_without_resume, ("half", "b")),
     "late gap": (lambda: train_twice("checkpoint").train("more", "one", seams=LATE_GAP), ("two",)),

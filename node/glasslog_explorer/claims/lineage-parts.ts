@@ -34,6 +34,8 @@ export interface ReferredPart extends Part {
   target: Uint8Array;
   by: Claim;
   what: Resource;
+  /** Binding references (Q6) lead to `by` all the way from the start. */
+  isTargetCited: boolean;
 }
 
 /** A reference to a base model. `digest` is null if it names no weights. */
@@ -100,7 +102,8 @@ export async function followReferences(
       links.push(
         ...bases.map(({ digest, attestations }) => ({ by, what, digest, attestations, isCited: visit.isCited })),
       );
-    return found.map((each) => ({ ...each, part: { ...each.part, target: visit.digest, by, what } }));
+    const referred = { target: visit.digest, by, what, isTargetCited: visit.isCited };
+    return found.map((each) => ({ ...each, part: { ...each.part, ...referred } }));
   };
   let waiting = [start];
   while (waiting.length) {

@@ -84,7 +84,8 @@ async function findProducer(claims: Claims, { author, predicate }: Run, before: 
     // No model that is logged after the segment can show the weights earlier.
     const isShown = (found: Predecessor) => isSameRun(found.run, run) && found.segment.index < (models[0]?.index ?? 0);
     const { ends = [] } = atEnds.some(isShown) ? {} : await findStage(claims.logged(), run, new Set([root]));
-    return ends.flatMap((end) => (end.root === root ? [toPredecessor(run, end.segment, end.loggedAt)] : []));
+    const end = ends.findLast((each) => each.root === root);
+    return end ? [toPredecessor(run, end.segment, end.loggedAt)] : [];
   });
   const producers = [...atEnds, ...inside];
   const [first] = producers

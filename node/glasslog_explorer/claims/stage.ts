@@ -25,6 +25,8 @@ const ROOTS_MAX = 256;
 const STATES_MAX = 4;
 /** The most ends of a stage whose preceding segments are read in a long run. */
 const ENDS_READ = 4;
+/** The most segments with one step, among which a state inside a segment is placed. */
+const SAME_STEP_MAX = 16;
 
 /** Content roots in hexadecimal. */
 export type Roots = ReadonlySet<string>;
@@ -231,20 +233,31 @@ async function findEndSegments(claims: Claims, run: Run, roots: Roots, states: r
 /** Return where the log first shows that the run committed to each root. */
 function listEnds(tree: SegmentTree, roots: Roots, states: readonly LoggedState[]): End[] {
   const atEnds = tree.segments.flatMap((segment) =>
-    listCommitted(segment).map((root) => ({ root, ...locateEnd(segment) })),
+    listCommitted(segment).map((root) => ({ root, ...locateEnd(segment), alternatives: [] })),
   );
-  // A restart repeats step numbers, so a state belongs to the last segment with its step that precedes the model.
+  // A restart repeats step numbers, so a state belongs to each branch's last segment with its step before the model.
   const inside = states.flatMap(({ step, paramsRoot, index }) => {
     const covering = inLogOrder(tree.segments.filter((segment) => mayCommit(segment, step)));
-    const segment = covering.findLast((each) => each.index < index) ?? covering[0];
+    const [segment, ...alternatives] = listLatest(tree, covering, index);
     const root = hexOf(paramsRoot, TENSORS);
-    return segment ? [{ root, segment, step: BigInt(step), loggedAt: Math.max(index, segment.index) }] : [];
+    if (!segment) return [];
+    return [{ root, segment, step: BigInt(step), loggedAt: Math.max(index, segment.index), alternatives }];
   });
   const earliestFirst = [...atEnds, ...inside]
     .filter(({ root }) => roots.has(root))
     .reverse()
     .sort((one, other) => one.loggedAt - other.loggedAt || one.segment.index - other.segment.index);
-  return distinct(earliestFirst, ({ root }) => root).sort(
-    (one, other) => one.segment.index - other.segment.index || Number(one.step - other.step),
-  );
+  return distinct(earliestFirst, ({ root }) => root)
+    .flatMap(({ alternatives, ...end }) => [end, ...alternatives.map((segment) => ({ ...end, segment }))])
+    .sort((one, other) => one.segment.index - other.segment.index || Number(one.step - other.step));
+}
+
+/** Return each branch's last of some segments before a log index, newest first; or else the first one after it. */
+function listLatest(tree: SegmentTree, segments: readonly Segment[], before: number): Segment[] {
+  const count = Math.max(1, segments.filter(({ index }) => index < before).length);
+  const latest: Segment[] = [];
+  for (const segment of segments.slice(0, count).slice(-SAME_STEP_MAX).reverse()) {
+    if (latest.every((later) => tree.leadsTo(segment, later) === false)) latest.push(segment);
+  }
+  return latest;
 }

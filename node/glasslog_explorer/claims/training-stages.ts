@@ -7,19 +7,28 @@ import type { Claims } from "./claim-lookup.ts";
 import { followReferences, type Part, type ReferredPart } from "./lineage-parts.ts";
 import { findPredecessor } from "./predecessors.ts";
 import type { Run } from "./runs.ts";
-import { addSources, type Roots } from "./stage.ts";
+import { addSources, findStage, type Roots } from "./stage.ts";
 
 type Work = Pick<Part, "kind" | "digest">;
 
 /** Return the content roots in the lineage of an author's claim: its models, and those at which a run continues another. */
 export async function listLineageWeights(claims: Claims, entry: Claim, work: Work): Promise<Roots> {
   const { parts } = await followReferences(claims, entry, work);
-  const sources = await flatMapAsync(parts, async ({ kind, digest, attestations: [first] }) => {
-    if (kind === "model") return [digest];
-    const found = first?.kind === "training-run:v1" && (await findPredecessor(claims, first));
-    return found ? [found.weights] : [];
-  });
-  return (await addSources(claims, entry.author, new Set([work.digest, ...sources].map(toHex)))).roots;
+  const listWeights = (isCited: boolean) =>
+    flatMapAsync(parts, async ({ kind, digest, isTargetCited, attestations: [first] }) => {
+      if (isTargetCited !== isCited) return [];
+      if (kind === "model") return [toHex(digest)];
+      const found = first?.kind === "training-run:v1" && (await findPredecessor(claims, first));
+      return found ? [toHex(found.weights)] : [];
+    });
+  const withSources = async (roots: string[]) => (await addSources(claims, entry.author, new Set(roots))).roots;
+  const cited = await withSources([toHex(work.digest), ...(await listWeights(true))]);
+  const matched = await withSources((await listWeights(false)).filter((root) => !cited.has(root)));
+  // Anybody can attest a source that is named only by digest. What that leads to must not extend a cited run's stage.
+  const ends = await flatMapAsync(matched.size ? parts : [], async ({ isCited, attestations: [first] }) =>
+    isCited && first?.kind === "training-run:v1" ? [...(await findStage(claims, first, matched)).ends] : [],
+  );
+  return ends.length ? cited : new Set([...cited, ...matched]);
 }
 
 /** Like `listLineageWeights`, with what was withdrawn as an error, because that erases no replay (Q14). */

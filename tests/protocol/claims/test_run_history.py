@@ -19,8 +19,16 @@ from glasslog.text.sentences import say
 from glasslog_api.parts.runs import check_training
 from support import claims_ledger as told
 from support.audit_ledger import LAB, OTHER_LAB
-from support.claims_ledger import Step, fixes, names, root, withdrawal_of
-from support.training_stories import Training, gap, resume, train_once, train_twice
+from support.claims_ledger import Step, fixes, names, root, subject, withdrawal_of
+from support.training_stories import (
+    Training,
+    blame_an_unused_checkpoint,
+    gap,
+    publish_inside_a_branch,
+    resume,
+    train_once,
+    train_twice,
+)
 
 
 class Answers:
@@ -163,6 +171,37 @@ def test_a_state_inside_a_repeated_step_belongs_to_the_last_segment_before_its_m
     found = Answers(story, "inside")
     assert ([each.subjects[0].name for each in found.stages[0].segments], found.stages[0].steps) == (["a", "again"], 5)
     assert "no-run" in found.unmet
+
+
+@pytest.mark.parametrize(("with_gap", "is_refused"), [("a", True), ("b", True), (None, False)])
+def test_a_state_inside_a_step_of_several_branches_is_judged_by_all_of_them(with_gap, is_refused):
+    assert ("no-run" in Answers(publish_inside_a_branch(with_gap), "inside").unmet) == is_refused
+
+
+def test_a_rivals_attestation_adds_no_segment_to_a_stage():
+    found = Answers(blame_an_unused_checkpoint(), "two")
+    assert (found.result, found.objections) == ("incomplete", {"related-result"})  # as if nobody attested the data
+    assert "step-gap" not in found.list_rules(Outcome.UNABLE)
+    assert [stage.steps for stage in found.stages] == [10, 10]
+
+
+def declare_compute(story, weights, flop):
+    story.add("summary", Step(LAB, told.summary)).about("summary", subject(TENSORS, weights))
+    results = story.change("summary", compute=flop).tell().results
+    return {each.outcome for each in results if each.rule.name == "compute-mismatch"}
+
+
+@pytest.mark.parametrize(
+    ("last", "outcome"),
+    [({"closed": "continues"}, Outcome.UNABLE), ({"flop": None}, Outcome.UNABLE), ({}, Outcome.FAIL)],
+)
+def test_declared_compute_is_too_high_only_if_the_whole_run_is_known(last, outcome):
+    story = train_once().change("one", **last).publish("half", "first")
+    assert declare_compute(story, "half", "3000") == {outcome}
+
+
+def test_declared_compute_need_not_cover_every_branch_that_may_have_led_to_the_model():
+    assert declare_compute(publish_inside_a_branch(None), "inside", "2000") == {Outcome.PASS}
 
 
 def test_a_run_continues_from_inside_a_segment_once_a_model_names_that_step():

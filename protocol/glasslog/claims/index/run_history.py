@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.run_segments import find_segments, list_committed
-from glasslog.claims.index.segment_tree import Break, LateGap, Segment, SegmentTree, Totals, find_latest
+from glasslog.claims.index.segment_tree import Break, LateGap, Segment, SegmentTree, Totals
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.predicates.coverage import Coverage
 from glasslog.predicates.field_types import HEAD, TENSORS
@@ -27,11 +27,16 @@ _CYCLE_MAX = 16  # runs; a longer cycle keeps its last link, and every traversal
 
 
 class End(NamedTuple):
-    """The weights after ``step`` of a ``segment``. The log has shown that since index ``logged_at``."""
+    """The weights after ``step`` of a ``segment``. The log has shown that since index ``logged_at``.
+
+    An end ``is_alternative`` if a later segment of another branch has that step too. The log cannot tell which of them
+    had the weights, so the checks read both.
+    """
 
     segment: Segment
     step: int
     logged_at: int
+    is_alternative: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,7 +180,7 @@ def find_stage(claims: Claims, run: Claim[TrainingRun], weights: frozenset[bytes
     fewer = roots if len(roots) < len(commitments) else commitments
     found = (root for root in fewer if root in roots and root in commitments)
     initial = digest_of(run.predicate.initial_weights, TENSORS)
-    ends = (commitments[root] for root in found if root != initial)
+    ends = (end for root in found if root != initial for end in commitments[root])
     return Stage(run, tree, sorted(ends, key=lambda end: (end.segment.index, end.step)))
 
 
@@ -200,24 +205,25 @@ def add_sources(own: Claims, weights: frozenset[bytes]) -> frozenset[bytes]:
 
 
 @cached
-def _index_run(own: Claims, head: bytes | None) -> tuple[SegmentTree, Mapping[bytes, End]]:
+def _index_run(own: Claims, head: bytes | None) -> tuple[SegmentTree, Mapping[bytes, Sequence[End]]]:
     """Return a run's tree, and where the log first shows that the run committed to each content root."""
     tree = SegmentTree(find_segments(own, head))
     ends = [
-        (root, End(segment, segment.predicate.last_step, segment.index))
+        (root, [End(segment, segment.predicate.last_step, segment.index)])
         for segment in tree.segments
         for root in list_committed(segment)
     ]
     models = own.mentioning(Model, HEAD, head)
     states = [(state, model.index) for model in models for state in model.predicate.recorded]
     ends += _place_states(tree, (each for each in states if digest_of(each[0].run, HEAD) == head))
-    return tree, dict(sorted(ends, key=lambda each: (each[1].logged_at, each[1].segment.index), reverse=True))
+    ends.sort(key=lambda each: (each[1][0].logged_at, each[1][0].segment.index), reverse=True)
+    return tree, dict(ends)
 
 
-def _place_states(tree: SegmentTree, states: Iterable[tuple[RecordedState, int]]) -> Iterator[tuple[bytes, End]]:
+def _place_states(tree: SegmentTree, states: Iterable[tuple[RecordedState, int]]) -> Iterator[tuple[bytes, list[End]]]:
     """Yield the states that models attest inside a segment, given with the log indices of those models.
 
-    A restart repeats step numbers, so a state belongs to the last segment with its step that precedes the model.
+    A restart repeats step numbers, so a state belongs to each branch's last segment with its step before the model.
     """
     waiting = sorted(tree.segments, key=lambda segment: segment.predicate.first_step, reverse=True)
     covering, expiries = list[Segment](), list[tuple[int, int]]()
@@ -229,8 +235,8 @@ def _place_states(tree: SegmentTree, states: Iterable[tuple[RecordedState, int]]
         while expiries and expiries[0][0] <= state.step:
             del covering[bisect_left(covering, heapq.heappop(expiries)[1], key=lambda each: each.index)]
         if covering and (root := digest_of(state.params_root, TENSORS)) is not None:
-            segment = find_latest(covering, index)
-            yield root, End(segment, state.step, max(index, segment.index))
+            latest = tree.list_latest(covering, index)
+            yield root, [End(each, state.step, max(index, each.index), each is not latest[0]) for each in latest]
 
 
 def list_outputs(claims: Claims, run: Claim[TrainingRun]) -> frozenset[bytes]:
@@ -300,7 +306,7 @@ def _find_producer(own: Claims, root: bytes | None) -> Predecessor | None:
     states = (state for model in own.of(Model, TENSORS, root) for state in model.predicate.recorded)
     heads = dict.fromkeys(digest_of(each.run, HEAD) for each in states if digest_of(each.params_root, TENSORS) == root)
     for head in heads:  # the weights are those of a step inside a segment
-        ends += filter(None, [_index_run(own, head)[1].get(root)])
+        ends += _index_run(own, head)[1].get(root, ())[:1]
     found = (
         Predecessor(run, end.segment, root, max(run.index, end.logged_at))
         for end in ends

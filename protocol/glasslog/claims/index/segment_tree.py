@@ -6,7 +6,7 @@ An author can log any number of segments in any order, so no query here walks th
 from __future__ import annotations
 
 import re
-from bisect import bisect_left, bisect_right
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -26,6 +26,7 @@ _COVERS_JOB = "; earlier roots may mix replicas"
 # Its reasons for a resume from other weights than the run had committed to (C5).
 _OTHER_WEIGHTS = re.compile(r"; its parameters (are none of those recorded|differ from those of step [0-9]+)$")
 _SAME_NUMBER_MAX = 64  # branches of one length from which a replay may have been drawn
+_SAME_STEP_MAX = 16  # segments with one step, among which a state inside a segment is placed
 
 
 class Break(NamedTuple):
@@ -172,6 +173,18 @@ class SegmentTree:
         start, stop = (bisect_left(candidates, place, key=self._locate) for place in (span.start, span.stop))
         return candidates[start : min(stop, start + _SAME_NUMBER_MAX)]
 
+    def list_latest(self, segments: Sequence[Segment], before: int) -> list[Segment]:
+        """Return each branch's last of some segments before a log index, newest first; or else the first one after it.
+
+        The segments are given in log order.
+        """
+        count = max(1, bisect_left(segments, before, key=lambda segment: segment.index))
+        latest = list[Segment]()
+        for segment in reversed(segments[max(0, count - _SAME_STEP_MAX) : count]):
+            if not any(self.leads_to(segment, later) for later in latest):
+                latest.append(segment)
+        return latest
+
     def add_up(self, ends: Iterable[Segment]) -> Totals:
         """Return the sums over ``list_path(ends)``."""
         totals, previous = Totals(), None
@@ -309,11 +322,6 @@ class SegmentTree:
             if gap is not None:
                 found[segment] = gap
         return found
-
-
-def find_latest(segments: Sequence[Segment], before: int) -> Segment:
-    """Return the last of some segments in log order that was logged before an index, or else the first."""
-    return segments[max(0, bisect_right(segments, before, key=lambda segment: segment.index) - 1)]
 
 
 def _check_steps(segment: Segment, step: int) -> Break | None:

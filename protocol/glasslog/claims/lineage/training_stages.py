@@ -32,14 +32,24 @@ def list_lineage_weights(own: Claims, kind: type[Model | Dataset], digest: bytes
 
     ``find_stage`` takes them, to find the segments of any run in that lineage that concern the work.
     """
-    weights = {digest}
-    for source in (link.source for link in list_links(own, kind, digest)):
+    links = list_links(own, kind, digest)
+    cited = add_sources(own, _list_weights(own, (link for link in links if link.is_cited)) | {digest})
+    matched = add_sources(own, _list_weights(own, (link for link in links if not link.is_cited)) - cited)
+    # Anybody can attest a source that is named only by digest. What that leads to must not extend a cited run's stage.
+    sources = (link.source for link in links if matched and link.source.kind is TrainingRun and link.source.is_cited)
+    runs = (cast("Claim[TrainingRun]", run) for source in sources for run in source.attestations[:1])
+    return cited if any(find_stage(own.everyone, run, matched).ends for run in runs) else cited | matched
+
+
+def _list_weights(own: Claims, links: Iterable[Link]) -> frozenset[bytes]:
+    weights = set[bytes]()
+    for source in (link.source for link in links):
         if source.kind is Model:
             weights.add(source.digest)
         elif source.kind is TrainingRun and source.attestations:
             found = find_predecessor(own.everyone, cast("Claim[TrainingRun]", source.attestations[0]))
             weights.update(() if found is None else [found.weights])
-    return add_sources(own, frozenset(weights - {b""}))
+    return frozenset(weights - {b""})
 
 
 def list_concerning_weights(own: Claims, kind: type[Model | Dataset], digest: bytes) -> frozenset[bytes]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 
 from glasslog.claims.index.attestation_index import Claims
@@ -98,13 +99,17 @@ def count_flop(claims: Claims, lineage: Lineage) -> tuple[int, list[str]]:
     total, gaps = 0, [fact for fact, _ in lineage.missing]
     gaps += [f"the compute of the Hub base {pin.base} is not in the log" for pin in lineage.pins]
     for stage in _list_cited_stages(claims, lineage):
-        totals, name = stage.totals, stage.run.predicate.name
-        total += totals.flop
-        if not totals.segments or totals.missing or totals.without_flop:
-            gaps.append(f"run {name} does not state the FLOP of every segment")
-        elif not stage.has_ended:
-            gaps.append(f"run {name} is not closed")
+        total += stage.totals.flop
+        gaps += filter(None, [_find_flop_gap(stage)])
     return total, gaps
+
+
+def _find_flop_gap(stage: Stage) -> str | None:
+    """Return why a stage may have used more FLOP than its segments state."""
+    totals, name = stage.totals, stage.run.predicate.name
+    if not totals.segments or totals.missing or totals.without_flop:
+        return f"run {name} does not state the FLOP of every segment"
+    return None if stage.has_ended else f"run {name} is not closed"
 
 
 def _list_cited_stages(claims: Claims, lineage: Lineage) -> list[Stage]:
@@ -112,7 +117,9 @@ def _list_cited_stages(claims: Claims, lineage: Lineage) -> list[Stage]:
     limits = {node.digest: view.before for node, view in reversed(lineage.cited) if node.kind is PartKind.RUN}
     weights = list_lineage_weights(claims.by(lineage.publisher or ""), Model, lineage.root)
     cited = ((run, limits[head]) for head, run in lineage.runs.items() if head in limits)
-    return [find_stage(claims.by(None, limit), run, weights) for run, limit in cited]
+    stages = (find_stage(claims.by(None, limit), run, weights) for run, limit in cited)
+    # Only one of the branches that may have had the weights led to them, so their compute is not added up.
+    return [replace(stage, ends=[end for end in stage.ends if not end.is_alternative]) for stage in stages]
 
 
 @rule(
@@ -145,12 +152,16 @@ def _check_compute(claims: Claims, summary: Claim[ContentSummary], lineage: Line
     if gaps:
         return undetermined(f"{gaps[0]}: {total} FLOP are stated so far, {declared} declared", *at)
     # The declared compute may include the runs' later segments and other branches.
-    spent = sum(stage.tree.totals.flop for stage in _list_cited_stages(claims, lineage))
+    stages = _list_cited_stages(claims, lineage)
+    spent = sum(stage.tree.totals.flop for stage in stages)
     if declared * _TOLERANCE > spent * (_TOLERANCE + 1):
         if any(not node.cited and node.kind is not PartKind.DATASET for node in lineage.nodes.values()):
             return passed(
                 *at, note=f"{declared - spent} of the declared FLOP may come from sources that are not cited by id"
             )
+        for whole in (replace(stage, ends=()) for stage in stages):
+            if (gap := _find_flop_gap(whole)) is not None:
+                return undetermined(f"{gap}: {spent} FLOP are stated so far, {declared} declared", *at)
         return failed(f"the lineage has only {spent} FLOP, but {declared} are declared", *at)
     return passed(*at)
 
