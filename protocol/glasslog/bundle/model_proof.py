@@ -72,7 +72,8 @@ class ModelProof:
 
             domain, bundles = PACKED_DOMAIN, pack_bundles(self.bundles)
         else:
-            domain, bundles = DOMAIN, [replace(bundle, checkpoint=b"").encode() for bundle in self.bundles]
+            domain = DOMAIN
+            bundles = [replace(bundle, checkpoint=b"").encode() for bundle in self.bundles]
         attachments: list[codec.Value] = [*self.attachments]
         if self.transitions or self.cosignatures:
             attachments.append(codec.encode([SUPPLEMENT_DOMAIN, list(self.transitions), self.cosignatures]))

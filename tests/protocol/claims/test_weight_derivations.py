@@ -387,9 +387,11 @@ def test_withdrawal_escapes_no_replay_finding_or_threshold(rule: str) -> None:
     )
 
 
-def test_withdrawing_a_later_segment_does_not_raise_a_replays_coverage() -> None:
-    story = withdraw(with_replay(make_published()).copy("tune-3", "tune-2", number=3), "tune-3")
-    assert "replayed 1 of 3 segments" in assess_story(story).answers[4].says
+@pytest.mark.parametrize("withdrawn", [None, "tune-1", "tune-3"])
+def test_neither_a_later_segment_nor_a_withdrawal_changes_a_replays_coverage(withdrawn) -> None:
+    story = with_replay(make_published()).copy("tune-3", "tune-2", number=3)
+    story = withdraw(story, withdrawn) if withdrawn else story
+    assert "replayed 1 of 2 segments" in assess_story(story).answers[4].says
 
 
 def test_examiner_can_withdraw_its_own_replay() -> None:
