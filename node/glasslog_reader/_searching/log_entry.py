@@ -13,7 +13,7 @@ from glasslog.claims.index.weights_identity import Weights
 from glasslog.encoding.codec import Value
 from glasslog.encoding.statement import ENVELOPE_TYPE, Statement
 from glasslog.errors import DecodeError
-from glasslog.ledger.entry import STATEMENT_START, read_entry
+from glasslog.ledger.entry import STATEMENT_START, read_entry, read_valid_entry
 from glasslog.predicates.base import Predicate, read_subjects, statement_id
 from glasslog.predicates.field_types import HEAD, PUBLISHER, RECORDS, TENSORS
 from glasslog.predicates.files_digest import find_files_digest, list_identifying_files, list_weight_files
@@ -55,9 +55,10 @@ class Entry:
     rejection: str | None = None
 
     @classmethod
-    def parse(cls, index: int, leaf: bytes) -> Entry | None:
-        """Return the attestation in a leaf; None for any other kind of leaf."""
-        match read_entry(leaf) if leaf.startswith(STATEMENT_START) else None:
+    def parse(cls, index: int, leaf: bytes, *, is_checked: bool = False) -> Entry | None:
+        """Return the attestation in a leaf; None for any other kind. ``is_checked`` if it passed ``check_entry``."""
+        read = read_valid_entry if is_checked else read_entry
+        match read(leaf) if leaf.startswith(STATEMENT_START) else None:
             case (author, {"predicateType": str()} as statement, at):
                 return cls(index, author, sha256(leaf[at:]).digest(), cast("Statement", statement), leaf)
             case _:

@@ -61,7 +61,7 @@ def credit_entries(bundles: Sequence[Verified]) -> list[Entry]:
     """
     registry, entries = Registry(checks_sequence=False), list[Entry]()
     for index, bundle in sorted({bundle.index: bundle for bundle in bundles}.items()):
-        if (entry := Entry.parse(index, bundle.leaf)) is None:
+        if (entry := Entry.parse(index, bundle.leaf, is_checked=True)) is None:
             continue
         try:
             parsed = verify_publisher_entry(entry.statement, bundle.genesis_hash)
