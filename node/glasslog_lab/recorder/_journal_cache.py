@@ -77,6 +77,14 @@ class JournalCache:
         self.save(journal.chain, journal.counts, journal.size)
         return journal
 
+    def prepare_resuming(self, journal: Journal) -> Journal:
+        """Return what ``load`` would for a resumed journal, from the result of this cache's last ``load``."""
+        with suppress(OSError):
+            if self._is_intact() and self._journal_path.stat().st_size >= journal.size:
+                continue_journal(journal, self._journal_path)  # its last writer may have added records since
+                return journal
+        return self.load(is_resumed=True)
+
     def save(self, chain: Chain, counts: Counts, size: int) -> None:
         """Add a snapshot of a chain that fills ``size`` bytes of the journal, unless the last snapshot is recent."""
         last = self._prefix
@@ -113,7 +121,7 @@ class JournalCache:
         self._prefix = prefix = _Prefix(**state["prefix"])
         if self._hash_tail(prefix.size) != prefix.tail:
             return None
-        if is_resumed and self._checksum(0, prefix.size, 0) != prefix.checksum:
+        if is_resumed and not self._is_intact():
             return None
         data = read_range(self._journal_path, prefix.open_at, prefix.size - prefix.open_at)
         records = [content for _, content, _ in read_frames(data, 0, prefix.open_at, self._journal_path.name)]
@@ -134,6 +142,10 @@ class JournalCache:
             roots.apply_changes(first, _PAGE.iter_unpack(content[_CHANGE.size : end]))
             self._size, self._crc, state = self._size + _FRAME.size + length, crc, bytes(content[end:])
         return roots, json.loads(state)
+
+    def _is_intact(self) -> bool:
+        """Return whether all the bytes that the last snapshot describes match its checksum."""
+        return self._checksum(0, self._prefix.size, 0) == self._prefix.checksum
 
     def _hash_tail(self, size: int) -> str:
         with self._journal_path.open("rb") as stream:

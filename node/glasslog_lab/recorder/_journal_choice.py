@@ -17,6 +17,9 @@ from glasslog_lab.recorder._journal_cache import JournalCache
 from glasslog_lab.recorder._start_origin import find_earlier_run
 
 _WeightsTest: TypeAlias = Callable[[Chain, bytes | None], bool]
+# The chains of the journals that were passed over, each with its file's size and time of change.
+# Each run of a sweep inspects all earlier journals.
+_passed_over: dict[Path, tuple[tuple[int, int], Chain]] = {}
 
 
 def open_journal(
@@ -67,24 +70,37 @@ def _find(
             return path, JournalCache(path), None
         cache = JournalCache(path)
         try:
-            if _is_same(start, path, accepts):
-                return path, cache, cache.load(is_resumed=True)
+            if _is_same(start, path) and (journal := _load(path, cache, start.initial_params, accepts)) is not None:
+                return path, cache, journal
         except OperatingError as error:
             if not _is_locked(path):  # otherwise another process is creating it
                 on_damage(error)
 
 
-def _is_same(start: RunStart, path: Path, accepts: _WeightsTest | None) -> bool:
-    """Return whether a journal belongs to the run that is starting, and no other process is writing it."""
+def _is_same(start: RunStart, path: Path) -> bool:
+    """Return whether a journal has the model and the datasets of the run that is starting."""
     found = path.stat()
     begun = _read_start(path, found.st_size, found.st_mtime_ns)
     if not is_same_model(start.environment.get(WEIGHTS), begun.environment.get(WEIGHTS)):
         return False
-    if (datasets := _list_datasets(start)) and datasets != _list_datasets(begun):
-        return False  # that run did not commit to these datasets
-    if accepts is not None and not accepts(_read_chain(path, found.st_size, found.st_mtime_ns), start.initial_params):
-        return False
-    return not _is_locked(path)
+    datasets = _list_datasets(start)
+    return not datasets or datasets == _list_datasets(begun)
+
+
+def _load(path: Path, cache: JournalCache, root: bytes | None, accepts: _WeightsTest | None) -> Journal | None:
+    """Return a journal to resume from the parameters ``root``; None if the test fails or another process writes it."""
+    if accepts is None:
+        return None if _is_locked(path) else cache.load(is_resumed=True)
+    found = path.stat()
+    version = found.st_size, found.st_mtime_ns
+    known_version, chain = _passed_over.get(path, (None, None))
+    if chain is not None and known_version == version and (not accepts(chain, root) or _is_locked(path)):
+        return None
+    journal = cache.load(is_resumed=False)
+    if accepts(journal.chain, root) and not _is_locked(path):
+        return cache.prepare_resuming(journal)
+    _passed_over[path] = version, journal.chain
+    return None
 
 
 def _has_weights(chain: Chain, root: bytes | None) -> bool:
@@ -105,12 +121,6 @@ def _is_finished(chain: Chain) -> bool:
 
 def _list_datasets(start: RunStart) -> set[str]:
     return {*start.environment.get(DATASETS, "").split(), *([start.dataset.hex()] if start.dataset else [])}
-
-
-@lru_cache(10_000)
-def _read_chain(path: Path, _size: int, _changed: int) -> Chain:
-    """Return a journal's chain, cached because each run of a sweep inspects all earlier journals."""
-    return JournalCache(path).load(is_resumed=False).chain
 
 
 @lru_cache(10_000)

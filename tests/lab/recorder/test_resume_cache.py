@@ -125,3 +125,19 @@ def test_a_damaged_journal_is_not_continued(journal: Path) -> None:
     flip(journal)
     with pytest.raises(OperatingError, match=r"^RECORD-03"):
         train(journal.parent, STEPS, STEPS + 1)
+
+
+def test_resuming_reads_the_cache_once(journal: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    paths, read_bytes = [], Path.read_bytes
+    monkeypatch.setattr(Path, "read_bytes", lambda path: paths.append(path) or read_bytes(path))
+    assert train(journal.parent, STEPS, STEPS + 1).path == journal
+    assert paths.count(journal.with_suffix(".resume")) == 1
+
+
+def test_records_that_were_added_after_an_inspection_are_kept(journal: Path) -> None:
+    cache = JournalCache(journal)
+    inspected = cache.load(is_resumed=False)
+    train(journal.parent, STEPS, STEPS + 3)
+    resumed, read = cache.prepare_resuming(inspected), read_journal(journal)
+    assert describe(resumed.chain, resumed.counts) == describe(read.chain, read.counts)
+    assert resumed.size == read.size
