@@ -9,6 +9,8 @@ from glasslog.crypto.tiles import TILE_WIDTH, entries_path
 from glasslog.ledger.entry import number_entry
 from glasslog_reader._log_view import open_lookup
 from glasslog_reader._searching import bundle_cache
+from glasslog_reader._searching.log_entry import ENTRIES_CACHED
+from glasslog_reader._searching.query import Query
 from support.audit_ledger import LAB, OTHER_LAB, World, make_statement
 
 
@@ -32,6 +34,16 @@ def test_full_entry_bundles_are_not_read_again_and_the_partial_one_is(tmp_path):
     _, leaves = read_all(tmp_path / "after", earlier)
 
     assert leaves == world.leaves
+
+
+def test_a_second_search_does_not_decode_thousands_of_small_entries_again(tmp_path):
+    publish(World(speak=True), ENTRIES_CACHED + TILE_WIDTH, tmp_path / "site")
+
+    with open_lookup(tmp_path / "site", None) as lookup:
+        first, second = (list(lookup.stream(Query(author=LAB))) for _ in range(2))
+
+    assert len(first) > ENTRIES_CACHED
+    assert all(earlier is later for earlier, later in zip(first, second, strict=True))
 
 
 @pytest.mark.parametrize("bundles", [1, 2, 3])

@@ -26,7 +26,7 @@ from glasslog.publishers.statements import ID_BYTES, RESTATED_FORMAT, unwrap
 if TYPE_CHECKING:
     from glasslog.search_index.search_keys import Role
 
-ENTRIES_CACHED = 2_048  # decoded entries that one lookup keeps
+ENTRIES_CACHED = 2_048  # decoded entries of any size that one lookup keeps
 _P = TypeVar("_P", bound=Predicate)
 
 

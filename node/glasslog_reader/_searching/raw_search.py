@@ -26,6 +26,8 @@ _NARROWED_ABOVE = 16  # fewer entry bundles cost less to read than the index sha
 _TYPES_KEPT_MAX = 64  # of one entry bundle; an author could otherwise fill the memory with them
 _FIRST_BUNDLES = 2  # read before the others are requested, because they may exhaust an author's allowance
 _BATCH = 16
+_SMALL_LEAF_BYTES_MAX = 4_096
+_SMALL_ENTRIES_CACHED = 8_192  # several searches in a row read all segments of a run
 _ENVELOPE_END = codec.encode("predicateType") + codec.encode(ENVELOPE_TYPE)
 # Every publisher ID and every label in a name, as canonical CBOR. Matches may overlap, so none can hide another.
 _PUBLISHER_TEXTS = (
@@ -43,7 +45,8 @@ class RawSearch:
         """``unindexed_max`` is None for a local log, of which any number of entries may be read."""
         self._log, self._index, self._label, self._policy = log, index, label, policy
         self._is_remote = unindexed_max is not None
-        self.parse = lru_cache(ENTRIES_CACHED)(Entry.parse)  # one verdict finds the same entries many times
+        self._parse_small = lru_cache(_SMALL_ENTRIES_CACHED)(Entry.parse)
+        self._parse_large = lru_cache(ENTRIES_CACHED)(Entry.parse)
         self._types: dict[int, dict[bytes, bytearray]] = {}  # by entry bundle, so that searches skip most leaves
         self.limit: tuple[int, str] | None = None  # the unindexed entries that a search may read, and the next step
         if unindexed_max is not None:
@@ -53,6 +56,11 @@ class RawSearch:
         self._signed: set[int] = set()  # the log indices whose signatures are verified
         self._scanned: set[int] = set()
         self._places: dict[bytes, list[int]] = defaultdict(list)  # the scanned bundles with each ID and label
+
+    def parse(self, index: int, leaf: bytes) -> Entry | None:
+        """Return the result of ``Entry.parse``, cached because one verdict finds the same entries many times."""
+        parse = self._parse_small if len(leaf) <= _SMALL_LEAF_BYTES_MAX else self._parse_large
+        return parse(index, leaf)
 
     def plan(self, query: Query, authors: Collection[str] | None = None) -> tuple[set[int], set[int]]:
         """Return the entry bundles that the search index lists for a query, and those that are not indexed.
