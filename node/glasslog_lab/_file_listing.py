@@ -45,7 +45,7 @@ _read_key: Callable[[os.stat_result], PlainKey] = attrgetter(
 
 @contextmanager
 def reduced_gc() -> Generator[None]:
-    """Run the cyclic garbage collector less often: file lists have no cycles, and it costs a tenth of the time."""
+    """Run the cyclic garbage collector less often: it costs a tenth of the time, and bulk data has no cycles."""
     before = gc.get_threshold()
     gc.set_threshold(100_000)
     try:

@@ -124,7 +124,8 @@ def make_pending_entries(statements: Sequence[Statement | bytes], author: str, l
             check_relayable(statement)
             carried: Statement = {**statement, "subject": []}
             statement = {**statement, "predicateType": ENVELOPE_TYPE, "predicate": carried}
-        entry = Entry.parse(index, number_entry(sponsor or author, index, encode_statement(statement, NEWEST)))
+        leaf = number_entry(sponsor or author, index, encode_statement(statement, NEWEST))
+        entry = Entry.parse(index, leaf, is_checked=True)  # encoding validates the statement
         assert entry is not None, "the statement was checked"
         credit = Credit(author, author, b"" if record is None else record.id, b"", index, 0, 0)
         entries.append(entry if sponsor is None else entry.credited(credit))

@@ -56,6 +56,7 @@ from glasslog_api.verify.start.facts import describe_evaluation
 from glasslog_host.advice import python_interface
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import as_operating, refuse
+from glasslog_lab._file_listing import reduced_gc
 from glasslog_lab._locations import Location, resolve
 
 _KINDS = {"imprint": "fingerprint", "training-run": "run", "training-segment": "segment"}
@@ -182,7 +183,7 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
         >>> glasslog.publish("out/merged", name="smol-sums@1", license="Apache-2.0").proof
         'out/merged/glasslog.proof'
     """
-    with adapting_next_steps(), translate_errors(), as_operating(), ExitStack() as stack:
+    with adapting_next_steps(), translate_errors(), as_operating(), reduced_gc(), ExitStack() as stack:
         project, waivers = Project.find(), read_waivers(waive)
         check_operation(operation)
         facts = read_facts(project, name, license, description)
