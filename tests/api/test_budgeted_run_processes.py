@@ -35,7 +35,7 @@ def test_a_killed_and_then_finished_run_is_shown_as_it_was_committed(
     glasslog.publish(save_after(8, Path("checkpoint")), name="budgeted@1", license="MIT", node=node)
     shown = tell(f"verify checkpoint --publisher {LAB} --require run {trusted}")
     assert PART in shown
-    assert "the run may have further steps" in shown
+    assert "further steps" not in shown, "the steps after the checkpoint did not lead to it"
 
     write_run(journal, *segments, [*make_steps(9, 11), make_saved(EventKind.CLOSE, 11)])
     glasslog.publish(save_after(11, Path("final")), name="budgeted@2", license="MIT", node=node)

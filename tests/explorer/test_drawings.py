@@ -172,7 +172,7 @@ def test_a_run_without_a_published_loss_has_no_curve(reader: Reader, drawn: Host
 def test_unread_segments_are_not_called_missing(reader: Reader, drawn: Host) -> None:
     open_model(reader, drawn, "long")
     replayed = ["Diverged in a replay: 1 (no. 900)", "Replayed by a second party: 2 (no. 500, 1700)"]
-    assert list_states(reader) == [*replayed, "Logged only: 40", "Not read by this page: 1,957"]
+    assert list_states(reader) == [*replayed, "Logged only: 41", "Not read by this page: 1,956"]
     assert (reader.page.locator(".strip .is-diverged").bounding_box() or {})["width"] > 3
     reader.page.locator(".training").get_by_role("button", name="Read more of the log").click()
     expect(reader.page.locator(".training .legend li")).to_have_text(

@@ -58,7 +58,7 @@ def test_each_page_of_the_cold_read_says_who_published_what_from_what_and_what_i
         "plain": ([LAB], "Open Web Text 2026", []),
         "fine-tuned": ([OTHER_LAB], "The model was fine-tuned from “Atlas-1B@1.0”.", []),
         "contested": ([LAB, OTHER_LAB], "Not stated", []),
-        "withdrawn": ([LAB], "The model was distilled from “Atlas-1B”.", ["Withdrawn"]),
+        "withdrawn": ([LAB], "The model was distilled from “Atlas-1B@1.0”.", ["Withdrawn"]),
         "finding": ([OTHER_LAB], "Not stated", ["Possible copy or reuse"]),
     }
     reader.open(models.address)
@@ -90,7 +90,8 @@ def test_cards_have_a_value_and_a_tag_and_gaps_are_dashed(reader: Reader, models
     assert list_values(reader) == ["Open Web Text 2026", "CC-BY-4.0", "accuracy 0.95", "2 of 8 segments replayed"]
     assert reader.page.locator(".summary .tag").all_inner_texts() == [*3 * ["Self-reported"], "Second party"]
     reader.go(place_of("fine-tuned"))
-    assert list_values(reader) == ["Daily News Archive", "licensed from rightsholders", "Not stated", "Nobody"]
+    data, licences = "Open Web Text 2026, Daily News Archive", "CC-BY-4.0, licensed from rightsholders"
+    assert list_values(reader) == [data, licences, "Not stated", "Nobody"], "the base's training counts too"
     styles = reader.page.locator(".summary").evaluate_all(
         "all => all.map((card) => getComputedStyle(card).borderStyle)"
     )
