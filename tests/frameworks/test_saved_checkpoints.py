@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import copy
 import json
-import os
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -31,8 +31,7 @@ class Loop:
     def __init__(self, **options: Any) -> None:
         Path("out").mkdir()
         Path("out/notes.txt").write_text("not a checkpoint")
-        for old in ("out/notes.txt", "."):
-            os.utime(old, (0, 0))
+        time.sleep(0.1)  # the recorder tells older files by their change time, which cannot be set
         torch.manual_seed(0)
         self.model = torch.nn.Sequential(torch.nn.Linear(8, 8), torch.nn.Linear(8, 3))
         self.teacher = copy.deepcopy(self.model).eval()
