@@ -20,7 +20,7 @@ from glasslog.claims.index.claim_store import Height, MemoryClaimStore, SealedCo
 from glasslog.claims.index.typed_attestation import read_entry
 from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.errors import ProtocolError
-from glasslog.ledger.entry import STATEMENT_START, number_entry
+from glasslog.ledger.entry import STATEMENT_START, number_entry, read_entry
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import GradedFinding, Replay, WeightWatermarkFinding
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Quantity, Resource
@@ -136,7 +136,8 @@ class Reader(ClaimsReader):
             self.batch.sealed.append(SealedCommitment(index, author, statement[-32:]))
         else:
             number = self.numbers[author] = self.numbers.get(author, -1) + 1
-            self._take(index, author, number, number_entry(author, number, encode_statement(statement)))
+            leaf = number_entry(author, number, encode_statement(statement))
+            self._take(index, author, number, leaf, read_entry(leaf)[2])
         self.batch.heights.append(Height(index + 1, time, height_root))
 
 
