@@ -20,7 +20,7 @@ from glasslog.claims.index.claim_store import Height, MemoryClaimStore, SealedCo
 from glasslog.claims.index.typed_attestation import read_entry
 from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.errors import ProtocolError
-from glasslog.ledger.entry import STATEMENT_START, number_entry, read_entry
+from glasslog.ledger.entry import STATEMENT_START, number_entry
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import GradedFinding, Replay, WeightWatermarkFinding
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Quantity, Resource
