@@ -355,16 +355,27 @@ def test_an_average_of_two_branches_has_the_data_of_both(lab, runs):
 # --- later training ---
 
 
-def test_training_on_after_a_replay_leaves_an_earlier_release_consistent(lab, monkeypatch):
-    def replay(first, last):
+@pytest.fixture
+def replay(lab, monkeypatch):
+    """Return a function that replays a records folder's run, if all of its steps have the default rate."""
+
+    def repeat_steps(first, last):
         for step in range(first - 1, last + 1):
             root = content_root(list_tensors(lab.weights_after(step)))
             yield SimpleNamespace(step=step, params=root, deviation=None, batch=None)
 
-    monkeypatch.setitem(sys.modules, "replayed_job", SimpleNamespace(replay=replay))
+    def run_replay(records=RECORDS, count=1, status=0):
+        words = f"{records}/run.journal", "replayed_job:replay", "--count", count, "--node", lab.log.config, "--wait"
+        return lab.run("replay", *words, status=status)
+
+    monkeypatch.setitem(sys.modules, "replayed_job", SimpleNamespace(replay=repeat_steps))
+    return run_replay
+
+
+def test_training_on_after_a_replay_leaves_an_earlier_release_consistent(lab, replay):
     lab.job("one")
     lab.publish("one")
-    lab.run("replay", f"{RECORDS}/run.journal", "replayed_job:replay", "--node", lab.log.config, "--wait")
+    replay()
     before = lab.assess("one")
     lab.job("two", load_from="one")
     lab.publish("two")
@@ -384,6 +395,23 @@ def test_a_resumed_copy_of_the_records_folder_becomes_a_branch(lab):
     for folder, records in (("a", RECORDS), ("b", "copy")):
         lab.publish(folder, "--run", records)
         lab.verify(folder)
+
+
+def test_a_branch_is_replayed_beside_another_and_supports_only_its_own_release(lab, replay):
+    lab.job("one")
+    for copy in ("copy", "before"):
+        shutil.copytree(RECORDS, copy)
+    lab.job("a", load_from="one")
+    lab.job("b", load_from="one", rates=[3], records="copy")
+    for folder, records in (("a", RECORDS), ("b", "copy")):
+        lab.publish(folder, "--run", records)
+
+    assert "REPLAY-10 the journal lacks" in replay("before", status=2).stderr, "both branches continue it"
+    replay(count=2)
+    answers = {folder: " ".join(run_cli("model", "assess", folder).stdout.split()) for folder in ("a", "b")}
+    assert "beacon-early" not in answers["a"] + answers["b"]
+    assert "replayed 2 of 2 segments" in answers["a"]
+    assert "replayed 2 of 3 segments" in answers["b"], "its own last segment was not replayed"
 
 
 # --- the follower ---

@@ -43,7 +43,7 @@ def find_beacon(
 
 
 def _find_last_segment(lookup: Lookup, journal: Journal, publisher: str | None) -> int:
-    """Return the log index of the run's last segment, if the log has exactly the journal's segments."""
+    """Return the log index of the journal's last segment, if the journal is one complete branch of the logged run."""
     run = journal.chain.start.run
     found = select(lookup.find([run], types=[TrainingRun], author=publisher, subjects_only=True), TrainingRun)
     runs = [entry for entry, _ in found if run in entry.digests(HEAD)]
@@ -54,9 +54,12 @@ def _find_last_segment(lookup: Lookup, journal: Journal, publisher: str | None) 
         fact = f"several publishers have logged this run: {list_places(runs)}"
         refuse("ATTEST-06", fact, "name the one whose run you replay with --publisher")
     author, first, logged = runs[0].author, dict[bytes, Entry](), set[bytes | None]()
+    mentioning = select(lookup.find([run], types=[TrainingSegment], author=author), TrainingSegment)
+    segments = [(entry, segment) for entry, segment in mentioning if digest_of(segment.run, HEAD) == run]
+    elsewhere = _list_other_branches(journal, [segment for _, segment in segments])
     attested = list[tuple[int, TrainingSegment]]()
-    for entry, segment in select(lookup.find([run], types=[TrainingSegment], author=author), TrainingSegment):
-        if digest_of(segment.run, HEAD) == run:
+    for entry, segment in segments:
+        if digest_of(segment.head, HEAD) not in elsewhere:
             first.setdefault(entry.id, entry)
             logged.add(digest_of(segment.head, HEAD))
             attested.append((entry.index, segment))
@@ -68,6 +71,18 @@ def _find_last_segment(lookup: Lookup, journal: Journal, publisher: str | None) 
         refuse("REPLAY-10", fact, "ask the lab to attest the others with `glasslog attest run`")
     _check_attested(journal, [entry for entry in runs if entry.author == author], attested)
     return max((entry.index for entry in first.values()), default=runs[0].index)
+
+
+def _list_other_branches(journal: Journal, logged: Sequence[TrainingSegment]) -> set[bytes | None]:
+    """Return the heads of the logged segments that leave the journal's path before its end (claims.md, Q19)."""
+    heads = {segment.head for segment, _ in journal.segments}
+    forks = {segment.previous for segment, _ in journal.segments}
+    found = set[bytes | None]()
+    for segment in sorted(logged, key=lambda each: each.number):
+        head, previous = digest_of(segment.head, HEAD), digest_of(segment.previous_head, HEAD)
+        if head not in heads and (previous in forks or previous in found):
+            found.add(head)
+    return found
 
 
 def _check_attested(journal: Journal, runs: Sequence[Entry], segments: Sequence[tuple[int, TrainingSegment]]) -> None:

@@ -99,7 +99,15 @@ function countTotal(replay: Replay, stage: Stage): number {
   const paths = ends.length ? [segments] : tree.leaves.map((leaf) => tree.listPath([leaf]));
   const added = stage.isPathRead ? 0 : Number(segments.at(-1)?.predicate.number ?? 0) - Number(replay.segments);
   const stated = Number(replay.eligible || replay.segments) + Math.max(0, added);
-  return Math.max(stated, ...paths.map((path) => path.filter(hasSteps).length));
+  // A sample on another branch must not take the place of a leading segment.
+  const others = ends.length && stage.isPathRead ? tree.segments.filter((each) => !segments.includes(each)) : [];
+  const sampled = others.filter((each) => replay.sampled.some(({ segment }) => isCitedAs(segment, each)));
+  return Math.max(stated, ...paths.map((path) => path.filter(hasSteps).length + sampled.length));
+}
+
+function isCitedAs(cited: ReplayedSegment["segment"], segment: Segment): boolean {
+  const head = digestOf(cited, HEAD);
+  return head ? hasDigest(segment.predicate.head, HEAD, head) : cites(cited, segment);
 }
 
 /**
@@ -158,7 +166,7 @@ function selectLeading(claims: Claims, stages: readonly Stage[], segments: reado
 /** Return a sampled segment's first attestation. A publisher's is cited by its envelope's ID (PB10). */
 async function findSegment(claims: Claims, run: Run, tree: SegmentTree, { segment: cited }: ReplayedSegment) {
   const head = digestOf(cited, HEAD);
-  const isCited = (segment: Segment) => (head ? hasDigest(segment.predicate.head, HEAD, head) : cites(cited, segment));
+  const isCited = (segment: Segment) => isCitedAs(cited, segment);
   const [read] = inLogOrder(tree.segments.filter(isCited));
   if (read || (head && tree.isWhole)) return read;
   const found = head

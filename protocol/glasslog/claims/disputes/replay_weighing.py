@@ -117,10 +117,15 @@ class WeighedReplay:
 
     @cached_property
     def total(self) -> int:
-        """The number of segments with steps from which it drew, or that led to the weights if those are more."""
+        """The number of segments with steps from which it drew, or that led to the weights if those are more.
+
+        A sample on another branch adds to the latter, so that it never takes the place of a leading segment.
+        """
         replay, stage = self.claim.predicate, self._stages[0]
         logged = stage.totals.with_steps if stage.ends else stage.tree.most_with_steps
-        return max(replay.eligible or replay.segments, logged)
+        sampled = map(stage.tree.find_head, self.list_heads(*(each.outcome for each in replay.sampled)))
+        elsewhere = sum(segment is not None and not stage.includes(segment) for segment in sampled)
+        return max(replay.eligible or replay.segments, logged + elsewhere)
 
     @property
     def opposed(self) -> list[Sequence[Claim[Replay]]]:
