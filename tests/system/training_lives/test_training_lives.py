@@ -5,7 +5,7 @@ import pytest
 from system.training_lives.life import run_life
 
 
-@pytest.mark.parametrize("seed", range(1, 9))
+@pytest.mark.parametrize("seed", [*range(1, 9), 198])  # the last one replays a run that has two branches
 def test_releases_keep_their_lineage_and_their_result(seed, tmp_path):
     life = run_life(tmp_path, seed)
     assert life.violations == [], "\n".join(life.story)
