@@ -17,7 +17,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Protocol
 
 from glasslog.custody import Event, EventKind
 from glasslog_host.errors import OperatingError
@@ -29,18 +29,40 @@ from glasslog_lab.recorder._exit_report import note, print_warning
 from glasslog_lab.recorder._journal_writer import Draft, MergeHeads, Writer
 from glasslog_lab.recorder._pytorch.module_inspection import list_parameters
 from glasslog_lab.recorder._pytorch.rank_messages import LostError
-from glasslog_lab.recorder._pytorch.weight_hashing import SLOWEST_BYTES_PER_SECOND, WAIT_SECONDS
+from glasslog_lab.recorder._pytorch.weight_hashing import SLOWEST_BYTES_PER_SECOND, WAIT_SECONDS, Weights
 from glasslog_lab.recorder._pytorch.weight_samples import Mark, Sample, Sampler, hash_saved, mark_tensors, read_samples
 from glasslog_lab.recorder._saved_files import OwnFolders, Stamp, check_unchanged, move, stamp_files
 from glasslog_lab.recorder._tensor_lists import SavedState, write_state
 
 if TYPE_CHECKING:
-    from glasslog_lab.recorder._pytorch.model_tracker import Training
+    from glasslog_lab.recorder._pytorch.ranks import Ranks
     from glasslog_lab.recorder._recording import Recorder
 
 _EARLIER_MAX = 4  # checkpoints of earlier steps whose renames are followed, as after an asynchronous save
 _POLL_SECONDS = 0.05
 _FAILURES = OSError, ValueError, OperatingError, LostError
+
+
+class _Training(Protocol):
+    """The part of ``model_tracker.Training`` that its saves use."""
+
+    ranks: Ranks | None
+    weights: Weights
+    is_watched: bool
+
+    @property
+    def model(self) -> Any: ...
+    @property
+    def sharding(self) -> str: ...
+    @property
+    def unwatched(self) -> str: ...
+    @property
+    def is_gathered_or_local(self) -> bool: ...
+    def get_recorder(self) -> Recorder: ...
+    def read_last_step(self) -> State | None: ...
+    def hash_optimizers(self) -> bytes | None: ...
+    def merge_heads(self) -> MergeHeads: ...
+    def record_checkpoint(self, state: State | None, optimizer: bytes | None, files: bytes | None = None) -> None: ...
 
 
 class Save(NamedTuple):
@@ -122,9 +144,9 @@ class SavedCheckpoints:
         is_reported: Whether a ``Trainer`` reports the checkpoints, so that only those of unhashed weights are needed.
     """
 
-    def __init__(self, training: Training) -> None:
+    def __init__(self, training: _Training) -> None:
         self.is_reported = False
-        self._training: Training = weakref.proxy(training)
+        self._training: _Training = weakref.proxy(training)
         self._recorder: Recorder | None = None
         self._sampler, self._folders = Sampler(), OwnFolders()
         self._saved, self._checkpoints = list[_Saved](), list[_Checkpoint]()
