@@ -161,10 +161,15 @@ export class SegmentTree {
     return (this.#unexplained.get(nameFork(segment))?.length ?? 0) > 1 && !this.#mayBeResumed(segment);
   }
 
-  /** A job that resumes from a copy of the journal first ends a full segment, and declares its resume in the next. */
+  /**
+   * A job that resumes from a copy of the journal first ends a full segment, and declares its resume in the next.
+   * If the resume itself fills a segment, that segment can be the same in every copy.
+   */
   #mayBeResumed(segment: Segment): boolean {
     const { seams, closed } = segment.predicate;
     if (seams.some(({ kind }) => kind === "resume")) return true;
+    const parent = this.findParent(segment);
+    if (parent && endsWithResume(parent)) return true;
     const following = this.listChildren(segment);
     return closed === "continues" && (!following.length || following.some(beginsWithResume));
   }
@@ -232,6 +237,11 @@ function isSame(one: Segment, other: Segment): boolean {
 
 function nameFork(segment: Segment): string {
   return `${numberOf(segment)} ${hexOf(segment.predicate.previousHead, HEAD)}`;
+}
+
+function endsWithResume({ predicate: { seams, lastStep } }: Segment): boolean {
+  const last = seams.at(-1);
+  return last?.kind === "resume" && BigInt(last.step) > BigInt(lastStep);
 }
 
 function beginsWithResume({ predicate: { seams, firstStep } }: Segment): boolean {

@@ -4,8 +4,10 @@ import pytest
 
 from system.training_lives.life import run_life
 
+REPLAYS_A_BRANCH, RESUME_ENDS_A_SEGMENT = 198, 419
 
-@pytest.mark.parametrize("seed", [*range(1, 9), 198])  # the last one replays a run that has two branches
+
+@pytest.mark.parametrize("seed", [*range(1, 9), REPLAYS_A_BRANCH, RESUME_ENDS_A_SEGMENT])
 def test_releases_keep_their_lineage_and_their_result(seed, tmp_path):
     life = run_life(tmp_path, seed)
     assert life.violations == [], "\n".join(life.story)

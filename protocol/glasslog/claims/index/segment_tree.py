@@ -295,8 +295,11 @@ class SegmentTree:
         """Return whether a job may have written a segment when it resumed from a copy of the journal.
 
         If the copy's open segment was full, that job ends it first, and declares its resume at the start of the next.
+        If the resume itself fills a segment, that segment can be the same in every copy.
         """
         if any(seam.kind == "resume" for seam in segment.predicate.seams):
+            return True
+        if (parent := self._parents[segment]) is not None and _ends_with_resume(parent.predicate):
             return True
         following = [child.predicate for child in self.list_children(segment)]
         return segment.predicate.closed == "continues" and (not following or any(map(_begins_with_resume, following)))
@@ -347,6 +350,10 @@ def _is_same(one: Segment, other: Segment) -> bool:
 
 def _name_fork(segment: Segment) -> tuple[int, bytes | None]:
     return segment.predicate.number, digest_of(segment.predicate.previous_head, HEAD)
+
+
+def _ends_with_resume(segment: TrainingSegment) -> bool:
+    return any(seam.kind == "resume" and seam.step > segment.last_step for seam in segment.seams[-1:])
 
 
 def _begins_with_resume(segment: TrainingSegment) -> bool:
