@@ -28,7 +28,7 @@ PROTOCOL = ROOT / "protocol" / "glasslog"
 PURE = {
     "__future__", "abc", "array", "base64", "binascii", "bisect", "collections", "contextlib", "dataclasses",
     "decimal", "enum", "fractions", "functools", "hashlib", "heapq", "hmac", "itertools", "json", "math",
-    "operator", "re", "string", "struct", "textwrap", "tomllib", "types", "typing", "unicodedata",
+    "operator", "re", "string", "struct", "textwrap", "tomllib", "types", "typing", "unicodedata", "zlib",
     "_hashlib",  # names the type of what hashlib makes
     "cbor2", "cryptography", "nacl",
     "glasslog",

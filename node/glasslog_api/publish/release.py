@@ -194,12 +194,11 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
         options = SelectionOptions(_exclude(project, exclude), follow_links, is_copied, None if dry_run else confirm)
         request = PublishRequest(
             location=location, **facts, results=results, harness=harness, data=list_values(data), main=main,
-            run=_list_runs(run),
             base=None if base is None else os.fspath(base), base_publisher=base_publisher, fingerprint=fingerprint,
             adapters=[resolve(where).require_path("adapters are searched locally") for where in list_values(adapter)],
             data_facts=list_given(data_source, data_license, contact, answerable=answerable), dry_run=dry_run,
             as_is=as_is, waivers=waivers, on_progress=on_progress or ignore_progress, on_note=notes,
-            files=select_files(location, options, notes), operation=operation,
+            files=select_files(location, options, notes), operation=operation, run=_list_runs(run),
         )  # fmt: skip
         return _release(request, project, session, output, destination, ask)
 
