@@ -21,7 +21,7 @@ from glasslog_cli.__main__ import run
 from glasslog_cli.command_table import COMMANDS
 from glasslog_cli.output import EXIT_BROKEN, EXIT_BUG, EXIT_INTERRUPTED, EXIT_UNABLE, EXIT_UNREAD
 from glasslog_host.errors import StoreError
-from glasslog_lab._datasets.software_versions import describe_native_extension
+from glasslog_host.native_extension import describe_native_extension
 from glasslog_node.operations.status import Cause
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets

@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
+from glasslog_host import native_extension
 from glasslog_host.install_command_hints import advise_extra, advise_import, advise_packages
-from glasslog_lab._datasets import software_versions
 from support.paths import ROOT
 
 COMMIT = "ab" * 20
@@ -56,10 +56,10 @@ def test_git_install_is_extended_at_its_commit(prefix: Path, installer: str, com
 
 def test_native_extension_is_built_from_the_installed_commit(prefix: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     install(prefix, "pip", GIT)
-    monkeypatch.delenv(software_versions.SWITCH, raising=False)
-    monkeypatch.setattr(software_versions, "_SOURCES", prefix)
-    monkeypatch.setattr(software_versions, "_try_loading", lambda: "it is not installed")
-    command = software_versions.describe_native_extension().partition("then: ")[2]
+    monkeypatch.delenv(native_extension.SWITCH, raising=False)
+    monkeypatch.setattr(native_extension, "_SOURCES", prefix)
+    monkeypatch.setattr(native_extension, "_try_loading", lambda: "it is not installed")
+    command = native_extension.describe_native_extension().partition("then: ")[2]
     assert shlex.split(command) == [*PIP, "--force-reinstall", f"{FROM_GIT}#subdirectory=protocol/kernel"]
 
 

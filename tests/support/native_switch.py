@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 import pytest
 
-from glasslog_lab._datasets.software_versions import SWITCH, has_native_extension, why_no_native_extension
+from glasslog_host.native_extension import SWITCH, has_native_extension, why_no_native_extension
 
 needs_kernel = pytest.mark.skipif(not has_native_extension(), reason=f"needs the kernel: {why_no_native_extension()}")
 

@@ -33,6 +33,7 @@ from glasslog_api.attest.references import References
 from glasslog_api.attest.submission import Attestation, Submitter
 from glasslog_host.advice import python_interface
 from glasslog_host.errors import as_operating, refuse
+from glasslog_host.native_extension import describe_native_extension
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._datasets.attestation import build_statement, check_facts, needs_manifest
 from glasslog_lab._datasets.croissant import open_croissant
@@ -51,7 +52,6 @@ from glasslog_lab._datasets.index.index_file import (
     list_ngram_indexes,
 )
 from glasslog_lab._datasets.options import ReadOptions
-from glasslog_lab._datasets.software_versions import describe_native_extension
 from glasslog_lab._digest_cache import Cache, find_cache_folder
 from glasslog_lab._file_listing import reduced_gc
 from glasslog_lab._locations import Location, as_location, is_url

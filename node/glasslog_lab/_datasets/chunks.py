@@ -12,12 +12,13 @@ from typing import TYPE_CHECKING, Protocol, TypeAlias
 from glasslog.records import Blinding
 from glasslog.records.unicode import PINNED_READING, is_newer
 from glasslog_host.errors import OperatingError
+from glasslog_host.native_extension import has_native_extension
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.canonical_json import JsonError
 from glasslog_lab._datasets.options import ReadOptions
 from glasslog_lab._datasets.record_digests import Record, blind_digests, digest_normal
 from glasslog_lab._datasets.record_schema import ShapeCollector
-from glasslog_lab._datasets.software_versions import describe_software, has_native_extension
+from glasslog_lab._datasets.software_versions import describe_software
 
 if TYPE_CHECKING:
     from glasslog_kernel.table_options_and_results import KeyedRows, Wanted

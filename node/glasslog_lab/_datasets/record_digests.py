@@ -18,9 +18,9 @@ from unicodedata import normalize
 from glasslog.detection.overlap.ngrams import read_text
 from glasslog.records import Blinding, record_digest, sample_content, start_record, unicode
 from glasslog_host.errors import OperatingError
+from glasslog_host.native_extension import has_native_extension
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.canonical_json import Json, JsonError, Literal, order_members, plain_float, write
-from glasslog_lab._datasets.software_versions import has_native_extension
 
 RECORD_BYTES_MAX = 16 << 20  # of a record that must be parsed whole
 TEXT_BYTES_MAX = 1 << 20  # of a file, archive member or line that is treated as text

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from blake3 import blake3
 
-from glasslog_lab._datasets.software_versions import has_native_extension
+from glasslog_host.native_extension import has_native_extension
 
 if TYPE_CHECKING:
     from typing_extensions import Buffer

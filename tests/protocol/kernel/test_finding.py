@@ -14,7 +14,7 @@ import pytest
 from release import write_kernel
 
 from glasslog.records import Blinding
-from glasslog_lab._datasets import software_versions
+from glasslog_host import native_extension
 from glasslog_lab._datasets.dataset_digests import measure_dataset
 from support.native_switch import needs_kernel, without_kernel
 from support.paths import ROOT
@@ -24,8 +24,8 @@ from support.paths import ROOT
 def anew(monkeypatch: pytest.MonkeyPatch) -> Iterator[pytest.MonkeyPatch]:
     """The kernel is looked for as in a new process."""
     with monkeypatch.context() as patch:
-        patch.delenv(software_versions.SWITCH, raising=False)
-        patch.setattr(software_versions, "_try_loading", cache(software_versions._try_loading.__wrapped__))
+        patch.delenv(native_extension.SWITCH, raising=False)
+        patch.setattr(native_extension, "_try_loading", cache(native_extension._try_loading.__wrapped__))
         yield patch
 
 
@@ -35,19 +35,19 @@ def anew(monkeypatch: pytest.MonkeyPatch) -> Iterator[pytest.MonkeyPatch]:
 )
 def test_kernel_that_does_not_fit_is_left_alone(anew: pytest.MonkeyPatch, module: object, why: str) -> None:
     anew.setitem(sys.modules, "glasslog_kernel", module)
-    assert not software_versions.has_native_extension()
-    assert software_versions.describe_native_extension().startswith(f"not in use: {why}")
-    assert shlex.split(software_versions.describe_native_extension().partition("then: ")[2])[-1] == str(
+    assert not native_extension.has_native_extension()
+    assert native_extension.describe_native_extension().startswith(f"not in use: {why}")
+    assert shlex.split(native_extension.describe_native_extension().partition("then: ")[2])[-1] == str(
         ROOT / "protocol/kernel"
     )
 
 
 @needs_kernel
 def test_switch_turns_it_off() -> None:
-    assert software_versions.describe_native_extension().startswith("in use, with ")
+    assert native_extension.describe_native_extension().startswith("in use, with ")
     with without_kernel():
-        assert not software_versions.has_native_extension()
-        assert software_versions.describe_native_extension() == "not in use: GLASSLOG_KERNEL=off turns it off"
+        assert not native_extension.has_native_extension()
+        assert native_extension.describe_native_extension() == "not in use: GLASSLOG_KERNEL=off turns it off"
 
 
 @needs_kernel

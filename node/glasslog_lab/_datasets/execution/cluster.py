@@ -16,6 +16,7 @@ from typing import Any, NamedTuple, NoReturn, TypeVar, TypeVarTuple
 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_read, open_plain
+from glasslog_host.native_extension import has_native_extension
 from glasslog_host.task_executors import Executor, Task, open_cluster
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.chunks import Chunk, Job, RecordDigests, join_digests
@@ -35,7 +36,7 @@ from glasslog_lab._datasets.options import ReadPlan, RecordFormat
 from glasslog_lab._datasets.readers.csv_chunks import RegularRowsChunk
 from glasslog_lab._datasets.readers.lines import LinesChunk
 from glasslog_lab._datasets.readers.source_files import SourceFile
-from glasslog_lab._datasets.software_versions import NATIVE_EXTENSION, describe_software, has_native_extension
+from glasslog_lab._datasets.software_versions import NATIVE_EXTENSION, describe_software
 
 _T = TypeVar("_T")
 _Arguments = TypeVarTuple("_Arguments")

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import NamedTuple, TypeAlias
 
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.native_extension import has_native_extension
 from glasslog_host.processor_count import count_processors
 from glasslog_host.task_executors import Executor, InlineExecutor, Task, ThreadExecutor, in_order
 from glasslog_host.text_files import quote
@@ -34,7 +35,6 @@ from glasslog_lab._datasets.readers.source_files import (
 from glasslog_lab._datasets.readers.whole_files import FilesChunk, describe_small_files, read_small_record
 from glasslog_lab._datasets.record_digests import Record
 from glasslog_lab._datasets.record_schema import ShapeCollector
-from glasslog_lab._datasets.software_versions import has_native_extension
 from glasslog_lab._file_listing import Place, find_size
 
 BATCH_KEYS_BYTES_MAX = 128 << 20  # per task: a small file can expand to very many records

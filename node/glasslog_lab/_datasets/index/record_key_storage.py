@@ -44,10 +44,10 @@ from glasslog.records import (
 from glasslog.records.proof import KEY_BITS, KEY_BYTES
 from glasslog.text.plurals import count_of
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.native_extension import has_native_extension
 from glasslog_host.task_executors import Executor, InlineExecutor, Task, in_order
 from glasslog_lab._datasets.index import sorting
 from glasslog_lab._datasets.index.sorting import ENTRY_BYTES, Runs, cut, merge_entries, sort_keys
-from glasslog_lab._datasets.software_versions import has_native_extension
 
 TILE = 4_096  # keys in dataset order under each stored hash of the order tree
 SUBTREE = ">32sQ32s"  # any key below the subtree, its number of entries, and its hash

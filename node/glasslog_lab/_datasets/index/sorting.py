@@ -22,9 +22,9 @@ from typing import BinaryIO, NamedTuple
 
 from glasslog.records.proof import KEY_BYTES
 from glasslog_host.files.file_io import cannot_read, cannot_write
+from glasslog_host.native_extension import has_native_extension
 from glasslog_host.task_executors import Executor, in_order
 from glasslog_lab._datasets.readers.source_files import MAKE_ROOM
-from glasslog_lab._datasets.software_versions import has_native_extension
 
 ENTRY_BYTES = 40
 RUN_KEYS = 1 << 17  # whole tiles of the order tree; also the most entries in a shard

@@ -17,6 +17,7 @@ from functools import lru_cache
 from itertools import groupby, islice
 from typing import NamedTuple
 
+from glasslog_host.native_extension import has_native_extension
 from glasslog_lab._datasets.chunks import (
     DigestOptions,
     RecordDigests,
@@ -27,7 +28,6 @@ from glasslog_lab._datasets.chunks import (
 from glasslog_lab._datasets.readers.csv_dialect import Quoting, make_spaced_quote_pattern
 from glasslog_lab._datasets.readers.csv_header_and_numbers import CsvRowConverter
 from glasslog_lab._datasets.record_digests import RECORD_BYTES_MAX, Record
-from glasslog_lab._datasets.software_versions import has_native_extension
 
 _AT_ONCE = 64  # rows per regex match, whose memory grows with their number
 

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, NoReturn, Protocol
 
 from glasslog.records import record_digest
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.native_extension import has_native_extension
 from glasslog_host.text_files import quote
 from glasslog_lab._datasets.canonical_json import JsonError, parse
 from glasslog_lab._datasets.chunks import DigestOptions, RecordDigests, insert_digests, key_records
@@ -18,7 +19,6 @@ from glasslog_lab._datasets.readers.source_files import ByteStream
 from glasslog_lab._datasets.readers.text_encoding import TEXT_HEAD_BYTES, read_utf8, refuse_encoding
 from glasslog_lab._datasets.record_digests import RECORD_BYTES_MAX, TEXT_BYTES_MAX, Record, read_bytes
 from glasslog_lab._datasets.record_schema import SHAPES_MAX, ShapeCollector
-from glasslog_lab._datasets.software_versions import has_native_extension
 
 if TYPE_CHECKING:
     from glasslog_kernel.line_records import KeyedLines, Wanted

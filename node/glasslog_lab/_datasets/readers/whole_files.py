@@ -8,6 +8,7 @@ from functools import lru_cache
 from hashlib import sha256
 from mimetypes import guess_type
 
+from glasslog_host.native_extension import has_native_extension
 from glasslog_lab._datasets.chunks import DigestOptions, RecordDigests, insert_digests, key_records
 from glasslog_lab._datasets.options import ReaderNotes, ReadOptions
 from glasslog_lab._datasets.readers.content_kinds import classify_file
@@ -21,7 +22,6 @@ from glasslog_lab._datasets.readers.magic_bytes import (
 from glasslog_lab._datasets.readers.source_files import split_compression
 from glasslog_lab._datasets.record_digests import TEXT_BYTES_MAX, Record, read_bytes, read_sample
 from glasslog_lab._datasets.record_schema import SHAPES_MAX, ShapeCollector
-from glasslog_lab._datasets.software_versions import has_native_extension
 from glasslog_lab._file_listing import Place, read_small_file
 from glasslog_lab._placeholder_files import recognise_pointer
 

@@ -25,7 +25,7 @@ from glasslog.detection.overlap.ngrams import (
 from glasslog.records.unicode import PINNED_READING
 from glasslog_host.errors import OperatingError
 from glasslog_host.install_command_hints import advise_extra
-from glasslog_lab._datasets.software_versions import has_native_extension
+from glasslog_host.native_extension import has_native_extension
 
 if TYPE_CHECKING:
     import numpy as np

@@ -7,8 +7,8 @@ from functools import partial
 from pathlib import Path
 from statistics import median
 
+from glasslog_host.native_extension import why_no_native_extension
 from glasslog_host.processor_count import count_processors
-from glasslog_lab._datasets.software_versions import why_no_native_extension
 from glasslog_trials.bench.compare.dataset_timing import EXACT, attest, need, time_baseline, warm_up
 from glasslog_trials.bench.compare.result_types import (
     FLAT,

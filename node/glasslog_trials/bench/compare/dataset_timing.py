@@ -8,7 +8,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from glasslog_host.install_command_hints import advise_packages
-from glasslog_lab._datasets.software_versions import SWITCH, why_no_native_extension
+from glasslog_host.native_extension import SWITCH, why_no_native_extension
 from glasslog_trials.bench.compare import dataset_baselines
 from glasslog_trials.bench.compare.process_cost import Cost, run
 from glasslog_trials.bench.compare.result_types import BenchSettings, MissingPrerequisiteError
