@@ -22,7 +22,10 @@ _FILES = ("config.json", "model.safetensors", "tokenizer.json")
 
 
 class AttestationMix:
-    """A fast generator of unique trainings, whose attestations refer to each other correctly."""
+    """A fast generator of unique trainings, whose attestations refer to each other correctly.
+
+    All trainings have the same eight byte layouts, which favours caches. The sustained load has varied ones instead.
+    """
 
     def __init__(self, author: str) -> None:
         model = _make_model()

@@ -8,11 +8,14 @@ from __future__ import annotations
 
 import json
 from collections import deque
+from collections.abc import Generator
+from contextlib import closing, contextmanager
 from typing import Any, NamedTuple
 
 import trio
 
 from glasslog_host.errors import OperatingError
+from glasslog_host.http.admin_socket import shorten_socket_path
 from glasslog_host.keys.key_files import read_token
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_trials.testnet import TestnetNode
@@ -113,6 +116,20 @@ class LoadClient:
             return await trio.open_unix_socket(self._bind.removeprefix(UNIX_PREFIX))
         host, _, port = self._bind.rpartition(":")
         return await trio.open_tcp_stream(host.strip("[]"), int(port))
+
+
+@contextmanager
+def connect_as_member(node: TestnetNode) -> Generator[LoadClient]:
+    """Yield a client that may log admissions and envelopes. On a node with an admin socket, the token may not."""
+    if (admin := node.config.http.admin_bind) is None:
+        with closing(LoadClient.of(node)) as client:
+            yield client
+        return
+    with (
+        shorten_socket_path(admin.removeprefix(UNIX_PREFIX)) as path,
+        closing(LoadClient(UNIX_PREFIX + path, None, _FOLLOW_SECONDS + 10)) as client,
+    ):
+        yield client
 
 
 async def _read_answer(stream: trio.SocketStream) -> Response:

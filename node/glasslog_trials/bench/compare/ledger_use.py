@@ -207,7 +207,7 @@ def _append(store: Store, maker: ReplicaMaker, attestations: Sequence[bytes]) ->
 
 TRIALS = (
     Trial(
-        (Row("ledger-sustained", "attestations with current indexes, 4 validators", _RELEASE, "/s", at_least=2),),
+        (Row("ledger-sustained", "varied load with current indexes, 4 validators", _RELEASE, "/s", at_least=3),),
         partial(_compare_networks, _sustain, has_explorer=True),
     ),
     Trial(
