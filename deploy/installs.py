@@ -84,7 +84,7 @@ def run_case(case: str, folder: Path, dist: Path, tools: Path) -> None:
     arguments = {
         "wheel": [f"./{next(dist.glob('glasslog-*.whl')).name}{extras}"],
         "git": [f"glasslog{extras} @ git+file://localhost{quote(str(release.ROOT))}"],
-        "lock": ["--no-deps", "-r", next(dist.glob("*.lock")).name],
+        "lock": ["--no-deps", "-r", next(dist.glob("*.lock")).name, "-r", next(dist.glob("*-native.txt")).name],
     }
     run(f"{INSTALLERS[installer]} {shlex.join(arguments[source])}", where=dist)
     if advice:

@@ -2,13 +2,15 @@
 
 A release is the wheel, two hash-locked requirement lists that install it (with all extras, and for a node alone), the
 explorer's page without a network, and ``SHA256SUMS`` over these. One commit gives the same bytes on any machine. The
-native extension's wheel depends on the machine and compiler, so it is optional and its digest is in a separate file.
+native extension's wheel depends on the machine and compiler, so its digest is in a separate file, and a third list
+installs it. The other lists do not include that one, because ``SHA256SUMS`` does not vouch for it.
 """
 
 from __future__ import annotations
 
 import io
 import os
+import platform
 import re
 import shutil
 import subprocess
@@ -31,6 +33,10 @@ _HEAD = """# glasslog with {extras}, for Linux, Python 3.11 to 3.14.
 --no-binary varint
 ./{wheel} --hash=sha256:{digest}
 """
+_NATIVE_HEAD = """# glasslog's native extension. SHA256SUMS omits this list, because the wheel depends on the compiler.
+# In its folder: pip install --no-deps -r {name}
+--require-hashes
+"""
 _PIN = re.compile(r"^\S+==.*\n(?:    --hash.*\n)+", re.MULTILINE)
 _SHARED = (
     "packaging==",
@@ -46,21 +52,37 @@ def main(folder: Path, *, with_kernel: bool = True) -> None:
         time = int(_ask_git("log", "-1", "--format=%ct"))
         wheel = build_wheel(Path(scratch), folder, time)
         locks = write_list(wheel, Path(scratch) / "deploy"), write_node_list(wheel, Path(scratch) / "deploy")
-        kernel = write_kernel(Path(scratch), folder, time) if with_kernel else ""
+        kernel = write_kernel(Path(scratch), folder, time) if with_kernel else None
+    write_native_list(wheel, kernel)
     sums = "".join(map(_write_sum, (wheel, *locks, write_page(wheel))))
     (folder / "SHA256SUMS").write_text(sums)
-    sys.stdout.write(f"{folder}, of commit {_ask_git('rev-parse', 'HEAD').decode().strip()}:\n{sums}{kernel}")
+    native = "this release lacks the native extension\n" if kernel is None else _write_sum(kernel)
+    sys.stdout.write(f"{folder}, of commit {_ask_git('rev-parse', 'HEAD').decode().strip()}:\n{sums}{native}")
 
 
-def write_kernel(source: Path, folder: Path, time: int) -> str:
-    """Write the kernel's wheel and its digest into a folder; return that line, or one that says why there is none."""
+def write_kernel(source: Path, folder: Path, time: int) -> Path | None:
+    """Write the native extension's wheel and its digest into a folder; None if it cannot be compiled here."""
     try:
         wheel = build_wheel(source / "protocol" / "kernel", folder, time)
     except SystemExit as stop:
         sys.stderr.write(str(stop))
-        return "skipped the kernel's wheel: it cannot be compiled here\n"
-    wheel.with_name(f"{wheel.name}.sha256").write_text(line := _write_sum(wheel))
-    return line
+        return None
+    wheel.with_name(f"{wheel.name}.sha256").write_text(_write_sum(wheel))
+    return wheel
+
+
+def write_native_list(wheel: Path, kernel: Path | None) -> Path:
+    """Write beside glasslog's wheel the list that installs the native extension, which was compiled on this machine.
+
+    The list installs nothing on another platform, or if there is no extension, so one command works everywhere.
+    """
+    path = wheel.with_name(f"{_name_release(wheel)}-native.txt")
+    line = "# This release was built without the extension."
+    if kernel is not None:
+        marker = f'sys_platform == "{sys.platform}" and platform_machine == "{platform.machine()}"'
+        line = f"./{kernel.name} ; {marker} --hash=sha256:{sha256(kernel.read_bytes()).hexdigest()}"
+    path.write_text(f"{_NATIVE_HEAD.format(name=path.name)}{line}\n")
+    return path
 
 
 def _write_sum(path: Path) -> str:

@@ -88,6 +88,6 @@ def test_release_says_that_it_has_no_kernel_without_cargo(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
-    assert write_kernel(ROOT, tmp_path, 1_800_000_000).startswith("skipped the kernel's wheel")
+    assert write_kernel(ROOT, tmp_path, 1_800_000_000) is None
     assert "cargo was not found" in capsys.readouterr().err
     assert list(tmp_path.iterdir()) == []
