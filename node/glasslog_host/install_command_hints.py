@@ -13,6 +13,7 @@ import json
 import os
 import re
 import sys
+import sysconfig
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -96,6 +97,21 @@ def locate_in_repository(folder: str) -> str | None:
     if source.startswith("git+"):
         return f"{source}#subdirectory={folder}"
     return str(path) if source.startswith("file:") and (path := _to_path(source) / folder).is_dir() else None
+
+
+def locate_in_release(package: str) -> Path | None:
+    """Return a package's wheel for this platform, if the folder of the wheel that glasslog came from has one."""
+    installed = _find_installed()
+    source = None if installed is None else _read_source(installed)
+    if source is None or not (source.startswith("file:") and source.endswith(".whl")):
+        return None
+    platform = re.sub(r"[-.]", "_", sysconfig.get_platform())
+    return max(_to_path(source).parent.glob(f"{package}-*-{platform}.whl"), default=None)
+
+
+def is_unchangeable() -> bool:
+    """Return whether packages cannot be added to this installation, as in a container image."""
+    return bool(os.environ.get("GLASSLOG_INSTALL_HINT"))
 
 
 def format_install_command(*arguments: str) -> str:

@@ -11,6 +11,7 @@ from pathlib import Path
 
 INTERFACE = 5  # an extension with another interface version may produce different keys, so it is not used
 SWITCH = "GLASSLOG_KERNEL"
+_NOT_INSTALLED = "it is not installed"
 _SOURCES = Path(__file__).parents[2] / "protocol" / "kernel"  # exists when glasslog runs from a checkout
 
 
@@ -28,19 +29,36 @@ def why_no_native_extension() -> str | None:
 
 
 def describe_native_extension() -> str:
-    """Describe whether the native extension is in use, and how to build it if not. It is not on any package index."""
+    """Describe whether the native extension is in use, and how to get it if not. It is not on any package index."""
     if (why := why_no_native_extension()) is None:
         from glasslog_kernel.key_sorting_and_merkle import name_instructions
 
         return f"in use, with {name_instructions()} SHA-256"
     if _is_off():
         return f"not in use: {why}"
-    from glasslog_host.install_command_hints import format_install_command, locate_in_repository
+    return f"not in use: {why}. To get it, {_advise_installing(why)}"
 
+
+def _advise_installing(why: str) -> str:
+    from glasslog_host.install_command_hints import (
+        format_install_command,
+        is_unchangeable,
+        locate_in_release,
+        locate_in_repository,
+    )
+
+    if is_unchangeable():
+        return (
+            "build the image again from a release that has it. Install Rust on the image's system and architecture, "
+            "then in glasslog's sources: deploy/run release dist"
+        )
+    # If an installed extension does not work, it may be the release's, so only building it helps.
+    if why == _NOT_INSTALLED and (wheel := locate_in_release("glasslog_kernel")) is not None:
+        return f"run: {format_install_command(str(wheel))}"
     source = str(_SOURCES) if (_SOURCES / "Cargo.toml").is_file() else locate_in_repository("protocol/kernel")
     where = "" if source else " in this glasslog's sources"
     install = format_install_command("--force-reinstall", source or "./protocol/kernel")
-    return f"not in use: {why}. To get it, install Rust, then{where}: {install}"
+    return f"install Rust, then{where}: {install}"
 
 
 def _is_off() -> bool:
@@ -52,7 +70,7 @@ def _try_loading() -> str | None:
     try:
         import glasslog_kernel
     except ModuleNotFoundError:
-        return "it is not installed"
+        return _NOT_INSTALLED
     except (ImportError, OSError, AttributeError) as error:
         return f"it cannot be loaded: {error}"
     found = getattr(glasslog_kernel, "INTERFACE", None)
