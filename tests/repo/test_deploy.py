@@ -123,9 +123,9 @@ def test_node_list_is_complete_and_has_nothing_for_labs_or_reports(tmp_path: Pat
     assert not names & {"pyarrow", "fonttools", "numpy", "dask", "huggingface-hub"}
 
 
-def write_release(folder: Path, *, has_extension: bool = True) -> Path:
+def write_release(folder: Path, *, has_extension: bool = True, tag: str = "any") -> Path:
     """Write the files of a release that install its native extension, and return the extension's wheel."""
-    wheel, kernel = folder / "glasslog-1-py3-none-any.whl", folder / "glasslog_kernel-1-py3-none-any.whl"
+    wheel, kernel = folder / "glasslog-1-py3-none-any.whl", folder / f"glasslog_kernel-1-py3-none-{tag}.whl"
     with ZipFile(kernel, "w") as files:
         files.writestr("glasslog_kernel/__init__.py", "")
         files.writestr(
@@ -158,7 +158,7 @@ def test_native_list_installs_the_extension_if_the_release_has_it(tmp_path: Path
 @pytest.mark.processes
 def test_native_list_skips_another_platform(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(platform, "machine", lambda: "another")
-    write_release(tmp_path)
+    write_release(tmp_path, tag="linux_another")
     assert install_extension_as_the_image_does(tmp_path) == (0, False)
 
 
