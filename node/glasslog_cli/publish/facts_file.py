@@ -19,8 +19,8 @@ from glasslog.errors import DecodeError
 from glasslog.predicates import field_types, schema
 from glasslog.predicates.base import Predicate, Subject
 from glasslog.predicates.pin import Commit
-from glasslog.predicates.registry import list_misspelt
 from glasslog.predicates.schema import ValueKind, list_members
+from glasslog.predicates.undeclared_fields import list_misspelt
 from glasslog.predicates.watermark import Random
 from glasslog_api.attest.references import parse_resource
 from glasslog_host.errors import OperatingError

@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING, Any, TypeAlias, cast
 from glasslog.encoding.codec import Map
 from glasslog.errors import DecodeError
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.schema import list_members, list_unknown
+from glasslog.predicates.schema import list_members
+from glasslog.predicates.undeclared_fields import list_unknown
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import TextError, parse_table, quote

@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, TypeAlias
 
 from glasslog.encoding.statement import Statement, check_fields, check_statement
 from glasslog.predicates.base import TYPE_PREFIX, Predicate
-from glasslog.predicates.schema import list_unknown
 from glasslog.rule_versions import NEWEST
 
 PredicateType: TypeAlias = type[Predicate]
@@ -101,14 +100,3 @@ def read_statement(statement: Statement) -> Predicate | None:
         check_statement(statement)
         return None
     return predicate.read(statement)
-
-
-def list_misspelt(statement: Statement) -> list[str]:
-    """Return the undeclared fields of a glasslog predicate, which readers ignore.
-
-    Raises:
-        DecodeError: STMT-nn, the statement is malformed.
-    """
-    check_statement(statement)
-    predicate, value = BY_TYPE.get(str(statement["predicateType"])), statement.get("predicate")
-    return list_unknown(predicate, value) if predicate is not None and isinstance(value, dict) else []

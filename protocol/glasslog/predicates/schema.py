@@ -65,6 +65,8 @@ def record(declared: type[T]) -> type[T]:
 
 # --- kinds ----------------------------------------------------------------------------------------
 
+_Loader: TypeAlias = Callable[[Any, str], object]
+_DIGEST_TYPES = bytes, str
 _compile = cache(re.compile)  # when first needed, and faster than re's own cache
 
 
@@ -148,7 +150,7 @@ class DigestSetKind:
             raise DecodeError("PRED-04", f"{path} has no digest")
         digests = dict[str, bytes | str]()
         for name, digest in value.items():
-            if not isinstance(name, str) or not name or not isinstance(digest, bytes | str) or not digest:
+            if not isinstance(name, str) or not name or not isinstance(digest, _DIGEST_TYPES) or not digest:
                 raise DecodeError("PRED-03", f"{path}.{name!s} is not a digest")
             digests[name] = digest
         return digests
@@ -172,13 +174,14 @@ class ListKind:
     item: ValueKind
     most: int = LIST_ITEMS_MAX
 
-    def load(self, value: Value, path: str) -> tuple[object, ...]:
-        """Return the values; errors as ``load_record``."""
+    def load(self, value: Value, path: str, load_item: _Loader | None = None) -> tuple[object, ...]:
+        """Return the values, each loaded by ``load_item`` if that is given; errors as ``load_record``."""
         if not isinstance(value, list):
             raise DecodeError("PRED-03", f"{path} is not a list")
         if len(value) > self.most:
             raise DecodeError("PRED-04", f"{path} has {len(value)} elements, at most {self.most} allowed")
-        return tuple(self.item.load(item, f"{path}[{index}]") for index, item in enumerate(value))
+        load_item = load_item or self.item.load
+        return tuple([load_item(item, f"{path}[{index}]") for index, item in enumerate(value)])
 
 
 @dataclass(frozen=True, slots=True)
@@ -201,10 +204,7 @@ ValueKind: TypeAlias = TextKind | UintKind | BoolKind | ChoiceKind | DigestSetKi
 
 @dataclass(frozen=True, slots=True)
 class RecordMember:
-    """A record field: its Python name (``field``), its ``name`` in a statement, and its type (``kind``).
-
-    ``rebuild`` converts an already validated value; None if no conversion is needed.
-    """
+    """A record field: its Python name (``field``), its ``name`` in a statement, and its type (``kind``)."""
 
     field: str
     name: str
@@ -212,7 +212,7 @@ class RecordMember:
     required: bool
     doc: str
     step: str  # ".name" for error paths; precomputed, because millions of statements are read
-    rebuild: Callable[[Any], object] | None
+    default: object  # MISSING if the field is required
 
 
 _MEMBERS: dict[type[Any], tuple[RecordMember, ...]] = {}  # mypy rejects a dataclass type as an lru_cache key
@@ -250,32 +250,45 @@ def load_record(record: type[T], value: Value, path: str) -> T:
     Raises:
         DecodeError: PRED-02 missing field; PRED-03 wrong type; PRED-04 invalid value; PRED-05 conflicting fields.
     """
-    if not isinstance(value, dict):
-        raise DecodeError("PRED-03", f"{path} is not an object")
-    arguments = dict[str, object]()
-    for member in _MEMBERS.get(record) or list_members(record):
-        name = member.name
-        if name in value:
-            arguments[member.field] = member.kind.load(value[name], path + member.step)
-        elif member.required:
-            raise DecodeError("PRED-02", f"{path}.{member.name} is missing")
-    try:
-        return record(**arguments)
-    except ValueError as error:  # from the record's cross-field checks in __post_init__
-        raise DecodeError("PRED-05", f"{path}: {error}") from None
+    return cast("T", _prepare_loader(cast("Any", record), validates=True)(value, path))
 
 
 def rebuild_record(record: type[T], value: Map) -> T:
-    """Convert an object that ``load_record`` has accepted before, skipping validation: three times faster.
+    """Convert an object that ``load_record`` has accepted before, without validating its values, which is faster.
 
     Custody rules read millions of statements several times each. The result shares data with ``value``.
     """
-    arguments: dict[str, Any] = {}
-    for member in _MEMBERS.get(record) or list_members(record):
-        name, rebuild = member.name, member.rebuild
-        if name in value:
-            arguments[member.field] = value[name] if rebuild is None else rebuild(value[name])
-    return record(**arguments)
+    return cast("T", _prepare_loader(cast("Any", record), validates=False)(value, ""))
+
+
+@cache
+def _prepare_loader(record: type[Any], *, validates: bool) -> _Loader:
+    """Return a record's loader. It fills the slots itself, because a frozen dataclass's constructor is slow."""
+    new, finish = object.__new__, getattr(record, "__post_init__", None)
+    plan = [
+        (each.name, each.step, _plan_loading(each.kind, validates), getattr(record, each.field).__set__, each.default)
+        for each in list_members(record)
+    ]
+
+    def load(value: Value, path: str) -> object:
+        if not isinstance(value, dict):
+            raise DecodeError("PRED-03", f"{path} is not an object")
+        made = new(record)
+        for name, step, convert, store, default in plan:
+            if name in value:
+                store(made, value[name] if convert is None else convert(value[name], path + step))
+            elif default is MISSING:
+                raise DecodeError("PRED-02", f"{path}{step} is missing")
+            else:
+                store(made, default)
+        if finish is not None:
+            try:
+                finish(made)
+            except ValueError as error:  # from the record's cross-field checks
+                raise DecodeError("PRED-05", f"{path}: {error}") from None
+        return made
+
+    return load
 
 
 def dump_record(value: object) -> Map:
@@ -311,40 +324,26 @@ def _dump(kind: ValueKind, value: Any) -> Value:  # noqa: ANN401 - each kind has
             return cast("Value", value)
 
 
-def list_unknown(record: type[Any], value: Map) -> list[str]:
-    """Return the sorted paths of the undeclared fields in a record and its nested records."""
-    known = {member.name: member.kind for member in list_members(record)}
-    found = [str(name) for name in value if name not in known]
-    for name, kind in known.items():
-        items = value.get(name)
-        inner = kind.item if isinstance(kind, ListKind) else kind
-        if isinstance(inner, RecordKind):
-            for item in items if isinstance(items, list) else [items]:
-                if isinstance(item, dict):
-                    found += [f"{name}.{below}" for below in list_unknown(inner.record, item)]
-    return sorted(set(found))
-
-
 def _read_member(field: Field[Any], hint: object) -> RecordMember:
     head, *rest = field.name.split("_")
     kind, optional = _read_kind(hint)
     if "doc" not in field.metadata:
         raise TypeError(f"the field {field.name} has no doc")
-    defaulted = field.default is not MISSING or field.default_factory is not MISSING
+    defaulted = field.default is not MISSING
     if optional and not defaulted:
         raise TypeError(f"the field {field.name} may be None and has no default")
     name = head + "".join(word.capitalize() for word in rest)
     doc = str(field.metadata["doc"])
-    return RecordMember(field.name, name, kind, not defaulted, doc, f".{name}", _plan_rebuilding(kind))
+    return RecordMember(field.name, name, kind, not defaulted, doc, f".{name}", field.default)
 
 
-def _plan_rebuilding(kind: ValueKind) -> Callable[[Any], object] | None:
+def _plan_loading(kind: ValueKind, validates: bool) -> _Loader | None:
     if isinstance(kind, RecordKind):
-        return partial(rebuild_record, kind.record)
+        return _prepare_loader(cast("Any", kind.record), validates=validates)
     if isinstance(kind, ListKind):
-        item = _plan_rebuilding(kind.item)
-        return tuple if item is None else lambda values: tuple(map(item, values))
-    return None
+        item = _plan_loading(kind.item, validates)
+        return (lambda values, _: tuple(values)) if item is None else partial(kind.load, load_item=item)
+    return kind.load if validates else None
 
 
 def _read_kind(hint: Any) -> tuple[ValueKind, bool]:  # noqa: ANN401 - an annotation may be anything

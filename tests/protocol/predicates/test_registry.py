@@ -26,8 +26,9 @@ from glasslog.errors import DecodeError, ProtocolError
 from glasslog.predicates.base import Predicate, Subject, list_subjects, statement_id
 from glasslog.predicates.field_types import Commitment, Organisation, Period, Resource, Text, is_date, is_lei
 from glasslog.predicates.model import Model
-from glasslog.predicates.registry import BY_TYPE, PREDICATES, list_misspelt, read_statement
+from glasslog.predicates.registry import BY_TYPE, PREDICATES, read_statement
 from glasslog.predicates.schema import dump_record, list_members, list_records, load_record, member, rebuild_record
+from glasslog.predicates.undeclared_fields import list_misspelt
 from support.example_counts import few
 from support.predicate_values import SPOILT, dates, list_paths, predicates, spoil, subjects
 
