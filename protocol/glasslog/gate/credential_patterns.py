@@ -159,8 +159,7 @@ _FORMATS = (
 _FORTY = re.compile(r"(?:^|(?<=[ ,\"']))(?=[^a-z]{0,39}[a-z])(?=[^A-Z]{0,39}[A-Z])[A-Za-z0-9+/]{40}(?=$|[ ,\"'])")
 _FORTY_NOISE = 0.4
 # Every text with a finding has one of these: a long word, a sign between name and value, an option.
-LIKELY = "(?<![A-Za-z0-9_.+/~%=-])[A-Za-z0-9_.+/~%=-]{14}|[:=]|--| -p"
-_LIKELY = re.compile(LIKELY)
+_LIKELY = re.compile("(?<![A-Za-z0-9_.+/~%=-])[A-Za-z0-9_.+/~%=-]{14}|[:=]|--| -p")
 _REDACTED = "***"
 
 

@@ -11,7 +11,7 @@ from base64 import b64decode
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from hashlib import sha256
-from typing import TypeAlias, cast
+from typing import Any, TypeAlias, cast
 
 from glasslog.gate.credential_patterns import Credential, Role, may_hold_secret, names_secret, redact
 from glasslog.gate.rejections_and_waivers import Place
@@ -32,6 +32,7 @@ _DER_KEY = re.compile(
     re.DOTALL,
 )
 _TITLES = ("name", "key", "Name", "Key")  # {"name": "HF_TOKEN", "value": "..."}
+VALUE_NAMES = frozenset(("value", "Value"))  # the fields that a title names
 _JWK_SECRETS = ("d", "k")  # RFC 7518, 6.2.2 to 6.4.1
 
 
@@ -40,9 +41,9 @@ def search(value: object, place: Place = ()) -> Iterator[tuple[Place, Credential
     return _search(value, place, "", None, _DEPTH_MAX)
 
 
-def search_text(text: str) -> Credential | None:
-    """Return the first suspected key, token or password in a text."""
-    return next(iter(_search_text(text, None, _DEPTH_MAX)), None)
+def search_text(text: str, role: Role | None = None) -> Credential | None:
+    """Return the first suspected key, token or password in a text; ``role`` is the kind that its context suggests."""
+    return next(iter(_search_text(text, role, _DEPTH_MAX)), None)
 
 
 def _search(value: object, place: Place, name: str, role: Role | None, depth: int) -> Iterator[_Found]:
@@ -59,10 +60,10 @@ def _search(value: object, place: Place, name: str, role: Role | None, depth: in
     elif isinstance(value, list):
         items = cast("list[object]", value)
         for index, item in enumerate(items):
-            yield from _search(item, (*place, index), name, role or _find_argument_role(items, index), depth)
+            yield from _search(item, (*place, index), name, role or find_argument_role(items, index), depth)
 
 
-def _find_argument_role(items: list[object], index: int) -> Role | None:
+def find_argument_role(items: list[object], index: int) -> Role | None:
     """Return the kind of secret that preceding items suggest for a list item: ``--token X``, ``wandb login X``."""
     before, item = items[index - 1] if index else None, items[index]
     if not isinstance(before, str) or "=" in before or (isinstance(item, str) and item.startswith("--")):
@@ -77,16 +78,28 @@ def _find_argument_role(items: list[object], index: int) -> Role | None:
     return "token" if role in ("password", "secret") else role  # it may as well be a list of words
 
 
-def _search_fields(fields: Mapping[object, object], place: Place, parent: str, depth: int) -> Iterator[_Found]:
+def find_title(fields: Mapping[Any, object]) -> str | None:
+    """Return the text that names a map's ``value`` field, if the map has such a text."""
     title = next((fields[key] for key in _TITLES if key in fields), None)
+    return title if isinstance(title, str) else None
+
+
+def is_jwk_secret(fields: Mapping[Any, object], name: str) -> bool:
+    """Return whether a map is a JSON Web Key, and ``name`` is one of its private fields."""
+    return name in _JWK_SECRETS and "kty" in fields
+
+
+def _search_fields(fields: Mapping[object, object], place: Place, parent: str, depth: int) -> Iterator[_Found]:
+    """Scan a map. ``structure_cache`` must give each field the same name and role as this function does."""
+    title = find_title(fields)
     for key, value in fields.items():
         name = str(key)
         here = (*place, name)
         yield from _identify(_search_text(name, None, depth), name, here)
-        if "kty" in fields and name in _JWK_SECRETS and isinstance(value, str) and value:
+        if is_jwk_secret(fields, name) and isinstance(value, str) and value:
             yield from _identify([Credential("a private key")], value, here)
             continue
-        name = title if name in ("value", "Value") and isinstance(title, str) else name
+        name = title if title is not None and name in VALUE_NAMES else name
         yield from _search(value, here, name, names_secret(name, parent), depth)
 
 

@@ -21,7 +21,7 @@ from glasslog.encoding.statement import Statement, check_statement, decode_state
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.gate.rejections_and_waivers import Fault, GateError, Place, make_waiver
 from glasslog.gate.secret_scan import format_field_name, format_path, is_text, search, search_text
-from glasslog.gate.template_cache import CachedTemplate, build_template
+from glasslog.gate.structure_cache import StructureCache, are_alike
 from glasslog.predicates.field_types import DIGEST_BYTES
 from glasslog.predicates.name_suggestions import find_near
 from glasslog.predicates.publishers import Envelope, KeySet
@@ -38,8 +38,6 @@ _PUBLIC_FIELDS = {
     KeySet.type_uri(): re.compile(r"predicate\.(root|signature|keys\[\d+\]|disowned\[\d+\]\.key)"),
     Envelope.type_uri(): re.compile(r"predicate\.(key|signature)"),
 }
-_TEMPLATES_MAX = 1_024
-_TEMPLATES_PER_LENGTH_MAX = 16
 _MAP = 5  # the CBOR major type of a statement
 
 
@@ -230,14 +228,10 @@ def _decode_texts(value: Value) -> object:
 
 
 class Gate:
-    """The pre-submission check. It caches the layouts of passed statements, which affects only its speed."""
+    """The pre-submission check. It caches the structure of passed statements, which affects only its speed."""
 
     def __init__(self) -> None:
-        self._templates = dict[int, tuple[CachedTemplate, ...]]()  # by the statement's length
-        self._count = 0
-        self._passed: bytes | None = (
-            None  # its template is built only when another item comes: most commands submit just one
-        )
+        self._cache = StructureCache()
 
     def check(self, items: Sequence[bytes], waivers: Collection[str] = ()) -> None:
         """Require that the well-formed items of a submission pass the check, apart from waived findings.
@@ -251,38 +245,18 @@ class Gate:
     def find_faults(self, items: Sequence[bytes], first: int = 0, waivers: Collection[str] = ()) -> list[Fault]:
         """Return the findings that are not waived; the items are counted from ``first``."""
         faults = list[Fault]()
-        if self._are_alike(items):
-            return faults
         for position, item in enumerate(items, first):
-            if self._find(item) is None:
-                found = [replace(fault, statement=position) for fault in find_item_faults(item)]
-                faults += [fault for fault in found if fault.waiver not in waivers]
-                if not found:  # an item that needed a waiver must not become a template
-                    self._passed = item
+            statement: Any = cbor2.loads(item) if item[0] >> 5 == _MAP else None
+            if statement is None or not self._cache.admits(statement):
+                found = list(find_item_faults(item) if statement is None else find_statement_faults(statement))
+                faults += [replace(fault, statement=position) for fault in found if fault.waiver not in waivers]
+                if found or statement is None:
+                    continue  # a statement that needed a waiver must not vouch for others
+                self._cache.learn(statement)
+            # Only a glasslog predicate restricts the values of digests and numbers.
+            if position == first and len(items) > 1 and statement["predicateType"] not in BY_TYPE and are_alike(items):
+                break
         return faults
 
-    def _are_alike(self, items: Sequence[bytes]) -> bool:
-        """Return whether all items equal a cached template except for digests and numbers (the batch fast path)."""
-        template = self._find(items[0]) if len(items) > 1 else None
-        return template is not None and template.matches_all(items)
 
-    def _find(self, item: bytes) -> CachedTemplate | None:
-        if (passed := self._passed) is not None:
-            self._passed = None
-            self._learn(passed)
-        for template in self._templates.get(len(item), ()):
-            if template.admits(item):
-                return template
-        return None
-
-    def _learn(self, item: bytes) -> None:
-        template = build_template(item)
-        if template is None:
-            return
-        if self._count >= _TEMPLATES_MAX:
-            self._templates, self._count = {}, 0
-        self._templates[len(item)] = (template, *self._templates.get(len(item), ())[: _TEMPLATES_PER_LENGTH_MAX - 1])
-        self._count += 1
-
-
-GATE = Gate()  # one per process, so that all callers share the template cache
+GATE = Gate()  # one per process, so that all callers share its cache
