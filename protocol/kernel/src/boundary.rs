@@ -22,6 +22,17 @@ impl<'a> Arguments<'a> {
         read_number(self.bytes()?)
     }
 
+    /// Takes a number that may need 64 bits on any processor.
+    pub fn wide_number(&mut self) -> Result<u64, Misuse> {
+        Ok(u64::from_le_bytes(self.bytes()?.try_into().or(Err("a number is not of 8 bytes"))?))
+    }
+
+    /// Takes one argument that holds several numbers, in the format of `pack_numbers`.
+    pub fn numbers(&mut self) -> Result<Vec<usize>, Misuse> {
+        let read = |bytes: &[u8]| usize::try_from(u64::from_ne_bytes(bytes.try_into().ok()?)).ok();
+        self.bytes()?.chunks(8).map(|bytes| read(bytes).ok_or("a number is cut short or too large")).collect()
+    }
+
     pub fn flag(&mut self) -> Result<bool, Misuse> {
         Ok(self.number()? != 0)
     }

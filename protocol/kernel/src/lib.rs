@@ -1,6 +1,6 @@
-//! The native extension that makes glasslog digest datasets and sharded weights faster, with identical results.
+//! The native extension that makes glasslog digest datasets and weights, and validate and index entries, faster.
 //!
-//! The Python in `glasslog_lab` is the reference. Doubtful or invalid input is handed back to it, so errors
+//! Python is the reference, and the results are identical. Doubtful or invalid input is handed back to it, so errors
 //! are worded in one place. Nothing here reads or writes a file.
 //!
 //! A new function is a `boundary::Function`, a line in `find`, and a typed wrapper in `glasslog_kernel/`.
@@ -11,6 +11,7 @@ pub mod blake3;
 pub mod boundary;
 pub mod canonical;
 pub mod contents;
+pub mod entries;
 pub mod files;
 pub mod folding;
 pub mod json;
@@ -52,6 +53,13 @@ fn find(name: &str) -> Option<boundary::Function> {
         "key_batches" => arrow::key_batches,
         "find_sequences" => words::find_sequences,
         "list_unfolded" => words::list_unfolded,
+        "screen_entries" => entries::validation::screen_entries,
+        "list_lookup_rows" => entries::lookup_rows::list_lookup_rows,
+        "index_bundle" => entries::search_terms::index_bundle,
+        "post_terms" => entries::shards::post_terms,
+        "make_rows" => entries::shards::make_rows,
+        "post_names" => entries::name_lists::post_names,
+        "make_name_list" => entries::name_lists::make_name_list,
         _ => return None,
     })
 }
