@@ -10,7 +10,6 @@ from typing import NamedTuple
 
 from blake3 import blake3
 
-from glasslog.crypto.merkle import hash_leaves
 from glasslog.crypto.tiles import TILE_WIDTH, join_entries
 from glasslog.ledger.entry import SEALED_START, SIGNED_START, DecodedEntry
 from glasslog.search_index.name_lists import collect_names
@@ -21,37 +20,48 @@ _RESULT_BYTES_MAX = 128 << 10  # several times an ordinary bundle's result, whic
 
 
 class BundleKeys(NamedTuple):
-    """An entry bundle's ``count_terms``, ``collect_names``, leaf hashes, and numbers of sealed and signed entries."""
+    """An entry bundle's ``count_terms``, ``collect_names``, and numbers of sealed and signed entries."""
 
     terms: bytes
     names: bytes
-    leaf_hashes: bytes
     sealed: int
     signed: int
 
 
 class BundleCache:
-    """The keys of the latest entry bundles. They are found by a hash of the leaves, so no result is stale."""
+    """The keys of the latest entry bundles. They are found by a hash of the leaves, so no result is stale.
 
-    def __init__(self, decode: Callable[[bytes], DecodedEntry | None]) -> None:
+    ``walk`` returns the terms and names of a whole entry bundle. Where it returns None, each leaf goes to ``decode``.
+    """
+
+    def __init__(
+        self,
+        decode: Callable[[bytes], DecodedEntry | None],
+        walk: Callable[[bytes], tuple[bytes, bytes] | None] = lambda _bundle: None,
+    ) -> None:
         self._decode = decode
+        self._walk = walk
         self._results: dict[bytes, BundleKeys] = {}
 
     def get(self, leaves: Sequence[bytes]) -> BundleKeys:
         """Return the keys of these leaves."""
-        digest = blake3(join_entries(leaves)).digest()
+        bundle = join_entries(leaves)
+        digest = blake3(bundle).digest()
         if (result := self._results.get(digest)) is not None:
             return result
-        entries = list(map(self._decode, leaves))
+        terms, names = self._walk(bundle) or self._derive_keys(leaves)
         result = BundleKeys(
-            terms=count_terms(leaves, entries),
-            names=collect_names(leaves, entries),
-            leaf_hashes=hash_leaves(leaves),
+            terms=terms,
+            names=names,
             sealed=sum(leaf.startswith(SEALED_START) for leaf in leaves),
             signed=sum(leaf.startswith(SIGNED_START) for leaf in leaves),
         )
-        if len(result.terms) + len(result.names) + len(result.leaf_hashes) <= _RESULT_BYTES_MAX:
+        if len(terms) + len(names) <= _RESULT_BYTES_MAX:
             self._results[digest] = result
             if len(self._results) > _BUNDLES_MAX:
                 del self._results[next(iter(self._results))]
         return result
+
+    def _derive_keys(self, leaves: Sequence[bytes]) -> tuple[bytes, bytes]:
+        entries = list(map(self._decode, leaves))
+        return count_terms(leaves, entries), collect_names(leaves, entries)

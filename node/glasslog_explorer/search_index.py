@@ -20,7 +20,6 @@ from glasslog.encoding import codec
 from glasslog.encoding.codec import ArrayReader
 from glasslog.encoding.statement import Statement
 from glasslog.errors import DecodeError
-from glasslog.ledger.entry import read_entry, read_valid_entry
 from glasslog.predicates.base import Subject
 from glasslog.predicates.network_members import SearchIndex
 from glasslog.search_index.attested_index_lists import (
@@ -34,26 +33,18 @@ from glasslog.search_index.attested_index_lists import (
     list_path,
     read_attested_tail,
 )
-from glasslog.search_index.name_lists import list_name_paths, make_name_list, post_names
-from glasslog.search_index.shards import (
-    LARGE,
-    SMALL,
-    TAIL_FOLDER,
-    Range,
-    cut_ranges,
-    cut_tail,
-    make_paths,
-    make_rows,
-    post_terms,
-)
-from glasslog_explorer.bundle_cache import BundleCache
+from glasslog.search_index.name_lists import list_name_paths
+from glasslog.search_index.shards import LARGE, SMALL, TAIL_FOLDER, Range, cut_ranges, cut_tail, make_paths
+from glasslog_explorer.index_steps import REFERENCE_STEPS, IndexSteps, choose_steps
 from glasslog_host.errors import StoreError
 from glasslog_host.files.file_io import describe_os_error, replace_file, sync_folder
-from glasslog_host.files.node_owner import make_folder, open_or_create
+from glasslog_host.files.node_owner import find_node_owner, make_folder, open_or_create
 from glasslog_host.files.static_log_files import TEMPORARY, LogFolder
 
 ReadBundle: TypeAlias = Callable[[int], Sequence[bytes]]
 """A function that returns the verified leaves of the entry bundle with a given number."""
+ReadHashes: TypeAlias = Callable[[int], bytes | None]
+"""A function that returns the leaf hashes of the full entry bundle with a given number; None if they are not stored."""
 ReadFile: TypeAlias = Callable[[str, int], bytes | None]
 """A function that reads a path, given a size limit. It may return more than the limit; None if the file is missing."""
 Progress: TypeAlias = Callable[[int, int], None]
@@ -64,7 +55,6 @@ _LIST_BYTES_MAX = 1 << 26
 _SUMMARY, _SUMMARY_BYTES_MAX = "summary", 256
 _UNFINISHED = "index/.unfinished"
 _SYNCING_THREADS = 16  # concurrent fsyncs take about as long as a single fsync
-_KEYS, _KEYS_OF_VALID = BundleCache(read_entry), BundleCache(read_valid_entry)
 _NUMBER = "(?:0|[1-9][0-9]{0,18})"
 _IMMUTABLE = re.compile(f"index/(?:list/{_NUMBER}|(?:{SMALL}|{LARGE}|tail)/{_NUMBER}/(?:names-v1-)?{_NUMBER})")
 
@@ -131,10 +121,9 @@ class _ShardBuffers:
 def _make_range(
     span: Range,
     read_bundle: ReadBundle,
-    cache: BundleCache,
+    steps: IndexSteps,
     on_shard: Callable[[int, bytes], None] | None = None,
     on_name_list: Callable[[str, bytes], None] | None = None,
-    on_leaf_hashes: Callable[[bytes], None] | None = None,
 ) -> RangeSummary:
     """Build the index of a range of leaves. Pass on each shard with its number, and each name list with its path."""
     sealed = signed = 0
@@ -147,22 +136,20 @@ def _make_range(
         postings, rows = _ShardBuffers(span.shards, for_postings), _ShardBuffers(span.shards, for_rows)
         names = _ShardBuffers(len(name_paths), for_names)
         for bundle in span.bundles:
-            keys = cache.get(read_bundle(bundle))
-            if on_leaf_hashes is not None:
-                on_leaf_hashes(keys.leaf_hashes)
-            postings.add(post_terms(span, bundle, keys.terms))
+            keys = steps.cache.get(read_bundle(bundle))
+            postings.add(steps.post_terms(span, bundle, keys.terms))
             if name_paths:
-                names.add(post_names(span, bundle, keys.names))
+                names.add(steps.post_names(span, bundle, keys.names))
             sealed += keys.sealed
             signed += keys.signed
-        rows.add(enumerate(map(make_rows, postings)))
+        rows.add(enumerate(map(steps.make_rows, postings)))
         root, paths = make_paths(merkle.hash_leaves(rows))
         if on_shard is not None:
             for shard, (path, content) in enumerate(zip(paths, rows, strict=True)):
                 on_shard(shard, path + content)
         if on_name_list is not None:
             for name_path, each in zip(name_paths, names, strict=True):
-                on_name_list(name_path, make_name_list(each))
+                on_name_list(name_path, steps.make_name_list(each))
     return RangeSummary(root, sealed, signed)
 
 
@@ -232,6 +219,7 @@ def update_index(
     with_tail: bool = False,
     is_validated: bool = False,
     restore: bool = False,
+    read_hashes: ReadHashes = lambda _bundle: None,
 ) -> IndexState:
     """Update ``folder / "index"`` to a log of ``size`` leaves (J10). The caller must exclude other writers.
 
@@ -240,13 +228,14 @@ def update_index(
     ``with_tail`` also builds the newest tail range, for a validator that is about to attest it.
     ``is_validated`` says that the leaves come from a node's own store, which allows a faster decoder.
     ``restore`` looks for lost files in every range, which is too slow for a node that updates its index each second.
+    ``read_hashes`` reads the Merkle tiles of the same log, so that the leaves need not be hashed again.
 
     Raises:
         StoreError: MIRROR-06 if the folder cannot be read or written.
     """
-    cache = _KEYS_OF_VALID if is_validated else _KEYS
+    steps = choose_steps(is_validated=is_validated)
     try:
-        writer = _Writer(LogFolder(folder), size, _cut_to(size, read_bundle), cache, restore=restore)
+        writer = _Writer(LogFolder(folder), size, _cut_to(size, read_bundle), read_hashes, steps, restore=restore)
         return writer.update(progress, with_tail=with_tail)
     except OSError as error:
         raise StoreError("MIRROR-06", f"{error.filename or folder}: {describe_os_error(error)}") from error
@@ -254,9 +243,17 @@ def update_index(
 
 class _Writer:
     def __init__(
-        self, folder: LogFolder, size: int, read_bundle: ReadBundle, cache: BundleCache, *, restore: bool
+        self,
+        folder: LogFolder,
+        size: int,
+        read_bundle: ReadBundle,
+        read_hashes: ReadHashes,
+        steps: IndexSteps,
+        *,
+        restore: bool,
     ) -> None:
-        self._cache = cache
+        self._steps = steps
+        self._read_hashes = read_hashes
         self._restore = restore
         self._folder = folder
         self._size = size
@@ -338,12 +335,12 @@ class _Writer:
         def put_shard(shard: int, data: bytes) -> None:
             self._put(f"{span.folder}/{shard}", data)
 
-        _make_range(span, self._read_bundle, self._cache, put_shard, self._put)
+        _make_range(span, self._read_bundle, self._steps, put_shard, self._put)
 
     def _hash_range(self, span: Range) -> bytes:
         state = sha256()
         for bundle in span.bundles:
-            state.update(merkle.hash_leaves(self._read_bundle(bundle)))
+            state.update(self._read_hashes(bundle) or merkle.hash_leaves(self._read_bundle(bundle)))
         return state.digest()
 
     def _read_summary(self, span: Range) -> RangeSummary | None:
@@ -361,13 +358,18 @@ class _Writer:
         target = self._folder.path / span.folder
         self._remove(target)
         with self._unfinished() as staging:
+            changes_owner = find_node_owner(staging / _SUMMARY) is not None  # the same for all files of the folder
+            leaves = sha256()  # as ``_hash_range`` computes it
+
+            def read(bundle: int) -> Sequence[bytes]:
+                found = self._read_bundle(bundle)
+                leaves.update(self._read_hashes(bundle) or merkle.hash_leaves(found))
+                return found
 
             def write(name: int | str, data: bytes) -> None:
-                with open(staging / str(name).rpartition("/")[2], "wb", opener=open_or_create) as file:
-                    file.write(data)
+                _write_file(staging / str(name).rpartition("/")[2], data, changes_owner=changes_owner)
 
-            leaves = sha256()  # as ``_hash_range`` computes it
-            listed = _make_range(span, self._read_bundle, self._cache, write, write, leaves.update)
+            listed = _make_range(span, read, self._steps, write, write)
             summary = codec.encode([listed.root, listed.sealed, listed.signed, leaves.digest()])
             write(_SUMMARY, sha256(span.folder.encode() + summary).digest() + summary)
             with ThreadPoolExecutor(_SYNCING_THREADS) as threads:
@@ -417,6 +419,11 @@ class _Writer:
         for name in (HEAD_PATH + TEMPORARY, *self._folder.list_files("index/list")):
             if name.endswith(TEMPORARY) and classify_index_path(name.removesuffix(TEMPORARY)):
                 self._folder.delete(name)
+
+
+def _write_file(path: Path, data: bytes, *, changes_owner: bool) -> None:
+    with open(path, "wb", opener=open_or_create if changes_owner else None) as file:
+        file.write(data)
 
 
 def _sync_file(path: Path) -> None:
@@ -504,7 +511,7 @@ class _Comparer:
 
     def _summarize(self, span: Range) -> RangeSummary:
         if span not in self._listed:
-            self._listed[span] = _make_range(span, self._read_bundle, _KEYS)
+            self._listed[span] = _make_range(span, self._read_bundle, REFERENCE_STEPS)
         return self._listed[span]
 
     def _has_false_tail(self, attested: IndexAttestation) -> bool:
@@ -514,14 +521,19 @@ class _Comparer:
     def _compare_tail(self, span: Range) -> None:
         """Compare a tail range's shards where they are served: a mirror of an earlier release has none."""
         self._listed[span] = _make_range(
-            span, self._read_bundle, _KEYS, lambda shard, data: self._compare_if_served(f"{span.folder}/{shard}", data)
+            span,
+            self._read_bundle,
+            REFERENCE_STEPS,
+            lambda shard, data: self._compare_if_served(f"{span.folder}/{shard}", data),
         )
 
     def _compare_range(self, span: Range) -> None:
         def compare_shard(shard: int, data: bytes) -> None:
             self._compare(f"{span.folder}/{shard}", data)
 
-        self._listed[span] = _make_range(span, self._read_bundle, _KEYS, compare_shard, self._compare_if_served)
+        self._listed[span] = _make_range(
+            span, self._read_bundle, REFERENCE_STEPS, compare_shard, self._compare_if_served
+        )
 
     def _compare_if_served(self, path: str, expected: bytes) -> None:
         if (served := self._read(path, len(expected))) is not None:

@@ -125,7 +125,7 @@ def kill_after(patch: pytest.MonkeyPatch, changes: int) -> None:
         return guarded
 
     changes_of_names = [(os, name) for name in ("replace", "unlink", "rmdir", "mkdir")]
-    for owner, name in [*changes_of_names, (search_index, "open_or_create")]:
+    for owner, name in [*changes_of_names, (search_index, "_write_file")]:
         patch.setattr(owner, name, guard(getattr(owner, name)))
 
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 import gc
 import os
 import sys
+from functools import partial
 from pathlib import Path
 
 from glasslog.crypto.tiles import split_entries, tile_width
@@ -31,7 +32,7 @@ def _update(store: Store, folder: Path, parent: int, *, with_tail: bool) -> Inde
             raise SystemExit("the node has stopped")
         return split_entries(store.entry_bundle(bundle, tile_width(size, 0, bundle)) or b"")
 
-    return update_index(folder, size, read, with_tail=with_tail, is_validated=True)
+    return update_index(folder, size, read, with_tail=with_tail, is_validated=True, read_hashes=partial(store.tile, 0))
 
 
 def main(data: Path, folder: Path) -> None:
