@@ -65,6 +65,7 @@ from glasslog.ledger.block_body import Block
 from glasslog.ledger.entry import Member
 from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog_host.errors import OperatingError, RequestError, refuse
+from glasslog_host.native_extension import find_entry_screen
 from glasslog_host.shell_commands import format_command
 from glasslog_node.effect_executor import Outbox
 from glasslog_node.network.next_keys import NextKeys
@@ -190,6 +191,7 @@ class Runtime:
             timing=timing,
             cosigners_before=schemes[0] if len(schemes) > 1 else None,
             detects_rollback=True,
+            screen_entries=find_entry_screen(),
         )
         self.replica = Replica(config, durable)
         self._old_evidence = frozenset(durable.evidence)  # which the replica reports again at every start

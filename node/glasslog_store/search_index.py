@@ -13,7 +13,7 @@ from __future__ import annotations
 import heapq
 from collections.abc import Callable, Iterator
 from hashlib import sha256
-from itertools import islice
+from itertools import islice, repeat
 from pathlib import Path
 from shutil import rmtree
 from typing import Any
@@ -26,6 +26,7 @@ from glasslog.encoding.statement import ENVELOPE_TYPE
 from glasslog.ledger.block import Ref
 from glasslog.ledger.entry import SIGNED_START, STATEMENT_START
 from glasslog_host.files.node_owner import make_folder
+from glasslog_host.native_extension import derive_lookup_keys
 from glasslog_store import schema
 from glasslog_store.leaf_reader import LeafReader, Span
 from glasslog_store.lmdb_environment import Database, open_lmdb, store_errors
@@ -268,6 +269,18 @@ def _rows_of(span: Span, pace: Callable[[int], object]) -> Iterator[Row]:
         return
     author: Ref = span.ref
     yield _AUTHORS, author.author.encode() + b"\0" + schema.u64(span.first_index + span.leaves - 1)
+    groups = derive_lookup_keys(span.bundle, span.first_index, _SMALL_LEAVES, _PACE_BYTES)
+    if groups is None:
+        yield from _decode_rows(span, pace)
+        return
+    for group in groups:
+        yield from zip(repeat(_SUBJECTS), split_entries(group.subjects))
+        yield from zip(repeat(_PREDICATES), split_entries(group.predicates))
+        pace(group.leaves)
+
+
+def _decode_rows(span: Span, pace: Callable[[int], object]) -> Iterator[Row]:
+    """Yield the rows for a block's subjects and predicate types. The native extension must derive the same rows."""
     for offset, leaf in enumerate(_paced(split_entries(span.bundle), pace)):
         at = schema.u64(span.first_index + offset)
         partition = _name_partition(_SMALL, (span.first_index + offset) // _SMALL_LEAVES)

@@ -16,9 +16,9 @@ from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.ledger.block import Ref
 from glasslog.ledger.block_body import Block
 from glasslog.ledger.entry_scan import scan_entry
+from glasslog.ledger.entry_screening import Screen, make_validation_cache
 from glasslog.ledger.ledger import Tip
 from glasslog.ledger.membership import Membership
-from glasslog.ledger.validation_cache import ShapeCache
 from glasslog.limits import HEIGHT_BYTES_MAX, PENDING_BLOCKS_PER_AUTHOR_MAX
 
 SLICE_WORK = 4_000  # about 1 ms
@@ -68,9 +68,9 @@ def check_quota(block: Block, membership: Membership) -> None:
 class ValidationQueue:
     """The authentic blocks whose entries are not validated yet. ``work`` is the total that has been done."""
 
-    def __init__(self, membership: Membership) -> None:
+    def __init__(self, membership: Membership, screen: Screen | None = None) -> None:
         self._membership = membership
-        self._shapes = ShapeCache()  # not the process's, whose contents would change the count of work
+        self._shapes = make_validation_cache(screen)  # not the process's, whose contents would change the count of work
         self._authors: dict[str, _Author] = {}
         self._turns: list[str] = []  # the authors with queued blocks
         self._known: set[Ref] = set()
