@@ -23,6 +23,7 @@ from glasslog.limits import CLOCK_SKEW_MS_MAX
 from glasslog_host.errors import OperatingError, StoreError, refuse
 from glasslog_host.files.genesis_file import NetworkGenesis, load_genesis
 from glasslog_host.keys.key_files import Purpose, key_path
+from glasslog_host.native_extension import describe_native_extension, has_native_extension
 from glasslog_host.node_address import UNIX_PREFIX, split_address
 from glasslog_host.shell_commands import format_command
 from glasslog_node.api.app import open_listener
@@ -88,7 +89,7 @@ async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] |
     for finding in _check_ports(config, runs=status is not None):
         yield finding
     yield _run_check("disk", partial(_check_disk, config.data))
-    for finding in (*_check_archive(config.data), *_check_transitions(config.data)):
+    for finding in (*_check_archive(config.data), *_check_transitions(config.data), *_check_native_extension()):
         yield finding
     yield _run_check("clock", partial(_check_clock, status))
     if member is not None:
@@ -206,6 +207,14 @@ def _check_transitions(data: Path) -> list[CheckResult]:
             )
         return [CheckResult("transition proofs", fact)] if ended else []
     return []
+
+
+def _check_native_extension() -> list[CheckResult]:
+    """Report a missing native extension. That is no failure, because Python gives the same results."""
+    if has_native_extension():
+        return []
+    fact = f"a node is slower without it, and it is {describe_native_extension()}"
+    return [CheckResult("native extension", fact)]
 
 
 def _read_archive(archive: Archive, data: Path) -> str:

@@ -50,6 +50,7 @@ from glasslog_store.rollback_guard import NEW_KEYS, create_guard
 from glasslog_trials import testnet as testnets
 from support.command_line import run_command
 from support.example_counts import few
+from support.native_switch import needs_kernel, without_kernel
 
 MEMBERS = {
     "a.example": MemberDetails("a.example", Role.VALIDATOR, "DE", "192.0.2.1:7001", "https://log.a.example"),
@@ -289,6 +290,16 @@ def node(tmp_path: Path) -> Iterator[testnets.TestnetNode]:
 def check(node: testnets.TestnetNode) -> tuple[int, dict[str, dict[str, object]]]:
     status, printed, _ = run_command(f"node check --config {node.config_path} --json")
     return status, {each["what"]: each for each in json.loads(printed)["checks"]}
+
+
+@needs_kernel
+def test_check_reports_a_missing_native_extension_without_failing(node: testnets.TestnetNode) -> None:
+    status, found = check(node)
+    assert "native extension" not in found
+    with without_kernel():
+        status_without, found = check(node)
+    assert (status_without, found["native extension"]["well"]) == (status, True)
+    assert "not in use: GLASSLOG_KERNEL=off" in str(found["native extension"]["fact"])
 
 
 def test_governance_key_among_a_node_s_keys_is_moved_by_the_command_that_check_names(
