@@ -63,6 +63,7 @@ from glasslog.encoding.statement import encode_statement
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.ledger.block_body import Block
 from glasslog.ledger.entry import Member
+from glasslog.ledger.membership import Membership
 from glasslog.predicates.misbehaviour import evidence_statement
 from glasslog_host.errors import OperatingError, RequestError, refuse
 from glasslog_host.native_extension import find_entry_screen
@@ -195,10 +196,7 @@ class Runtime:
         )
         self.replica = Replica(config, durable)
         self._old_evidence = frozenset(durable.evidence)  # which the replica reports again at every start
-        validators = tuple(member.name for member in membership.validators if member.name != name)
-        # Future and former members are connected too, and follow the log (epochs.md, Y3, Y11).
-        others = {member.name for member in membership.members} | {*transport.peers()}
-        self._audiences = {Audience.MEMBERS: tuple(sorted(others - {name})), Audience.VALIDATORS: validators}
+        self._audiences = _list_audiences(name, membership, transport)
         self.outbox = Outbox(store, transport, self, self._audiences, metrics)
         self._next_keys = NextKeys(transport, membership)
         self._sync_server = SyncServer(store, transport)
@@ -579,3 +577,11 @@ class Runtime:
         """End this runtime, so that the next epoch's runtime starts from durable state."""
         self._log.info("the epoch has ended", epoch=self.replica.membership.epoch)
         self.over.set()
+
+
+def _list_audiences(name: str, membership: Membership, transport: Transport) -> dict[Audience, tuple[str, ...]]:
+    """Return the names of the other nodes in each audience of this node's messages."""
+    validators = tuple(member.name for member in membership.validators if member.name != name)
+    # Future and former members are connected too, and follow the log (epochs.md, Y3, Y11).
+    others = {member.name for member in membership.members} | {*transport.peers()}
+    return {Audience.MEMBERS: tuple(sorted(others - {name})), Audience.VALIDATORS: validators}
