@@ -113,7 +113,7 @@ def test_drawing_has_tested_links_dashed_and_without_an_arrow(case: Story, ask: 
     drawing = ET.fromstring(ask("lineage", STUDENT, "--format", "svg"))
     shown = [element.text for element in drawing.iter("{http://www.w3.org/2000/svg}text")]
     assert f"tested link: evidence · {case.indices['by-coins']}" in shown
-    assert {"tuned", "corpus"} <= set(shown)
+    assert {"tuned@1", "corpus"} <= set(shown)
     lines = list(drawing.iter("{http://www.w3.org/2000/svg}path"))
     dashed = [line for line in lines if line.get("stroke-dasharray")]
     assert (len(lines), len(dashed)) == (4, 2)

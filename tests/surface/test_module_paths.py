@@ -25,6 +25,8 @@ REMOVED = {
     "glasslog.claims.objections": {"finding", "replay_diverged"},
     "glasslog.claims.replay_coverage": {"count_reproduced"},
     "glasslog.claims.result_weighing": {"WeighedFinding"},
+    "glasslog.claims.rules.training": {"find_break"},
+    "glasslog.claims.run_segments": {"RunCoverage", "find_coverage", "is_closed", "lacks_segments", "list_outputs"},
     "glasslog.claims.declared_bases": {"is_declared_relation", "list_bases", "list_common_bases"},
     "glasslog.consensus.block_download": {
         "FORGIVEN_MS",
@@ -39,7 +41,10 @@ REMOVED = {
     "glasslog.consensus.block_fetcher": {"HINTS_PER_AUTHOR_MAX", "RequestQueue", "SentBlocks"},
     "glasslog.consensus.proposal_builder": {"Penalties"},
     "glasslog.consensus.replica": {"HAVES_KEPT"},
+    "glasslog.gate.credential_patterns": {"LIKELY"},
     "glasslog.policy": {"keep_log_line"},
+    "glasslog.predicates.registry": {"list_misspelt"},
+    "glasslog.predicates.schema": {"list_unknown"},
 }
 # Prints each module's public names. It leaves out what a module merely imports, unless `__all__` exports it.
 LIST_NAMES = """
@@ -84,6 +89,7 @@ def test_every_module_of_0_6_0_imports_with_the_same_names(tmp_path):
     assert released.keys() > CURRENT_PATHS.keys()
     assert "hash_leaf" in released["glasslog.merkle"]
     del released["glasslog.claims.repeated_attestations"]  # internal, and replaced by the allowance
+    del released["glasslog.gate.template_cache"]  # internal, and replaced by the cache of structures
     modules = {path: import_module(path) for path in released}
     removed = {path: {name for name in names if not hasattr(modules[path], name)} for path, names in released.items()}
     assert {path: names for path, names in removed.items() if names} == REMOVED
