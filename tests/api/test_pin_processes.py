@@ -15,7 +15,7 @@ from glasslog.predicates.training import TrainingRun
 from glasslog_api.parts import model_cards
 from glasslog_api.pin import relatives
 from glasslog_api.pin.renames import Renames
-from glasslog_api.publish import lineage_discovery
+from glasslog_api.publish import stage_discovery
 from glasslog_api.publish.submission import IN_THE_LOG, LogSession
 from glasslog_host.errors import OperatingError
 from glasslog_lab._locations import resolve
@@ -497,7 +497,7 @@ def test_a_version_that_was_published_without_the_bases_card_stays_published(pin
     options = {"base": pins.url(), "run": "glasslog-records" if has_run else False}
     with monkeypatch.context() as patch:
         cite = model_cards.cite_hub_base
-        patch.setattr(lineage_discovery, "cite_hub_base", lambda *given: model_cards.drop_card(cite(*given)))
+        patch.setattr(stage_discovery, "cite_hub_base", lambda *given: model_cards.drop_card(cite(*given)))
         earlier = publish(pins, **options)
     assert "cardLicense" not in str(earlier.to_dict())
     with pins.logging_nothing():

@@ -155,8 +155,8 @@ def test_from_a_dropped_file_to_a_proof(reader: Reader, demo: tuple[str, Path], 
     page.get_by_text("Who says what").click()
     assert page.locator(".answer h2").all_inner_texts()[1:] == QUESTIONS
     _, data, right, quality, checked = page.locator(".answer .says").all_inner_texts()
-    assert data == "lab-1.example says that “digits” was trained on “handwritten digits, train”, 1,297 records."
-    assert right == "“digits” is under CC-BY-4.0, says lab-1.example."
+    assert data == "lab-1.example says that “digits@1” was trained on “handwritten digits, train”, 1,297 records."
+    assert right == "“digits@1” is under CC-BY-4.0, says lab-1.example."
     assert re.match(r"lab-1\.example says that it measured accuracy 0\.\d+ .* met the threshold", quality)
     assert checked.startswith("institute-de.example says that it replayed 2 of 8 segments of the training run")
 
