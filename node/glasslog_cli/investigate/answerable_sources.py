@@ -12,6 +12,7 @@ from glasslog.errors import ProtocolError
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import RECORDS, Commitment, Resource
 from glasslog.text.quoting import quote_name
+from glasslog_host.contexts import resolve_log, resolve_node
 from glasslog_host.errors import OperatingError
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._datasets.attestation import read_dataset
@@ -64,7 +65,9 @@ def describe_sources(dataset: Dataset, sources: list[SourceToAsk], content: Path
     for source in sources[:_SHOWN]:
         derived = f"{name} is derived from {quote_name(source.name)}"
         if source.statement is None:
-            step = format_command("log", "search", f"{RECORDS}:{source.root.hex()}", proofs="sources")
+            known = resolve_log(None, resolve_node(None))
+            log = "LOG" if known is None else known.value
+            step = format_command("log", "search", f"{RECORDS}:{source.root.hex()}", proofs="sources", log=log)
             lines.append(f"{derived}, which may be answerable, but whose attestation is not beside it as JSON")
             lines.append(f"Next: {step}, and then ask with that dataset's file in sources as --statement")
         else:

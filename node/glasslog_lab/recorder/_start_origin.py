@@ -39,7 +39,7 @@ def describe_origin(journal_path: Path, root: bytes | None, source: str | None, 
     return (
         f"RECORD-21 the run starts from loaded weights of unknown origin: {cause}. Its lineage would begin here.\n"
         "Next: if a recorded run trained them, record again with that run's records folder as --folder. Otherwise name"
-        f" them as the base model: {format_command('record', base=source or 'MODEL')} -- COMMAND"
+        f" them as the base model: {format_command('record', '--base', source or 'MODEL', '--', 'COMMAND')}"
     )
 
 

@@ -76,6 +76,6 @@ def test_absent_sources_are_fetched_from_the_log(lab: Path, tmp_path: Path) -> N
         shutil.copy(lab / name, tmp_path)
     statement, env = Path("books-tokens.json"), {"GLASSLOG_LOG": "log", "GLASSLOG_POLICY": "policy"}
     for form in ("filtered", "raw"):
-        follow(run_cli(*ASK, statement, cwd=tmp_path), tmp_path, env)
+        follow(run_cli(*ASK, statement, cwd=tmp_path, env=env), tmp_path, env)
         (statement,) = tmp_path.glob(f"sources/{story.indices[form]:09}-*")
     assert run_cli(*ASK, statement, "--json", cwd=tmp_path).json["answerable"] is True
