@@ -195,6 +195,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
             )
             campaign.totals.setdefault(target.name, Totals()).corpus = kept
     campaign.write()
+    for name, total in campaign.totals.items():
+        say(f"fuzz: {name}: {total.executions:,} executions, {total.accepted / max(1, total.executions):.1%} accepted")
     say(f"fuzz: {campaign.executions:,} executions, {len(campaign.failures)} findings: {options.json}")
     for failure in campaign.failures:
         say(f"  {failure}")

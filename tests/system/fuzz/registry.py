@@ -14,6 +14,7 @@ from system.fuzz.targets import (
     formats,
     http,
     light,
+    native_entries,
     network,
     node,
     proofs,
@@ -44,6 +45,7 @@ TARGETS: dict[str, Target] = {
         witnesses,
         light,
         scitt,
+        native_entries,
     )
     for target in group.TARGETS
 }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator
 from mmap import mmap
 from pathlib import Path
@@ -16,10 +17,12 @@ from glasslog.encoding import codec, statement
 from glasslog.errors import ProtocolError
 from glasslog.ledger import validation_cache
 from glasslog.ledger.block import Header
+from glasslog.search_index import name_lists, search_keys
+from glasslog_host.native_extension import has_native_extension
 from glasslog_node import config
 from glasslog_node.api import public_routes
 from glasslog_node.network import frames, yamux
-from glasslog_store import schema
+from glasslog_store import schema, search_index
 from system.fuzz.corpus import read_folder
 from system.fuzz.engines import COUNTERS, Recorder, run_own
 from system.fuzz.registry import TARGETS
@@ -100,6 +103,14 @@ PLANTED: list[tuple[str, str, Plant]] = [
     ("rows", "other bytes", lambda m: m.setattr(schema, "tip_value", lambda tip: bytes(48))),
     ("header", "another payload", lambda m: m.setattr(Header, "encode", lambda self: b"")),
 ]
+if has_native_extension():  # these change Python, so that the extension differs from it
+    PLANTED += [
+        ("native-entries-1", "fewer subjects", lambda m: m.setattr(statement, "SUBJECTS_MAX", 63)),
+        ("native-entries-2", "long integers", lambda m: m.setattr(codec, "_SHORTEST", (0, 0, 0, 0))),
+        ("native-entries-3", "other rows", lambda m: m.setattr(search_index, "_RELAYED", b"\xfd")),
+        ("native-entries-3", "other terms", lambda m: m.setattr(search_keys, "_HEX", re.compile("(?:[0-9a-f]{2})+"))),
+        ("native-entries-3", "shorter names", lambda m: m.setattr(name_lists, "_NAME_MAX", 254)),
+    ]
 
 
 @pytest.mark.parametrize(
