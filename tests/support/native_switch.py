@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
+from pathlib import Path
 from unittest.mock import patch
 
 import pytest
@@ -12,6 +13,12 @@ import pytest
 from glasslog_host.native_extension import SWITCH, has_native_extension, why_no_native_extension
 
 needs_kernel = pytest.mark.skipif(not has_native_extension(), reason=f"needs the kernel: {why_no_native_extension()}")
+needs_proc = pytest.mark.skipif(not Path("/proc/self/maps").exists(), reason="inspects processes through /proc")
+
+
+def has_loaded_kernel(pid: int) -> bool:
+    """Return whether the extension's library is mapped into a running process."""
+    return "/glasslog_kernel/native." in Path(f"/proc/{pid}/maps").read_text()
 
 
 @contextmanager
