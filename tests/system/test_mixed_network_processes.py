@@ -1,0 +1,107 @@
+"""Validators of 0.6.0, without the native extension and with it agree on the log and on the attested search index.
+
+A validator attests its index at most once a minute, so the test mostly waits.
+"""
+
+import sys
+from contextlib import suppress
+from itertools import islice
+from pathlib import Path
+
+import trio
+
+from explorer.indexed_logs import bundles_of
+from glasslog.crypto.tiles import TILE_WIDTH
+from glasslog.search_index.attested_index_lists import HEAD_PATH, IndexHead, read_attested_tail
+from glasslog.search_index.shards import SMALL
+from glasslog_explorer.search_index import check_index
+from glasslog_host.native_extension import SWITCH
+from glasslog_store import Store
+from glasslog_trials.bench.load_client import connect_as_member
+from glasslog_trials.bench.varied_attestations import VariedAttestations
+from glasslog_trials.testnet import new_testnet
+from node.operations.test_online_change_processes import make_released_command
+from support.command_line import COMMAND
+from support.consortium import Consortium, succeed
+from support.native_switch import has_loaded_kernel, needs_kernel, needs_proc
+from support.waiting import PATIENCE, wait_until
+
+pytestmark = [needs_kernel, needs_proc]
+
+REQUESTS, REQUEST_ATTESTATIONS = 9, 512  # a small range, and a tail range of two entry bundles
+
+
+async def submit_varied_load(made):
+    """Submit to the lab, and return the size of the log up to the last attestation, once that is published."""
+    load = VariedAttestations(made.labs[0].name, made.genesis.hash)
+    attestations = iter(load)
+    with trio.fail_after(PATIENCE), connect_as_member(made.labs[0]) as client:
+        await client.follow(await client.submit(b"".join(load.list_admissions())))
+        for _ in range(REQUESTS):
+            location = await client.submit(b"".join(islice(attestations, REQUEST_ATTESTATIONS)))
+        last = (await client.follow(location))["runs"][-1]
+    return last["index"] + last["count"]
+
+
+def wait_for_attested_tail(made, size):
+    """Wait until all validators attest one tail range with every full bundle below ``size``; return its roots."""
+    lab, tails = made.labs[0].config, []
+
+    def is_attested():
+        with suppress(FileNotFoundError):
+            stated = IndexHead.parse((lab.site / HEAD_PATH).read_bytes()).stated
+            tails[:] = [read_attested_tail(each.index, store.entry(each.index)) for each in stated]
+        ends = [0 if tail is None else tail.span.end for tail in tails]
+        return len(ends) == len(made.validators) and max(ends) == min(ends) > size - TILE_WIDTH
+
+    with Store.open(lab.data, readonly=True) as store:
+        wait_until(is_attested, lambda: tails)
+    return [tail.root for tail in tails]
+
+
+def find_indexer(pid):
+    """Return the process ID of a node's indexer. Any of the node's threads can be its parent."""
+    children = []
+    for path in Path(f"/proc/{pid}/task").glob("*/children"):
+        with suppress(FileNotFoundError, ProcessLookupError):  # an idle thread has ended
+            children += path.read_text().split()
+    (indexer,) = {child for child in children if b"explorer_indexer" in Path(f"/proc/{child}/cmdline").read_bytes()}
+    return int(indexer)
+
+
+def read_checkpoint(node):
+    """Return the origin, size and root of a node's published checkpoint, without its signatures."""
+    with Store.open(node.config.data, readonly=True) as store:
+        return store.published().note.partition(b"\n\n")[0]
+
+
+def test_validators_of_three_kinds_agree_on_the_log_and_the_attested_index(tmp_path):
+    made = new_testnet(tmp_path / "net", validators=4, labs=1, time_ms=1_000, explorer=True)
+    released, without_extension, *_ = made.validators
+    commands = {
+        released.name: make_released_command("b969210c", tmp_path / "released"),
+        without_extension.name: ["env", f"{SWITCH}=off", *COMMAND],
+    }
+    with Consortium(made.folder) as network:
+        for node in made.nodes:
+            network.start(node.name, commands.get(node.name, COMMAND))
+        network.wait_for_epoch(1)
+        tail_roots = wait_for_attested_tail(made, trio.run(submit_varied_load, made))
+        assert len(set(tail_roots)) == 1
+        for name, process in network.processes.items():  # a node of 0.6.0 never loads the extension
+            loaded = [has_loaded_kernel(pid) for pid in (process.pid, find_indexer(process.pid))]
+            assert loaded == [name not in commands] * 2, name
+        wait_until(lambda: len(set(map(read_checkpoint, made.nodes))) == 1)
+        for node in made.nodes:
+            network.stop(node.name)
+
+    succeed("audit", "--log", released.config.data, "--policy", made.policy_path, "--against", made.labs[0].config.data)
+    for node in made.nodes:
+        with Store.open(node.config.data, readonly=True) as store:
+            leaves = list(store.leaves(0, store.published_size))
+        checked = check_index(node.config.site, len(leaves), bundles_of(leaves))
+        assert (checked.size, checked.missing, checked.differing, checked.false_statements) == (SMALL, (), (), ())
+        attested = {(each.author, each.size, each.digest) for each in checked.true_statements}
+        digest = checked.true_statements[0].digest
+        assert attested == {(validator.name, SMALL, digest) for validator in made.validators}
+    sys.stdout.write(f"\n{len(leaves)} leaves, with {len(checked.true_statements)} true attestations of the index\n")
