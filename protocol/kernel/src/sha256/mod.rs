@@ -1,10 +1,11 @@
-//! SHA-256, with the processor's instructions where it has them. On some, two messages cost little more than one.
+//! SHA-256, with the processor's instructions where it has them. Several messages at once cost less than each alone.
 
 #[cfg(any(target_arch = "x86_64", all(target_arch = "aarch64", target_endian = "little")))]
 #[cfg_attr(target_arch = "x86_64", path = "x86.rs")]
 #[cfg_attr(target_arch = "aarch64", path = "arm.rs")]
 mod instructions;
 mod portable;
+mod vectors;
 
 #[cfg(not(any(target_arch = "x86_64", all(target_arch = "aarch64", target_endian = "little"))))]
 mod instructions {
@@ -26,7 +27,9 @@ pub const BLOCK: usize = 64;
 pub type Digest = [u8; 32];
 pub type State = [u32; 8];
 
-const WAITING_BYTES_MAX: usize = 16 << 10; // so that messages are hashed while they are in the nearest cache
+const INSTRUCTION_LANES: usize = 2;
+const BUSY_VECTOR_LANES_MIN: usize = 3; // fewer messages are faster one by one
+const WAITING_BYTES_PER_LANE: usize = 8 << 10; // so that messages are hashed while they are in the processor's cache
 
 /// What compresses blocks.
 #[derive(Clone, Copy)]
@@ -89,7 +92,8 @@ impl Batch {
         self.waiting[start + size] = 0x80;
         self.waiting[end - 8..].copy_from_slice(&(8 * size as u64).to_be_bytes());
         self.ends.push(end);
-        if end > WAITING_BYTES_MAX && self.ends.len() > 1 {
+        let lanes = if self.engine.has_instructions { INSTRUCTION_LANES } else { vectors::LANES };
+        if end > lanes * WAITING_BYTES_PER_LANE && self.ends.len() > 1 {
             self.hash_waiting();
         }
     }
@@ -105,26 +109,43 @@ impl Batch {
         self.digests
     }
 
-    /// Two lanes work in step; one whose message has ended takes the next.
     fn hash_waiting(&mut self) {
+        let engine = self.engine;
+        if engine.has_instructions {
+            self.hash_in_lanes::<INSTRUCTION_LANES>(INSTRUCTION_LANES, |states, blocks| {
+                engine.compress(states, blocks)
+            });
+        } else {
+            self.hash_in_lanes(BUSY_VECTOR_LANES_MIN, vectors::compress);
+        }
+    }
+
+    /// The lanes work in step, and one whose message has ended takes the next. The last messages finish one by one.
+    fn hash_in_lanes<const N: usize>(&mut self, busy_min: usize, compress: impl Fn(&mut [State; N], [&[u8]; N])) {
         let first = self.digests.len();
         self.digests.resize(first + self.ends.len(), [0; 32]);
-        let (mut states, mut rests, mut places) = ([START; 2], [&self.waiting[..0]; 2], [0; 2]);
-        let mut start = 0;
-        for (place, &end) in self.ends.iter().enumerate() {
-            let free = usize::from(!rests[0].is_empty());
-            (states[free], rests[free], places[free]) = (START, &self.waiting[start..end], first + place);
-            start = end;
-            let size = rests[0].len().min(rests[1].len());
-            if size > 0 {
-                self.engine.compress(&mut states, rests.map(|rest| &rest[..size]));
-                rests = rests.map(|rest| &rest[size..]);
-                for lane in (0..2).filter(|&lane| rests[lane].is_empty()) {
-                    self.digests[places[lane]] = to_digest(&states[lane]);
+        let starts = [0].into_iter().chain(self.ends.iter().copied());
+        let mut messages = starts.zip(&self.ends).map(|(start, &end)| &self.waiting[start..end]).zip(first..);
+        let (mut states, mut rests, mut places) = ([START; N], [&self.waiting[..0]; N], [0; N]);
+        loop {
+            for lane in 0..N {
+                if let Some((message, place)) = rests[lane].is_empty().then(|| messages.next()).flatten() {
+                    (states[lane], rests[lane], places[lane]) = (START, message, place);
                 }
             }
+            let busy = rests.into_iter().filter(|rest| !rest.is_empty());
+            let has_enough = busy.clone().count() >= busy_min;
+            let Some(shortest) = busy.min_by_key(|rest| rest.len()).filter(|_| has_enough) else { break };
+            // An idle lane repeats another's blocks, and its state is ignored.
+            compress(&mut states, rests.map(|rest| rest.get(..shortest.len()).unwrap_or(shortest)));
+            for lane in 0..N {
+                if rests[lane].len() == shortest.len() {
+                    self.digests[places[lane]] = to_digest(&states[lane]);
+                }
+                rests[lane] = rests[lane].get(shortest.len()..).unwrap_or_default();
+            }
         }
-        for lane in (0..2).filter(|&lane| !rests[lane].is_empty()) {
+        for lane in (0..N).filter(|&lane| !rests[lane].is_empty()) {
             let mut state = [states[lane]];
             self.engine.compress(&mut state, [rests[lane]]);
             self.digests[places[lane]] = to_digest(&state[0]);

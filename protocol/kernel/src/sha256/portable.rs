@@ -19,18 +19,32 @@ pub static ROUNDS: [u32; 64] = [
 
 pub fn compress(state: &mut State, blocks: &[u8]) {
     for block in blocks.chunks_exact(BLOCK) {
-        let [mut a, mut b, mut c, mut d, mut e, mut f, mut g, mut h] = *state;
+        let mut working = *state;
         for (word, constant) in schedule(block).into_iter().zip(ROUNDS) {
-            let of_e = (e.rotate_right(6) ^ e.rotate_right(11) ^ e.rotate_right(25)).wrapping_add((e & f) ^ (!e & g));
-            let first = h.wrapping_add(constant).wrapping_add(word).wrapping_add(of_e);
-            let majority = (a & b) ^ (a & c) ^ (b & c);
-            let second = (a.rotate_right(2) ^ a.rotate_right(13) ^ a.rotate_right(22)).wrapping_add(majority);
-            [a, b, c, d, e, f, g, h] = [first.wrapping_add(second), a, b, c, d.wrapping_add(first), e, f, g];
+            working = round(working, word.wrapping_add(constant));
         }
-        for (word, added) in state.iter_mut().zip([a, b, c, d, e, f, g, h]) {
+        for (word, added) in state.iter_mut().zip(working) {
             *word = word.wrapping_add(added);
         }
     }
+}
+
+/// Returns the working variables after one round. `input` is the sum of the round's word and constant.
+#[inline(always)]
+pub fn round([a, b, c, d, e, f, g, h]: State, input: u32) -> State {
+    let of_e = (e.rotate_right(6) ^ e.rotate_right(11) ^ e.rotate_right(25)).wrapping_add((e & f) ^ (!e & g));
+    let first = h.wrapping_add(input).wrapping_add(of_e);
+    let majority = (a & b) ^ (a & c) ^ (b & c);
+    let second = (a.rotate_right(2) ^ a.rotate_right(13) ^ a.rotate_right(22)).wrapping_add(majority);
+    [first.wrapping_add(second), a, b, c, d.wrapping_add(first), e, f, g]
+}
+
+/// Returns the next word of the message schedule, from the words 16, 15, 7 and 2 places before it.
+#[inline(always)]
+pub fn expand(oldest: u32, far: u32, middle: u32, near: u32) -> u32 {
+    let far = far.rotate_right(7) ^ far.rotate_right(18) ^ (far >> 3);
+    let near = near.rotate_right(17) ^ near.rotate_right(19) ^ (near >> 10);
+    oldest.wrapping_add(far).wrapping_add(middle).wrapping_add(near)
 }
 
 fn schedule(block: &[u8]) -> [u32; 64] {
@@ -39,10 +53,7 @@ fn schedule(block: &[u8]) -> [u32; 64] {
         *word = u32::from_be_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]);
     }
     for at in 16..64 {
-        let (far, near) = (words[at - 15], words[at - 2]);
-        let far = far.rotate_right(7) ^ far.rotate_right(18) ^ (far >> 3);
-        let near = near.rotate_right(17) ^ near.rotate_right(19) ^ (near >> 10);
-        words[at] = words[at - 16].wrapping_add(far).wrapping_add(words[at - 7]).wrapping_add(near);
+        words[at] = expand(words[at - 16], words[at - 15], words[at - 7], words[at - 2]);
     }
     words
 }
