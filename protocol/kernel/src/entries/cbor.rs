@@ -178,7 +178,11 @@ impl<'a> Item<'a> {
     pub fn field(self, name: &str) -> Option<Self> {
         let mut reader = Reader::new(self.0);
         for _ in 0..reader.map()? {
-            if reader.text()? == name {
+            let key = reader.text()?;
+            if key.len() > name.len() {
+                return None; // canonical keys are sorted by their length first
+            }
+            if key == name {
                 return Some(Self(reader.rest()));
             }
             reader.skip_item()?;

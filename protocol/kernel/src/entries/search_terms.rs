@@ -3,7 +3,7 @@
 use super::name_lists::NameWords;
 use super::search_words::Alphabet;
 use super::walker::{read_entry, Content, DigestValue, Statement, ANY_VERSION, SEALED_START, STATEMENT_START};
-use super::{sha256, split_bundle, split_runs};
+use super::{split_bundle, split_runs};
 use crate::boundary::{Arguments, Misuse, Parts};
 use crate::sha256::Batch;
 use std::borrow::Cow;
@@ -13,6 +13,8 @@ const KEY_BYTES: usize = 6;
 const TYPE_BYTES: usize = 4;
 const HEADER_START: [u8; 2] = [0x82, 0x03];
 const ENDING_START: [u8; 2] = [0x87, 0x02];
+const BUNDLE_LEAVES: usize = 256;
+const WAITING_KEYS_MAX: usize = 1 << 14; // more than an ordinary bundle has
 
 #[derive(Clone, Copy, PartialEq)]
 enum Role {
@@ -48,9 +50,9 @@ pub fn index_bundle(arguments: &mut Arguments) -> Result<Parts, Misuse> {
 }
 
 fn walk_bundle(bundle: &[u8], alphabet: &Alphabet) -> Option<Parts> {
-    let (mut occurrences, mut names) = (Vec::new(), NameWords::default());
+    let (mut occurrences, mut names, mut keys) = (Vec::new(), NameWords::default(), WaitingKeys::default());
     for (position, leaf) in split_bundle(bundle)?.into_iter().enumerate() {
-        let mut keys = LeafKeys::default();
+        keys.position = position.try_into().ok()?;
         if leaf.starts_with(&HEADER_START) {
             keys.add(Role::Closing, b"header");
         } else if leaf.starts_with(&ENDING_START) {
@@ -68,8 +70,11 @@ fn walk_bundle(bundle: &[u8], alphabet: &Alphabet) -> Option<Parts> {
                 }
             }
         }
-        keys.finish(position.try_into().ok()?, &mut occurrences);
+        if keys.uses.len() > WAITING_KEYS_MAX {
+            std::mem::take(&mut keys).finish(&mut occurrences);
+        }
     }
+    keys.finish(&mut occurrences);
     Some(vec![count_terms(occurrences), names.finish()])
 }
 
@@ -90,23 +95,27 @@ fn count_terms(mut occurrences: Vec<Occurrence>) -> Vec<u8> {
     counted
 }
 
-/// The search keys of one leaf, each with its role.
+/// The search keys of consecutive leaves. They are hashed together, which is several times faster.
 #[derive(Default)]
-struct LeafKeys {
+struct WaitingKeys {
+    position: u8, // of the leaf whose keys are being added
     hashes: Batch,
-    roles: Vec<Role>,
+    uses: Vec<(Role, u8)>, // each key's role, and the position of its leaf
+    statement_ids: Batch,
+    statement_positions: Vec<u8>,
 }
 
-impl LeafKeys {
+impl WaitingKeys {
     fn add(&mut self, role: Role, value: &[u8]) {
         self.hashes.push(&[role.domain(), value]);
-        self.roles.push(role);
+        self.uses.push((role, self.position));
     }
 
     fn add_statement(&mut self, author: &str, statement: &Statement, alphabet: &Alphabet) {
         self.add(Role::Type, statement.predicate_type.as_bytes());
         self.add(Role::Author, author.as_bytes());
-        self.add(Role::Id, &sha256(statement.encoded));
+        self.statement_ids.push(&[statement.encoded]);
+        self.statement_positions.push(self.position);
         let own_name = statement.predicate.and_then(|predicate| predicate.text_field("name"));
         for name in statement.subject_names.iter().chain(&own_name) {
             alphabet.each_word(name, |word| self.add(Role::Word, word.as_bytes()));
@@ -116,17 +125,25 @@ impl LeafKeys {
         }
     }
 
-    /// Appends the leaf's terms. Each is a truncated key, its role, and the truncated key of the leaf's type.
-    fn finish(self, position: u8, occurrences: &mut Vec<Occurrence>) {
-        let hashes = self.hashes.finish();
-        let mut bytes = [0; 16];
-        if let Some(at) = self.roles.iter().position(|&role| role == Role::Type) {
-            bytes[KEY_BYTES + 1..TERM_BYTES].copy_from_slice(&hashes[at][..TYPE_BYTES]);
+    /// Appends the leaves' terms. Each is a truncated key, its role, and the truncated key of its leaf's type.
+    fn finish(mut self, occurrences: &mut Vec<Occurrence>) {
+        for (id, position) in self.statement_ids.finish().iter().zip(self.statement_positions) {
+            self.hashes.push(&[Role::Id.domain(), id]);
+            self.uses.push((Role::Id, position));
         }
-        bytes[TERM_BYTES] = position;
-        for (hash, role) in hashes.iter().zip(self.roles) {
+        let hashes = self.hashes.finish();
+        let mut types = [[0; TYPE_BYTES]; BUNDLE_LEAVES];
+        for (hash, &(role, position)) in hashes.iter().zip(&self.uses) {
+            if role == Role::Type {
+                types[usize::from(position)].copy_from_slice(&hash[..TYPE_BYTES]);
+            }
+        }
+        for (hash, (role, position)) in hashes.iter().zip(self.uses) {
+            let mut bytes = [0; 16];
             bytes[..KEY_BYTES].copy_from_slice(&hash[..KEY_BYTES]);
             bytes[KEY_BYTES] = role as u8;
+            bytes[KEY_BYTES + 1..TERM_BYTES].copy_from_slice(&types[usize::from(position)]);
+            bytes[TERM_BYTES] = position;
             occurrences.push(Occurrence::from_be_bytes(bytes));
         }
     }
