@@ -8,6 +8,8 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import cast
 
+import cbor2
+
 from glasslog.crypto.cose import SIGNED_START, parse_signed_statement
 from glasslog.encoding.lenient_cbor import decode_wellformed
 from glasslog.errors import ProtocolError
@@ -58,15 +60,18 @@ def _find_member_only(batch: Batch) -> Iterator[tuple[int, str]]:
         return
     for position, item in enumerate(batch.exactly()):
         if is_signed or MEMBER_ONLY.search(item):
-            stated = _read_type((parse_signed_statement(item).payload or b"") if is_signed else item)
+            # ``exactly`` has verified that the item is canonical and has no tag, so a library can decode it.
+            value: object = _read_payload(item) if is_signed else cbor2.loads(item)
+            stated = str(cast("dict[object, object]", value).get("predicateType")) if isinstance(value, dict) else ""
             if match := MEMBER_ONLY.fullmatch(stated.encode("utf-8", "replace")):
                 yield position, match[1].decode()
 
 
-def _read_type(data: bytes) -> str:
-    """Return the predicate type of a statement in CBOR or JSON; an empty string for anything else."""
-    for decode in (decode_wellformed, json.loads):
-        with suppress(ProtocolError, ValueError, RecursionError):
-            if isinstance(value := decode(data), dict):
-                return str(cast("dict[object, object]", value).get("predicateType"))
-    return ""
+def _read_payload(signed: bytes) -> object:
+    """Decode a Signed Statement's payload as CBOR, else as JSON; None if it is neither."""
+    payload = parse_signed_statement(signed).payload or b""
+    with suppress(ProtocolError):
+        return decode_wellformed(payload, items_max=len(payload))
+    with suppress(ValueError, RecursionError):
+        return cast("object", json.loads(payload))
+    return None

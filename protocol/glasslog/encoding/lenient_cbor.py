@@ -18,13 +18,13 @@ _FLOATS = {25: ">e", 26: ">f", 27: ">d"}
 _SIMPLE: dict[int, bool | None] = {20: False, 21: True, 22: None, 23: None}  # 23 is undefined
 
 
-def decode_wellformed(data: bytes) -> Value:
-    """Decode exactly one well-formed CBOR item.
+def decode_wellformed(data: bytes, *, items_max: int = ITEMS_MAX) -> Value:
+    """Decode exactly one well-formed CBOR item, which contains at most ``items_max`` items.
 
     Raises:
         DecodeError: CBOR-02 to CBOR-16, as ``codec.decode``.
     """
-    value, end = read_wellformed(data, 0)
+    value, end = _Reader(data, items_max).read(0, 0)
     if end != len(data):
         raise DecodeError("CBOR-05", f"{len(data) - end} bytes after the end of the item at byte {end}")
     return value
@@ -32,15 +32,15 @@ def decode_wellformed(data: bytes) -> Value:
 
 def read_wellformed(data: bytes, at: int) -> tuple[Value, int]:
     """Return the item that begins at ``at`` and where it ends. Raises as ``decode_wellformed``."""
-    return _Reader(data).read(at, 0)
+    return _Reader(data, ITEMS_MAX).read(at, 0)
 
 
 class _Reader:
     """A CBOR reader that limits the number of nested items."""
 
-    def __init__(self, data: bytes) -> None:
+    def __init__(self, data: bytes, items_max: int) -> None:
         self._data = data
-        self._items_left = ITEMS_MAX
+        self._items_left = self._items_max = items_max
 
     def read(self, at: int, depth: int) -> tuple[Value, int]:
         if at >= len(self._data):
@@ -86,7 +86,7 @@ class _Reader:
             raise DecodeError("CBOR-12", f"nested deeper than {CBOR_DEPTH_MAX} at byte {at}")
         self._items_left -= items
         if self._items_left < 0:
-            raise DecodeError("CBOR-16", f"more than {ITEMS_MAX} items, at byte {at}")
+            raise DecodeError("CBOR-16", f"more than {self._items_max} items, at byte {at}")
 
     def _read_string(self, at: int, after: int, length: int, *, is_text: bool) -> tuple[Value, int]:
         end = after + length

@@ -208,7 +208,7 @@ def _read_payload(payload: bytes) -> object:
     with suppress(ValueError, RecursionError):
         return cast("object", json.loads(payload))
     with suppress(ProtocolError):
-        return _decode_texts(decode_wellformed(payload))
+        return _decode_texts(decode_wellformed(payload, items_max=len(payload)))
     return _decode_texts(payload)
 
 

@@ -26,6 +26,7 @@ from glasslog_node.submission.request_body_parser import CBOR, COSE, JSON, SEALE
 DEFAULT = b"d" * 32
 HEAD = '# Ours.\n[http]\nbind = "127.0.0.1:1"  # local\ntoken_scopes = ["submit"]\n'
 NOTICE = "urn:glasslog:predicate:compromise-notice:v1"
+PADDING = [0] * 10_000
 
 
 @pytest.fixture
@@ -45,7 +46,7 @@ def make_table(name: str) -> str:
     return f'[[http.tokens]]\nname = "{name}"\nhash = "{hash_token(name.encode())}"\nscopes = ["submit"]\n'
 
 
-def make_statement(kind: str, note: str = "") -> Any:
+def make_statement(kind: str, note: Any = "") -> Any:
     subject = [{"name": "x", "digest": {"other": "y"}}]
     head = {"_type": "https://in-toto.io/Statement/v1", "subject": subject}
     return head | {"predicateType": kind, "predicate": {"note": note}}
@@ -131,8 +132,12 @@ def test_commands_keep_comments_and_store_only_the_hash(config: Path) -> None:
         (codec.encode([bytes(32), bytes(32)]) + codec.encode(make_statement(NOTICE)), SEALED),
         (sign(codec.encode(make_statement(NOTICE))), COSE),
         (sign(json.dumps(make_statement(NOTICE)).replace("urn", "\\u0075rn").encode()), COSE),
+        (json.dumps(make_statement(NOTICE, PADDING)).encode(), JSON),
+        (codec.encode(make_statement(NOTICE, PADDING)), CBOR),
+        (sign(codec.encode(make_statement(NOTICE, PADDING))), COSE),
+        (codec.encode(make_statement(NOTICE, make_statement("urn:x:y"))), CBOR),
     ],
-    ids=["json", "cbor", "sealed", "cose-cbor", "cose-json"],
+    ids=["json", "cbor", "sealed", "cose-cbor", "cose-json", "long-json", "long-cbor", "long-cose", "nested"],
 )
 def test_member_only_types_need_the_member_scope(body: bytes, media_type: str) -> None:
     batch = read_batch(body, media_type)

@@ -270,6 +270,8 @@ def test_signed_statement_is_judged_by_what_it_signs() -> None:
     assert (found.code, found.place) == ("GATE-05", "payload.a")
     (found,) = find_item_faults(signed_statement(codec.encode({"a": [TOKEN.encode()]})))
     assert found.place == "payload.a[0]"
+    (found,) = find_item_faults(signed_statement(codec.encode({"a": [*[0] * 10_000, TOKEN]})))
+    assert found.place == "payload.a[10000]"
     assert list(find_item_faults(signed_statement(b"\x00\x01 anything"))) == []
 
 
