@@ -13,8 +13,10 @@ from hashlib import sha256
 from glasslog.encoding.codec import encode_head
 from glasslog.gate.rejections_and_waivers import GateError
 from glasslog.gate.submission_check import GATE
-from glasslog.rule_versions import FIRST, Rules
+from glasslog.ledger.entry import number_entry
+from glasslog.rule_versions import FIRST, NEWEST, Rules
 from glasslog_host.errors import RequestError
+from glasslog_host.native_extension import find_entry_screen
 from glasslog_host.submission_reader import (
     BATCH_STATEMENTS_MAX,
     CBOR,
@@ -40,6 +42,7 @@ __all__ = [
 
 # The first bytes of a canonical statement with four fields. Keys are sorted bytewise, so "_type" is always first.
 _STATEMENT_PREFIX = b"\xa4\x65_type\x78\x1fhttps://in-toto.io/Statement/v1"
+_ANY_AUTHOR = "author"  # no rule for a statement depends on its author
 
 
 class PresubmissionError(StatementRefusedError):
@@ -88,9 +91,18 @@ def read_cbor_batch(body: bytes) -> Batch:
     head = parts[0]
     if len(parts) > 1 and (not head or head == encode_head(4, len(parts) - 1)):
         statements: Sequence[bytes] = [_STATEMENT_PREFIX + part for part in parts[1:]]
-        return _batch(statements, digest, lambda: split_items(body))
+        return _batch(statements, digest, lambda: statements if _are_valid(statements) else split_items(body))
     statements = split_items(body)
     return _batch(statements, digest, lambda: statements)
+
+
+def _are_valid(statements: Sequence[bytes]) -> bool:
+    """Return whether the native extension accepts all statements, which is much faster than decoding them."""
+    if (screen := find_entry_screen()) is None:
+        return False
+    entries = [number_entry(_ANY_AUTHOR, number, statement) for number, statement in enumerate(statements)]
+    unaccepted, _tokens = screen(entries, _ANY_AUTHOR, 0, NEWEST)
+    return not unaccepted
 
 
 def read_json_batch(body: bytes, rules: Rules = FIRST) -> Batch:
