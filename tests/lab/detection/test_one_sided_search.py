@@ -231,3 +231,12 @@ def test_a_watched_fingerprint_notices_fine_tunes_and_padded_copies(log):
         log.add(OWNER, weights)
     watched = WatchedFingerprint([*log.entries[0].matrices, *log.entries[0].matrices[:2]])
     assert [watched.compare(entry.matrices) for entry in log.entries[1:]] == [(6, 6), (6, 6), (0, 6), (0, 0)]
+
+
+def test_the_matches_are_the_same_however_the_suspects_sides_are_grouped(log, monkeypatch):
+    log.add(OWNER, make(1))
+    suspect = change(tune(make(1), 9, 0.15), shuffle)
+    (together,), _ = log.match(suspect)
+    monkeypatch.setattr(matrix_search, "_PROJECTED", 4 * ROWS)
+    (grouped,), _ = log.match(suspect)
+    assert (grouped.hits, grouped.matches) == (COUNT, together.matches)

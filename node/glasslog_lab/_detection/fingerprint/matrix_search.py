@@ -17,10 +17,11 @@ from glasslog_lab._detection.fingerprint.significance import (
     IDLE,
     MATCH,
     RowProjections,
+    SoughtRows,
     sidak_correction,
 )
 from glasslog_lab._detection.fingerprint.simhash import TAKEN
-from glasslog_lab._detection.fingerprint.suspect_sides import SuspectSide
+from glasslog_lab._detection.fingerprint.suspect_sides import SuspectSide, divide_sides
 from glasslog_lab._weights.dequantize import Array
 
 EXHAUSTIVE = 16
@@ -30,6 +31,7 @@ WORK = 5e9
 GUESSES = 6
 """The number of sides of each screened fingerprint that are tested."""
 _LOCATED = 32  # sides at a time
+_PROJECTED = 1 << 14  # of the suspect's vectors at a time, each of which takes about 1 kB
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,7 +149,7 @@ class Search:
         for sides, some, places, scores in guesses:
             is_tested = is_wanted[sides.matrices[some], sides.columns[some]] & (scores > 0)
             for at in sorted(set[int](places[is_tested].tolist())):
-                self._locate(sides, some[is_tested & (places == at)], at, RowProjections(self._suspect[at].read()))
+                self._locate(sides, some[is_tested & (places == at)], self._project([at]))
 
     def _test_older(self, limit: float) -> None:
         """Test the first open fingerprints before the last matching one on the tensors that matched, for F7."""
@@ -164,23 +166,35 @@ class Search:
             length: [(sides, some) for sides in listed if len(some := np.flatnonzero(selected[sides.matrices]))]
             for length, listed in self._table.items()
         }
+        by_length = defaultdict[int, list[int]](list)
         for at, side in enumerate(self._suspect):
-            if only is not None and side.tensor not in only:
+            if not chosen[side.length] or (only is not None and side.tensor not in only):
                 continue
-            projections = RowProjections(side.read()) if is_moved and chosen[side.length] else None
+            by_length[side.length].append(at)
             for sides, some in chosen[side.length]:
                 alike = some[sides.counts[some] == side.count]
                 for batch, scores in sides.compare(alike, pack(side.signs), side.bits, least):
                     self._record(sides, batch, scores, at, is_moved=False)
-                if projections is not None:
-                    self._locate(sides, some, at, projections)
+        if not is_moved:
+            return
+        for length, places in by_length.items():
+            for first, last in divide_sides([self._suspect[at] for at in places], _PROJECTED):
+                projections = self._project(places[first:last])
+                for sides, some in chosen[length]:
+                    self._locate(sides, some, projections)
 
-    def _locate(self, sides: Sides, chosen: Array, at: int, projections: RowProjections) -> None:
-        side = self._suspect[at]
-        if _can_locate(sides, side):
-            chosen = chosen if side.count >= TAKEN else chosen[sides.counts[chosen] == side.count]
-            for batch in split(chosen, _LOCATED):
-                self._record(sides, batch, projections.find(unpack(sides.words[batch], sides.bits)), at, is_moved=True)
+    def _project(self, places: Sequence[int]) -> dict[int, RowProjections]:
+        return {at: RowProjections(self._suspect[at].read()) for at in places}
+
+    def _locate(self, sides: Sides, chosen: Array, projections: Mapping[int, RowProjections]) -> None:
+        """Search for the chosen sides' rows in some suspect sides, which are given by their positions."""
+        places = [at for at in projections if _can_locate(sides, self._suspect[at]) and _fits(sides, self._suspect[at])]
+        if not places:
+            return
+        for batch in split(chosen, _LOCATED):
+            sought = SoughtRows(unpack(sides.words[batch], sides.bits))
+            for at in places:
+                self._record(sides, batch, projections[at].find(sought), at, is_moved=True)
 
     def _record(self, sides: Sides, batch: Array, scores: Array, at: int, *, is_moved: bool) -> None:
         side, matrices = self._suspect[at], sides.matrices[batch]
@@ -215,6 +229,11 @@ class Search:
 
 def _can_locate(sides: Sides, side: SuspectSide) -> bool:
     return FOUND_SIGNS_MIN <= sides.bits // 2 * 2 <= side.bits
+
+
+def _fits(sides: Sides, side: SuspectSide) -> bool:
+    """Return whether a suspect side has enough vectors for a full sample, or else as many as the fingerprinted ones."""
+    return side.count >= TAKEN or side.count == int(sides.words.shape[1])
 
 
 def _count_tries(sides: Sides, side: SuspectSide) -> Array:

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 import numpy as np
 
 from glasslog_lab._detection.fingerprint.sign_table import Sides, pack, split
-from glasslog_lab._detection.fingerprint.suspect_sides import SuspectSide
+from glasslog_lab._detection.fingerprint.suspect_sides import SuspectSide, divide_sides
 from glasslog_lab._weights.dequantize import Array
 
 VECTORS_MAX = 1 << 19  # in one index, which bounds its memory
@@ -25,7 +25,7 @@ _QUERIED = 1024  # sides at a time
 def screen(sides: Sides, chosen: Array, suspect: Sequence[SuspectSide]) -> tuple[Array, Array]:
     """Return the best score of each ``chosen`` side, and the position in ``suspect`` of the side that has it."""
     scores, best = np.zeros(len(chosen)), np.zeros(len(chosen), np.int64)
-    for first, last in _divide(suspect):
+    for first, last in divide_sides(suspect, VECTORS_MAX):
         index = _Index(suspect[first:last], min(sides.bits, suspect[0].bits))
         for batch in split(np.arange(len(chosen)), _QUERIED):
             found, holders, sums = index.score(sides.words[chosen[batch]])
@@ -33,16 +33,6 @@ def screen(sides: Sides, chosen: Array, suspect: Sequence[SuspectSide]) -> tuple
             is_best = sums == scores[batch[found]]
             best[batch[found[is_best]]] = first + holders[is_best]
     return scores, best
-
-
-def _divide(suspect: Sequence[SuspectSide]) -> Iterator[tuple[int, int]]:
-    first = vectors = 0
-    for at, side in enumerate(suspect):
-        if vectors and vectors + side.count > VECTORS_MAX:
-            yield first, at
-            first, vectors = at, 0
-        vectors += side.count
-    yield first, len(suspect)
 
 
 class _Index:

@@ -16,7 +16,20 @@ IDLE = 2.0
 """The excess of equal or unequal bits, in standard deviations, below which z is 0 in place."""
 DIRECTIONS_MIN = 2  # a single direction gives no variance estimate across directions
 FOUND_SIGNS_MIN = 16  # with fewer, half of a row's sign bits cannot identify the row
-_COSINES = 1 << 17  # at a time, so that they stay in the processor's cache
+_COSINES = 1 << 15  # at a time, so that they stay in the processor's cache
+
+
+class _CentredRows:
+    """A matrix, or a stack of them, minus its mean row, and its Gram matrix over the directions."""
+
+    def __init__(self, rows: Array) -> None:
+        self.rows: Array = _centre(rows)
+        self.gram: Array = self.rows.mT @ self.rows
+
+
+def _centre(rows: Array) -> Array:
+    sums: Array = np.einsum("...ij->...j", rows)  # for short rows, this is several times faster than `mean`
+    return rows - sums[..., None, :] / rows.shape[-2]
 
 
 def compare_rows(first: Array, second: Array) -> Array:
@@ -26,10 +39,13 @@ def compare_rows(first: Array, second: Array) -> Array:
     chance correlation. So the larger of the two variances is used. The variance over rows is exact.
     Either argument may be a stack of matrices, which gives a z-score for each.
     """
-    first, second = (rows - rows.mean(axis=-2, keepdims=True) for rows in (first, second))
-    products = first.mT @ second
+    return _correlate(_CentredRows(first), _CentredRows(second))
+
+
+def _correlate(first: _CentredRows, second: _CentredRows) -> Array:
+    products = first.rows.mT @ second.rows
     own = products.diagonal(axis1=-2, axis2=-1)
-    by_rows = ((first.mT @ first) * (second.mT @ second)).sum(axis=(-2, -1)) / max(first.shape[-2] - 1, 1)
+    by_rows = (first.gram * second.gram).sum(axis=(-2, -1)) / max(first.rows.shape[-2] - 1, 1)
     by_directions = ((products * products).sum(axis=(-2, -1)) - (own * own).sum(axis=-1)) / max(own.shape[-1] - 1, 1)
     variance = np.maximum(by_rows, by_directions)
     return own.sum(axis=-1) / np.sqrt(np.where(variance > 1e-12, variance, np.inf))
@@ -49,6 +65,16 @@ def compare_signs(first: Array, second: Array) -> float:
     return float(compare_rows(first * 2.0 - 1, second * 2.0 - 1))
 
 
+class SoughtRows:
+    """A stack of samples of signs, as +1 or -1, that is prepared for any number of calls of ``RowProjections.find``."""
+
+    def __init__(self, signs: Array) -> None:
+        self.samples, self.half = len(signs), int(signs.shape[-1]) // 2
+        centred = _centre(signs)
+        self.first_halves: Array = centred[..., : self.half].astype("<f4").reshape(-1, self.half)
+        self.second_halves = _CentredRows(centred[..., self.half : 2 * self.half])
+
+
 class RowProjections:
     """The random projections of all rows of a matrix, for finding a fingerprint's rows after a permutation."""
 
@@ -56,19 +82,14 @@ class RowProjections:
         self._rows = rows / np.maximum(np.linalg.norm(rows, axis=1, keepdims=True), 1e-300)
         self._halves = dict[int, tuple[Array, Array]]()
 
-    def find(self, signs: Array) -> Array:
-        """Locate each row by the first half of its signs, and return the z-score of the second half.
-
-        ``signs`` is a stack of samples, as +1 or -1, and each gets a z-score.
-        """
-        half = signs.shape[-1] // 2
-        names, rest = self._halve(half)
-        sought = signs - signs.mean(axis=1, keepdims=True)
-        halves, step = sought[..., :half].reshape(-1, half).astype("<f4"), max(16, _COSINES // names.shape[1])
+    def find(self, sought: SoughtRows) -> Array:
+        """Locate each row by the first half of its signs, and return each sample's z-score of the second half."""
+        names, rest = self._halve(sought.half)
+        halves, step = sought.first_halves, max(32, _COSINES // names.shape[1])
         located = np.concatenate(
             [(halves[at : at + step] @ names).argmax(axis=1) for at in range(0, len(halves), step)]
         )
-        return compare_rows(sought[..., half : 2 * half], rest[located.reshape(len(signs), -1)])
+        return _correlate(sought.second_halves, _CentredRows(rest.take(located.reshape(sought.samples, -1), axis=0)))
 
     def _halve(self, half: int) -> tuple[Array, Array]:
         """Return the normalized first halves as columns, and each second half's residual after regressing on them.

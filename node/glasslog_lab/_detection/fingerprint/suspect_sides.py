@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from threading import Lock
 from typing import IO
@@ -63,6 +63,17 @@ class SuspectSide:
     def read(self) -> Array:
         """Return the projections of all vectors. Those that overflowed count as 0."""
         return np.nan_to_num(self.spool.read(self.offset, self.count, self.bits).astype("<f8"), posinf=0, neginf=0)
+
+
+def divide_sides(suspect: Sequence[SuspectSide], vectors_max: int) -> Iterator[tuple[int, int]]:
+    """Yield the bounds of consecutive groups of sides. Only a group of one side has more than ``vectors_max``."""
+    first = vectors = 0
+    for at, side in enumerate(suspect):
+        if vectors and vectors + side.count > vectors_max:
+            yield first, at
+            first, vectors = at, 0
+        vectors += side.count
+    yield first, len(suspect)
 
 
 class Projector:
