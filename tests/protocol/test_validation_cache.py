@@ -259,6 +259,12 @@ def test_the_cache_is_bounded_and_learns_little_from_one_call() -> None:
     )
 
 
+def test_a_block_of_varied_entries_has_few_of_them_learnt() -> None:
+    cache = ShapeCache()
+    cache.check_entries([_entry(1_000 + index, "x" * index) for index in range(250)], AUTHOR, 1_000)
+    assert 1 <= cache._count <= 10
+
+
 def test_many_shapes_of_one_length_stay_correct() -> None:
     words = ["a" * at + "\u00fc" + "a" * (20 - at) for at in range(20)]
     run = [_entry(seq, words[seq % 20]) for seq in range(100, 160)]

@@ -33,8 +33,9 @@ if TYPE_CHECKING:
 SHAPES_MAX = 512  # in each of two generations
 SHAPE_BYTES_MAX = 2_048  # larger entries are few to a block, and their shapes would be large
 SHAPES_PER_LENGTH_MAX = 16
-# Learning costs as much again as the full check; an author who varies the form of every entry must not double the work.
+# Learning costs several full checks; an author who varies the form of every entry must not multiply the work.
 LEARNT_PER_CALL_MAX = 64
+_ENTRIES_PER_LEARNT = 32
 _LEARNT_WORK_MAX = 1_000  # of an entry's check in ``scan_entries``, because learning cannot be suspended
 _LEARNING_FACTOR = 10  # the work of learning, as a multiple of the work of that check
 _FREE_MATCHES = 4  # this many comparisons cost no more than hashing the entry
@@ -105,7 +106,7 @@ class ShapeCache:
     ) -> Iterator[int]:
         """Validate entries whose sequence numbers all have the same encoded length."""
         placed: dict[int, tuple[_PrefixedShape, ...]] = {}
-        learn = LEARNT_PER_CALL_MAX
+        learn = min(LEARNT_PER_CALL_MAX, 1 + len(entries) // _ENTRIES_PER_LEARNT)
         length = -1  # the entry length of the last matched shape, which the locals below hold
         mask = expected = unit = range_mask = addend = carries = carry_pattern = 0
         from_bytes = int.from_bytes
