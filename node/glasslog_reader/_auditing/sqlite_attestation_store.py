@@ -76,6 +76,7 @@ class SqliteClaimStore:
         self._indexed = False
         self._all = lru_cache(_CACHED_QUERIES)(self._query)
         self._with = lru_cache(_CACHED_QUERIES)(self._query_digest)
+        self._attribution = lru_cache(_CACHED_QUERIES)(self._query_attribution)
         database.execute(f"PRAGMA cache_size = -{CACHE_KIB}")
         database.execute("PRAGMA temp_store = FILE")  # an index is sorted on disk, not in memory
         self._create()
@@ -139,11 +140,7 @@ class SqliteClaimStore:
 
     def attribution(self, index: int) -> Attribution | None:
         """See ``ClaimStore``."""
-        query = "SELECT record FROM attribution WHERE idx = ?"
-        if not self.has_publishers or (row := self._db.execute(query, (index,)).fetchone()) is None:
-            return None
-        author, credit, *rest = cbor2.loads(row[0])
-        return Attribution(author, credit and Credit(*credit), *rest)
+        return self._attribution(index) if self.has_publishers else None
 
     def count_publishers(self) -> tuple[int, int]:
         """See ``ClaimStore``."""
@@ -254,9 +251,16 @@ class SqliteClaimStore:
         rows = self._query(f"{query} AND type = ? ORDER BY idx", value, algorithm, _shorten(type_uri))
         return [index for (index,) in rows]
 
+    def _query_attribution(self, index: int) -> Attribution | None:
+        if (row := self._db.execute("SELECT record FROM attribution WHERE idx = ?", (index,)).fetchone()) is None:
+            return None
+        author, credit, *rest = cbor2.loads(row[0])
+        return Attribution(author, credit and Credit(*credit), *rest)
+
     def _forget_answers(self) -> None:
         self._all.cache_clear()
         self._with.cache_clear()
+        self._attribution.cache_clear()
 
     def _index(self) -> None:
         if not self._indexed:

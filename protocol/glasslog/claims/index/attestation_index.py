@@ -81,10 +81,8 @@ class Claims(Listener):
         self._decoded: dict[int, Claim[Predicate]] = {}  # by log index; all views share this cache
         self._large: list[int] = []  # the large leaves in it, oldest first
         self._part = reader(up_to)
-        self._near: tuple[int, Height | None] = (
-            0,
-            None,
-        )  # the last leaf looked up and its height: lookups tend to be adjacent
+        # The last leaf that was looked up, and its height: lookups tend to be adjacent.
+        self._near: tuple[int, Height | None] = (0, None)
         self._whole = self  # the unfiltered claims behind this view
         self._is_effective = False
         self._retracted_at: dict[tuple[int, bytes], int | None] = {}  # by log index and ID
@@ -359,13 +357,8 @@ class Claims(Listener):
 
     def __len__(self) -> int:
         """Count the attestations, except validators' voting rules (V10), search index attestations and admissions."""
-        apart = (
-            ValidatorRules.type_uri(),
-            SearchIndex.type_uri(),
-            Admission.type_uri(),
-            UnreadableWithdrawal.type_uri(),
-        )
-        return self.store.counts().statements - sum(1 for kind in apart for _ in self.store.every(kind))
+        apart = (ValidatorRules, SearchIndex, Admission, UnreadableWithdrawal)
+        return self.store.counts().statements - sum(1 for kind in apart for _ in self.store.every(kind.type_uri()))
 
     @property
     def sealed_entries(self) -> int:

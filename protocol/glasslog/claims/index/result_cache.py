@@ -9,7 +9,7 @@ from typing import NamedTuple, TypeVar, cast
 from glasslog.claims.index.claim_store import WHOLE_LOG, StoreQuery
 
 _T = TypeVar("_T")
-COSTLY_READS = 16  # a cheaper result is computed again
+COSTLY_READS = 16  # a cheaper result is computed again, or kept only briefly
 _RECENT_MAX = 64  # of each kind, so that many results of one kind do not displace those of another
 _REPEATS_MAX = 4  # then a result is kept for good, because interleaved floods would defeat a cache of any fixed size
 _COUNTED_MAX = 1 << 18
@@ -37,28 +37,30 @@ class ResultCache:
     ``reads`` counts the attestations read, and ``queries`` are those that a ``RecordingStore`` has answered.
     ``overflows`` are those that ``LimitedClaims`` has met. ``sources`` pairs each author with the authors that its
     references have resolved to. A cached result adds to all four what its computation added, so a caller can tell what
-    its own result depends on.
+    its own result depends on. Up to ``cheap_max`` cheap results are kept too, apart from the costly ones.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, cheap_max: int = 0) -> None:
         self.reads = 0
         self.queries: set[StoreQuery] = set()
         self.overflows: set[Overflow] = set()
         self.sources: set[tuple[str, str]] = set()
         self._recent = defaultdict[Hashable, OrderedDict[Hashable, _Cached]](OrderedDict)
         self._lasting = dict[Hashable, _Cached]()
+        self._cheap = dict[Hashable, _Cached]()
+        self._cheap_max = cheap_max
         self._computed = Counter[int]()
 
     def clear(self) -> None:
         """Forget all results."""
-        for table in (self._recent, self._lasting, self._computed):
+        for table in (self._recent, self._lasting, self._cheap, self._computed):
             table.clear()
 
     def get(self, key: tuple[Hashable, ...], compute: Callable[..., _T], *arguments: object) -> _T:
         """Return the result with this key, computing it if necessary. A key begins with the kind of result."""
         if key in (recent := self._recent[key[0]]):
             recent.move_to_end(key)
-        if (cached := recent.get(key) or self._lasting.get(key)) is not None:
+        if (cached := recent.get(key) or self._lasting.get(key) or self._cheap.get(key)) is not None:
             self.reads += cached.reads
             self.queries |= cached.queries
             self.overflows |= cached.overflows
@@ -77,6 +79,10 @@ class ResultCache:
         if (reads := self.reads - earlier_reads) >= COSTLY_READS:
             kept = queries if len(queries) <= _QUERIES_MAX else {WHOLE_LOG}
             self._keep(self._recent[key[0]], key, _Cached(value, reads, kept, overflows, sources))
+        elif self._cheap_max:
+            if len(self._cheap) >= self._cheap_max:
+                self._cheap.clear()
+            self._cheap[key] = _Cached(value, reads, queries, overflows, sources)
         return value
 
     def _keep(self, recent: OrderedDict[Hashable, _Cached], key: Hashable, cached: _Cached) -> None:

@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from glasslog.audit.report import Report
 
 _ID, _SUBJECT, _MENTION = "id", "subject", "mention"
+_CHEAP_RESULTS_MAX = 64  # the rules ask the same about an attestation and its neighbours, such as a run's segments
 
 
 class RecordedCheck(NamedTuple):
@@ -95,7 +96,7 @@ class RecordingChecker:
         examiners: frozenset[str],
         retraction_queries: set[StoreQuery] | None = None,
     ) -> None:
-        self._cache = ResultCache()
+        self._cache = ResultCache(_CHEAP_RESULTS_MAX)
         recording = cast("ClaimStore", RecordingStore(store, self._cache, retraction_queries))
         self._claims = Claims(recording, cache=self._cache)
         self._claims.epoch_history = epochs
