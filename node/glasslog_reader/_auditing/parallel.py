@@ -32,11 +32,12 @@ PARALLEL_LEAVES_MIN = 1 << 17  # a smaller log is audited faster than a process 
 
 
 _UNPACKED = 2_048  # rows kept as objects before packing, which makes them ten times smaller
+_COMPRESSED_ROW_BYTES_MAX = 4_096  # larger entries, such as fingerprints, are mostly noise, which compresses slowly
 
 
-def pack(value: object) -> bytes:
-    """Pickle and compress a value for another process of the same audit."""
-    return zlib.compress(pickle.dumps(value), level=1)
+def pack(value: object, *, compresses: bool = True) -> bytes:
+    """Pickle a value for another process of the same audit, and by default compress it."""
+    return zlib.compress(pickle.dumps(value), level=zlib.Z_BEST_SPEED if compresses else zlib.Z_NO_COMPRESSION)
 
 
 def unpack(packed: bytes) -> object:
@@ -45,7 +46,7 @@ def unpack(packed: bytes) -> object:
 
 
 class PackingReader(ClaimsReader):
-    """A collector of attestations during an audit, which compresses its batches to save memory."""
+    """A collector of attestations during an audit, which packs its batches to save memory."""
 
     def __init__(self, up_to: int | None = None, genesis_hash: bytes | None = None) -> None:
         super().__init__(up_to, genesis_hash)
@@ -71,7 +72,8 @@ class PackingReader(ClaimsReader):
 
     def _pack(self) -> None:
         if len(self.batch) >= _UNPACKED:
-            self._packed.append(pack(self.batch))
+            size = sum(len(stored.leaf) for stored in self.batch.statements)
+            self._packed.append(pack(self.batch, compresses=size <= _COMPRESSED_ROW_BYTES_MAX * len(self.batch)))
             self.batch = Batch()
 
 
@@ -181,7 +183,8 @@ def audit_range_packed(
         return b""  # this worker has another copy at that path
     with _SOURCES.open(reading, workers) as source:
         result = audit_range(source, task, first, last)
-    return b"" if result is None else pack(result)
+    # Compressing pays only over a network, because all batches of attestations but the last are packed already.
+    return b"" if result is None else pack(result, compresses=main_pid is None)
 
 
 class _SharedSources:
