@@ -22,6 +22,7 @@ from glasslog.errors import DecodeError, ProtocolError
 from glasslog.gate.rejections_and_waivers import Fault, GateError, Place, make_waiver
 from glasslog.gate.secret_scan import format_field_name, format_path, is_text, search, search_text
 from glasslog.gate.structure_cache import StructureCache, are_alike
+from glasslog.limits import CBOR_DEPTH_MAX
 from glasslog.predicates.field_types import DIGEST_BYTES
 from glasslog.predicates.name_suggestions import find_near
 from glasslog.predicates.publishers import Envelope, KeySet
@@ -206,10 +207,21 @@ def _check_signed(item: bytes) -> Iterator[Fault]:
 def _read_payload(payload: bytes) -> object:
     """Decode a payload of unknown type as JSON, else as CBOR, else as text."""
     with suppress(ValueError, RecursionError):
-        return cast("object", json.loads(payload))
+        return _limit_depth(json.loads(payload), CBOR_DEPTH_MAX)
     with suppress(ProtocolError):
         return _decode_texts(decode_wellformed(payload, items_max=len(payload)))
     return _decode_texts(payload)
+
+
+def _limit_depth(value: object, levels: int) -> object:
+    """Turn the arrays and objects below ``levels`` back into JSON texts, because the scan descends no further."""
+    if isinstance(value, dict | list) and not levels:
+        return json.dumps(value, ensure_ascii=False)
+    if isinstance(value, dict):
+        return {name: _limit_depth(item, levels - 1) for name, item in cast("dict[str, object]", value).items()}
+    if isinstance(value, list):
+        return [_limit_depth(item, levels - 1) for item in cast("list[object]", value)]
+    return value
 
 
 def _decode_texts(value: Value) -> object:

@@ -275,6 +275,16 @@ def test_signed_statement_is_judged_by_what_it_signs() -> None:
     assert list(find_item_faults(signed_statement(b"\x00\x01 anything"))) == []
 
 
+@pytest.mark.parametrize("depth", [15, 16, 17, 18, 40, 500, 5_000])
+@pytest.mark.parametrize(("opening", "closing"), [("[", "]"), ('{"a":', "}")])
+def test_secret_is_found_at_any_depth_of_a_signed_json_payload(depth: int, opening: str, closing: str) -> None:
+    def list_codes(text: str) -> list[str]:
+        payload = opening * depth + json.dumps(text) + closing * depth
+        return [fault.code for fault in find_item_faults(signed_statement(payload.encode()))]
+
+    assert (list_codes(TOKEN), list_codes("no secret")) == (["GATE-05"], [])
+
+
 # --- refusals -------------------------------------------------------------------------------------------
 
 
