@@ -100,13 +100,13 @@ def locate_in_repository(folder: str) -> str | None:
 
 
 def locate_in_release(package: str) -> Path | None:
-    """Return a package's wheel for this platform, if the folder of the wheel that glasslog came from has one."""
+    """Return a package's wheel for this platform and glasslog's version, if it is beside glasslog's own wheel."""
     installed = _find_installed()
     source = None if installed is None else _read_source(installed)
     if source is None or not (source.startswith("file:") and source.endswith(".whl")):
         return None
     platform = re.sub(r"[-.]", "_", sysconfig.get_platform())
-    return max(_to_path(source).parent.glob(f"{package}-*-{platform}.whl"), default=None)
+    return max(_to_path(source).parent.glob(f"{package}-{read_version()}-*-{platform}.whl"), default=None)
 
 
 def is_unchangeable() -> bool:

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 INTERFACE = 6  # an extension with another interface version may produce different keys, so it is not used
 SWITCH = "GLASSLOG_KERNEL"
 _NOT_INSTALLED = "it is not installed"
+_NOT_LOADED = "it cannot be loaded"
 _SOURCES = Path(__file__).parents[2] / "protocol" / "kernel"  # exists when glasslog runs from a checkout
 
 
@@ -59,9 +60,10 @@ def _advise_installing(why: str) -> str:
             "build the image again from a release that has it. Install Rust on the image's system and architecture, "
             "then in glasslog's sources: deploy/run release dist"
         )
-    # If an installed extension does not work, it may be the release's, so only building it helps.
-    if why == _NOT_INSTALLED and (wheel := locate_in_release("glasslog_kernel")) is not None:
-        return f"run: {format_install_command(str(wheel))}"
+    # An extension that cannot be loaded may be the release's, built for another system, so only building it helps.
+    if not why.startswith(_NOT_LOADED) and (wheel := locate_in_release("glasslog_kernel")) is not None:
+        options = () if why == _NOT_INSTALLED else ("--force-reinstall",)
+        return f"run: {format_install_command(*options, str(wheel))}"
     source = str(_SOURCES) if (_SOURCES / "Cargo.toml").is_file() else locate_in_repository("protocol/kernel")
     where = "" if source else " in this glasslog's sources"
     install = format_install_command("--force-reinstall", source or "./protocol/kernel")
@@ -97,9 +99,8 @@ def _is_off() -> bool:
 def _try_loading() -> str | None:
     try:
         import glasslog_kernel
-    except ModuleNotFoundError:
-        return _NOT_INSTALLED
     except (ImportError, OSError, AttributeError) as error:
-        return f"it cannot be loaded: {error}"
+        is_absent = isinstance(error, ModuleNotFoundError) and error.name == "glasslog_kernel"
+        return _NOT_INSTALLED if is_absent else f"{_NOT_LOADED}: {error}"
     found = getattr(glasslog_kernel, "INTERFACE", None)
     return None if found == INTERFACE else f"it has interface {found}, and this glasslog needs {INTERFACE}"

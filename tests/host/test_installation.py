@@ -9,6 +9,7 @@ import json
 import shlex
 import sys
 import sysconfig
+import tomllib
 from pathlib import Path
 from typing import Any
 
@@ -74,11 +75,22 @@ def test_native_extension_of_a_release_needs_no_compiler(prefix: Path, monkeypat
     (wheel := prefix / "glasslog-0.3.0-py3-none-any.whl").touch()
     install(prefix, "pip", {"url": wheel.as_uri(), "archive_info": {}})
     monkeypatch.setattr(sysconfig, "get_platform", lambda: "linux-aarch64")
-    (prefix / "glasslog_kernel-0.1.0-py3-none-linux_x86_64.whl").touch()
+    (prefix / "glasslog_kernel-0.3.0-py3-none-linux_x86_64.whl").touch()
+    (prefix / "glasslog_kernel-0.1.0-py3-none-linux_aarch64.whl").touch()  # of an earlier release
     assert "install Rust" in describe_missing_extension(monkeypatch)
-    (extension := prefix / "glasslog_kernel-0.1.0-py3-none-linux_aarch64.whl").touch()
+    (extension := prefix / "glasslog_kernel-0.3.0-py3-none-linux_aarch64.whl").touch()
     assert shlex.split(describe_missing_extension(monkeypatch).partition("run: ")[2]) == [*PIP, str(extension)]
     assert "install Rust" in describe_missing_extension(monkeypatch, "it cannot be loaded: GLIBC_2.39 not found")
+    outdated = describe_missing_extension(monkeypatch, "it has interface 5, and this glasslog needs 6")
+    assert shlex.split(outdated.partition("run: ")[2]) == [*PIP, "--force-reinstall", str(extension)]
+
+
+def test_native_extension_has_the_version_of_glasslog() -> None:
+    """An upgrade would otherwise keep the old extension, because pip skips a wheel whose version is installed."""
+    own, extension = (
+        tomllib.loads((folder / "pyproject.toml").read_text())["project"] for folder in (ROOT, ROOT / "protocol/kernel")
+    )
+    assert extension["version"] == own["version"]
 
 
 def test_image_gets_the_native_extension_from_a_release(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -42,6 +42,15 @@ def test_kernel_that_does_not_fit_is_left_alone(anew: pytest.MonkeyPatch, module
     )
 
 
+def test_kernel_that_lost_a_file_is_not_called_absent(anew: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """The advice for an absent one would do nothing, because pip finds it installed."""
+    (tmp_path / "glasslog_kernel").mkdir()
+    (tmp_path / "glasslog_kernel/__init__.py").write_text("import glasslog_kernel.lost\n")
+    anew.syspath_prepend(tmp_path)
+    anew.delitem(sys.modules, "glasslog_kernel", raising=False)
+    assert native_extension.why_no_native_extension() == "it cannot be loaded: No module named 'glasslog_kernel.lost'"
+
+
 @needs_kernel
 def test_switch_turns_it_off() -> None:
     assert native_extension.describe_native_extension().startswith("in use, with ")
