@@ -1,0 +1,115 @@
+"""Measure a network with the native extension, without it, and of release 0.6.0.
+
+Run ``PYTHONPATH=tests .venv/bin/python -m system.speed.ingest RELEASE/bin/glasslog`` on an idle Linux machine.
+The three take turns in each round. The loads are those of the rows ledger-sustained, ledger-p50, ledger-idle and
+ledger-rate of ``glasslog bench compare``, which compares only two installations, and reports less about each.
+"""
+
+import argparse
+import os
+import sys
+import tempfile
+from pathlib import Path
+from statistics import median
+
+import trio
+
+from glasslog.search_index.shards import LARGE
+from glasslog_host.native_extension import SWITCH, why_no_native_extension
+from glasslog_trials.bench.compare.ledger_use import measure_network
+from glasslog_trials.bench.compare.network import ENTRY_BYTES, measure_loads
+from glasslog_trials.bench.compare.process_cost import OtherWork, adopt_orphans
+from glasslog_trials.bench.compare.result_types import BenchSettings
+from glasslog_trials.bench.load_generator import Load
+from glasslog_trials.bench.resource_usage import SAMPLE_SECONDS, anonymous_rss, list_family
+from glasslog_trials.bench.sustained_load import measure_sustained
+from glasslog_trials.testnet_runner import THIS, Installation
+
+RELEASE = "0.6.0"
+
+
+async def sustain(setting, fleet):
+    memory = []
+
+    async def watch_memory():
+        while True:
+            memory.extend(sum(map(anonymous_rss, list_family(node.pid))) for node in fleet.processes.values())
+            await trio.sleep(SAMPLE_SECONDS)
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(watch_memory)
+        result = await measure_sustained(fleet, 0, lambda _: None, least=setting.scaled(LARGE))
+        nursery.cancel_scope.cancel()
+    return {
+        "sustained, attestations/s": result.attestations_per_second,
+        "sustained, CPU µs per attestation": 1000 * result.cpu_seconds_per_1000,
+        "sustained, cores that the nodes keep busy": result.cpu_seconds_per_1000
+        * result.attestations_per_second
+        / 1000,
+        "sustained, MiB of the largest node and its indexer": max(memory) / 2**20,
+    }
+
+
+def measure_varied_load(setting, installation):
+    return measure_network(sustain, setting, installation, has_explorer=True)
+
+
+def measure_uniform_loads(setting, installation):
+    loads = (Load(ENTRY_BYTES, rate, setting.seconds) for rate in (100, 0, None))
+    light, idle, burst = measure_loads(setting, installation, 4, *loads)
+    return {
+        "p50 at 100/s, ms": light.p50_ms,
+        "idle, CPU ms/s": 1000 * idle.cpu_seconds_per_second,
+        "burst, attestations/s": burst.attestations_per_second,
+        "burst, MiB of the largest node": max(burst.peak_rss_bytes.values()) / 2**20,
+    }
+
+
+def say(line):
+    sys.stdout.write(f"{line}\n")
+    sys.stdout.flush()
+
+
+def compare(measure, setting, installations):
+    """Print every run, then each figure's median and its ratio to the release in each round."""
+    names, runs, others = list(installations), {name: [] for name in installations}, OtherWork()
+    for number in range(setting.pairs):
+        first = number % len(names)
+        for name in names[first:] + names[:first]:
+            runs[name].append(measure(setting, installations[name]))
+            say(f"round {number + 1}, {name}: " + "; ".join(f"{what} {n:,.2f}" for what, n in runs[name][-1].items()))
+    for what in runs[RELEASE][0]:
+        say(what)
+        for name, results in runs.items():
+            ratios = [ours[what] / theirs[what] for ours, theirs in zip(results, runs[RELEASE], strict=True)]
+            figure, listed = median(result[what] for result in results), ", ".join(f"{ratio:.2f}" for ratio in ratios)
+            say(f"  {name}: {figure:,.2f}" + ("" if name == RELEASE else f", ratio {median(ratios):.2f} ({listed})"))
+    say(f"Other work kept {others.count():.2f} cores busy.")
+
+
+def main():
+    parts = {"uniform": measure_uniform_loads, "varied": measure_varied_load}
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("release", type=Path, help="the glasslog program of 0.6.0")
+    parser.add_argument("--only", choices=parts)
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--scale", type=float, default=1, help="a factor for the number of varied attestations")
+    parser.add_argument("--seconds", type=float, default=8, help="the duration of each uniform load")
+    given = parser.parse_args()
+    if (why := why_no_native_extension()) is not None:
+        sys.exit(f"The native extension is needed, but {why}.")
+    release = Installation((str(given.release.absolute()),))
+    installations = {
+        "with the extension": THIS,
+        "without the extension": Installation(THIS.command, os.environ | {SWITCH: "off"}),
+        RELEASE: release,
+    }
+    adopt_orphans()
+    with tempfile.TemporaryDirectory() as name:
+        setting = BenchSettings(THIS, release, Path(name), Path(name), given.scale, given.rounds, given.seconds)
+        for part in [given.only] if given.only else parts:
+            compare(parts[part], setting, installations)
+
+
+if __name__ == "__main__":
+    main()
