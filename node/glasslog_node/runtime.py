@@ -96,7 +96,7 @@ STEP_EVENTS_MAX = 64
 STEP_BYTES = 2 << 20  # message bytes per step: about 50 ms of block bodies
 INDEX_SECONDS = 2.0
 INDEX_LEAVES = 20_000  # per batch when idle: about a quarter of a second
-INDEX_LEAVES_BUSY = 1_000  # per batch under load, besides the new leaves
+INDEX_LEAVES_BUSY = 1_000  # per batch during a burst
 BURST_LEAVES_PER_SECOND = 5_000  # well below a slow machine's burst, whose start must not count as steady load
 IDLE_MS = 3_000
 EXPIRY_SECONDS = 60.0  # between checks for the keys of expired reconfigurations
@@ -409,7 +409,7 @@ class Runtime:
     async def _keep_index(self, index: SearchIndex) -> None:
         """Index the new leaves every few seconds, except during a burst (S13).
 
-        Indexing a leaf costs more than finalizing it, so a backlog is worked off slowly until the node is idle.
+        Indexing a leaf costs about as much as finalizing it, so its rate is limited until the node is idle.
         """
         size, counted_at = self.store.size, trio.current_time()
         while True:
@@ -420,8 +420,8 @@ class Runtime:
             await trio.sleep(INDEX_SECONDS)
             new, seconds = self.store.size - size, trio.current_time() - counted_at
             size, counted_at = size + new, counted_at + seconds
-            is_burst = new > BURST_LEAVES_PER_SECOND * seconds
-            leaves = INDEX_LEAVES_BUSY + (0 if is_burst else new)
+            steady_max = round(BURST_LEAVES_PER_SECOND * seconds)
+            leaves = INDEX_LEAVES_BUSY if new > steady_max else steady_max
             while index.size < self.store.size and leaves:
                 until = min(index.size + leaves, self.store.size)
                 try:

@@ -209,6 +209,25 @@ def test_each_range_is_stated_once_and_not_too_often_and_a_fault_is_outlasted(tm
 
 
 @pytest.mark.processes
+def test_a_growing_log_is_indexed_as_soon_as_it_completes_a_range(tmp_path: Path) -> None:
+    validator = Validator(tmp_path)
+
+    async def main() -> None:
+        with trio.fail_after(PATIENCE):
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(validator.office.author.run)
+                await validator.grow(4_100)
+                async with validator.run(IndexIntervals(look=3_600)):
+                    await until(lambda: validator.site.read("index/list/4096") is not None)
+                    await validator.grow(4_100)
+                    await until(lambda: validator.site.read("index/list/8192") is not None)
+                nursery.cancel_scope.cancel()
+
+    trio.run(main)
+    validator.office.close()
+
+
+@pytest.mark.processes
 def test_a_validator_attests_the_tail_that_grew_while_it_had_to_wait(tmp_path: Path) -> None:
     validator = Validator(tmp_path)
 

@@ -41,6 +41,7 @@ from glasslog_store.finalized_log_reader import Ledger
 
 # The indexer's reply. Python warnings may precede it.
 _ANSWER = re.compile(rb"^([0-9]+) ([0-9a-f]{64})(?: ([0-9]+) ([0-9a-f]{64}))?\n", re.MULTILINE)
+_RANGE_POLL_SECONDS = 0.25  # only while the log grows
 _HTML = "text/html; charset=utf-8"
 # Forbid framing, which a page cannot do itself, so that no other site can present it in a false context.
 _PAGE_HEADERS = {
@@ -174,7 +175,8 @@ class ExplorerIndexUpdater:
                 next_look = trio.current_time() + self._pace.look  # an indexer that is behind does not pause
                 # A tail range is built only to be attested, because under load it is outdated within a second.
                 may_attest = self._author is not None and trio.current_time() >= self._silent_until
-                if size != self._log.published_size or (may_attest and not has_tail):
+                has_grown = size != self._log.published_size
+                if has_grown or (may_attest and not has_tail):
                     size, has_tail = self._log.published_size, may_attest
                     output = await _request_update(process.stdio, with_tail=may_attest)
                     if (answer := _ANSWER.search(output)) is None:
@@ -183,12 +185,21 @@ class ExplorerIndexUpdater:
                     indexed = _read_answer(answer)
                 if may_attest:
                     await self._attest(indexed)
-                await trio.sleep_until(next_look)
+                if has_grown:
+                    with trio.move_on_at(next_look):
+                        await self._wait_for_range(size)
+                else:
+                    await trio.sleep_until(next_look)
         finally:
             process.kill()  # safe at any moment: the index stays consistent
             with trio.CancelScope(shield=True):
                 await process.stdio.aclose()
                 await process.wait()
+
+    async def _wait_for_range(self, size: int) -> None:
+        """Wait until the log completes the small range after ``size``, so that no work piles up under load."""
+        while self._log.published_size // SMALL == size // SMALL:  # noqa: ASYNC110 - costs the commit path nothing
+            await trio.sleep(_RANGE_POLL_SECONDS)
 
     async def _attest(self, indexed: IndexState) -> None:
         """Attest the search index and explorer page, once per version.
