@@ -20,8 +20,8 @@ from glasslog_reader._searching.query import Query
 
 _SHOWN = 50  # of results, and again of suggestions
 _WHOLE_WORDS = (
-    "complete only for whole words in the names of attestations' subjects; parts of words, misspellings and "
-    "package URLs may be missed. Other logs and later entries are not covered"
+    "complete only for whole words in the first subject's name of a model, release or dataset; parts of words, "
+    "misspellings and package URLs may be missed. Other logs and later entries are not covered"
 )
 
 
