@@ -22,7 +22,7 @@ RATES = 10, 100, 300, 1000
 HEADLINE_RATE = 100
 VALIDATORS = 4, 7, 13
 ROWS = "weights", "jsonl-texts", "jsonl-kernel"
-WORKLOADS = "ledger-sustained", "ledger-singles", "ledger-proof", "ledger-audit", "verify-small"
+WORKLOADS = "ledger-singles", "ledger-proof", "ledger-audit", "verify-small"
 WEIGHT_BYTES = 4 << 30  # of the row `weights`, at scale 1
 _LOAD_FIELDS = "validators", "size", "rate", "attestations_per_second", "p50_ms", "p99_ms", "p50_whole_ms"
 
@@ -112,7 +112,6 @@ def format_table(data: Json) -> str:
         for run in data["throughput"]
     }
     rows = {
-        "Sustained load, 4 validators": f"{format_rate(workloads['ledger-sustained'])} attestations/s",
         **bursts,
         "Single requests on 64 connections": f"{format_rate(workloads['ledger-singles'])} attestations/s",
         f"Latency at {HEADLINE_RATE} attestations/s": f"p50 {light['p50_ms']:,} ms, p99 {light['p99_ms']:,} ms",
