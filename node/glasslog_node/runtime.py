@@ -409,7 +409,7 @@ class Runtime:
     async def _keep_index(self, index: SearchIndex) -> None:
         """Index the new leaves every few seconds, except during a burst (S13).
 
-        Indexing a leaf costs about as much as finalizing it, so its rate is limited until the node is idle.
+        Indexing competes with consensus for the processor, so its rate is limited until the node is idle.
         """
         size, counted_at = self.store.size, trio.current_time()
         while True:

@@ -210,6 +210,7 @@ def test_each_range_is_stated_once_and_not_too_often_and_a_fault_is_outlasted(tm
 
 @pytest.mark.processes
 def test_a_growing_log_is_indexed_as_soon_as_it_completes_a_range(tmp_path: Path) -> None:
+    """The regular poll is an hour away, so the test times out unless the second range starts an update."""
     validator = Validator(tmp_path)
 
     async def main() -> None:
@@ -225,6 +226,7 @@ def test_a_growing_log_is_indexed_as_soon_as_it_completes_a_range(tmp_path: Path
 
     trio.run(main)
     validator.office.close()
+    assert sorted(path.name for path in (validator.site.folder / "index/4096").iterdir()) == ["0", "1"]
 
 
 @pytest.mark.processes

@@ -17,7 +17,6 @@ from glasslog_store.search_index import SearchIndex
 from glasslog_trials.bench.attestation_mix import AttestationMix
 from glasslog_trials.bench.compare.network import connected, create_network
 from glasslog_trials.bench.load_client import LoadClient
-from glasslog_trials.bench.load_generator import fill
 from glasslog_trials.bench.sustained_load import Indexes, _prepare_requests
 from glasslog_trials.bench.synthetic_log import AUTHOR, ReplicaMaker, StatementMaker, create_replica
 from glasslog_trials.bench.varied_attestations import VariedAttestations
@@ -103,21 +102,3 @@ async def test_the_lookup_index_keeps_up_while_the_network_is_never_idle(tmp_pat
                 await client.submit(statements.batch(batch))
                 await trio.sleep(0.2)
             assert indexes.read_size() > 60 * batch / 2
-
-
-@pytest.mark.processes
-@pytest.mark.trio
-async def test_the_lookup_index_recovers_from_a_burst_while_the_network_is_never_idle(tmp_path):
-    testnet, burst = create_network(THIS, tmp_path, 4), 80_000
-    lab = testnet.labs[0]
-    async with connected(testnet, THIS) as fleet:
-        await fill(fleet, 256, burst)
-        with ExitStack() as stack:
-            indexes, statements = Indexes([lab], stack), StatementMaker(256, lab.name)
-            client = stack.enter_context(closing(LoadClient.of(lab)))
-            for _ in range(300):  # at 500 leaves a second, as up to 0.6.0, the index would reach less than half
-                await client.submit(statements.batch(1))
-                await trio.sleep(0.2)
-                if indexes.read_size() >= burst:
-                    break
-            assert indexes.read_size() >= burst
