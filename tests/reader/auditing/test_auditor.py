@@ -312,7 +312,7 @@ def test_second_audit_reads_only_what_is_new_and_judges_all(tmp_path: Path) -> N
     story = Story()
     story.grow()
     first = judge(story, tmp_path / "log", tmp_path / "state")
-    again = judge(story, tmp_path / "log", tmp_path / "state")
+    again = judge_folder(story, tmp_path / "log", tmp_path / "state")  # a rewritten mirror would be another copy
     assert again.pop("notices") != first.pop("notices")
     assert again == first
 
@@ -351,7 +351,7 @@ def test_state_of_another_version_is_discarded(tmp_path: Path) -> None:
     with closing(sqlite3.connect(state)) as database, database:
         database.execute("UPDATE walked SET maker = 'glasslog of last year'")
         database.execute("ALTER TABLE mention RENAME COLUMN algorithm TO kind")
-    assert judge(story, tmp_path / "log", state) == first
+    assert judge_folder(story, tmp_path / "log", state) == first
 
 
 def test_state_file_that_is_none_or_in_use_is_refused(tmp_path: Path) -> None:
