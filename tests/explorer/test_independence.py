@@ -79,11 +79,12 @@ def test_encodings_of_the_waiver_and_the_genesis_version():
 def test_bundles_have_the_members_of_an_epoch_with_the_waiver(grown):
     cases, expected = [], []
     for log in (GrownLog(), GrownLog(country="DE"), grown):
-        for name, index in log.at.items():
+        for index in log.at.values():
             bundle = Bundle.decode(make_dated_bundle(log.world.reader(), index))
             variants = bundle, replace(bundle, date=None, members=()), replace(bundle, members=())
             cases += [("bundle", one.encode(), text_of(log.world.policy), None) for one in variants]
-            expected += [True, True, name not in ("model", "early")]
+            is_waived = log is not grown or index < grown.boundary
+            expected += [True, True, not is_waived]
     assert compare(cases).taken == expected
 
 
