@@ -46,7 +46,7 @@ class Node(BaseHTTPRequestHandler):
         self.rfile.read(int(self.headers.get("content-length", 0)))
         self.send_response(200)
         self.end_headers()
-        self.wfile.write(b'{"submission": "s", "count": 1}')
+        self.wfile.write(json.dumps({"submission": self.headers["idempotency-key"], "count": 1}).encode())
 
     do_POST = do_GET  # noqa: N815 - the base class's name
 

@@ -9,7 +9,6 @@ from typing import Annotated, Any
 
 import typer
 
-from glasslog.consensus.equivocation_evidence import add_caveat
 from glasslog_cli.node.client import NodeClient, ask_status, connect
 from glasslog_cli.options import ConfigOption, JsonFlag, OptionalConfig, UrlOption
 from glasslog_cli.output import print_json, print_line, print_lines
@@ -228,16 +227,17 @@ def describe_status(status: dict[str, Any]) -> list[str]:
         *_describe_lag(status),
         f"root {status['root']}",
         *_describe_disk(status),
-        *(
-            add_caveat(
-                f"{evidence['accused']} broke the rules: {evidence['fault']}, proved by its own signatures",
-                evidence["fault"],
-            )
-            for evidence in status.get("evidence", ())
-        ),
+        *map(_describe_evidence, status.get("evidence", ())),
         f"{connected} of {len(peers)} peers connected" if peers else "no peers",
         *map(describe_peer, peers),
     ]
+
+
+def _describe_evidence(evidence: dict[str, Any]) -> str:
+    from glasslog.consensus.equivocation_evidence import add_caveat  # loads the cryptography, which is slow
+
+    accusation = f"{evidence['accused']} broke the rules: {evidence['fault']}, proved by its own signatures"
+    return add_caveat(accusation, evidence["fault"])
 
 
 def _describe_queue(status: dict[str, Any]) -> list[str]:
