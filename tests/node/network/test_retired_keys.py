@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from dataclasses import replace
 from pathlib import Path
 
@@ -24,6 +25,8 @@ def test_old_key_lets_nobody_in_once_its_member_came_with_the_new_one(tmp_path: 
     net = new_testnet(tmp_path / "net", validators=4, labs=0, time_ms=1_000)
     robbed, other, *_ = net.validators
     first = net.genesis.membership
+    # A node offers its later keys too (Y20), so every process in epoch 1 gets a copy that lacks them, as a thief has.
+    stolen = robbed.config.model_copy(update={"keys": shutil.copytree(robbed.config.keys, tmp_path / "stolen")})
     key = Ed25519Key(create_key(robbed.config.keys / "epoch-2", Purpose.NETWORK, robbed.name).seed).public
     members = (replace(first.members[0], network_key=key), *first.members[1:])
     epochs = [Epoch(first), Epoch(Membership(2, first.genesis_hash, members), 2)]
@@ -31,7 +34,8 @@ def test_old_key_lets_nobody_in_once_its_member_came_with_the_new_one(tmp_path: 
     def start(place: int, epoch: int) -> Libp2pTransport:
         """The transport of a process that is in this epoch."""
         member = epochs[epoch - 1].members.members[place]
-        return make_transport(net.validators[place].config, member, net.genesis, epochs[:epoch])
+        config = stolen if epoch == 1 else net.validators[place].config
+        return make_transport(config, member, net.genesis, epochs[:epoch])
 
     async def check_turned_away() -> None:
         async with running(old := start(0, 1)):
