@@ -20,3 +20,12 @@ def test_each_member_is_shown_with_its_software_and_the_versions_that_it_speaks(
         "  b (validator, FR): connected, height 7, link v1, rules v1",
         "  c (validator, JP): absent (refused)",
     ]
+
+
+def test_only_an_authors_fork_is_shown_with_its_innocent_explanation() -> None:
+    status = status_value(NodeStatus("d", "validator", "BR", "net", "o", State.IDLE, 1, 9, 7, 20, bytes(32), 20, 0, ()))
+    evidence = [{"accused": "lab", "fault": "author-fork"}, {"accused": "a", "fault": "double-notarize"}]
+    fork, votes = [line for line in describe_status({**status, "evidence": evidence}) if "broke the rules" in line]
+    assert fork.startswith("lab broke the rules: author-fork")
+    assert "an honest author that lost its disk" in fork
+    assert votes == "a broke the rules: double-notarize, proved by its own signatures"
