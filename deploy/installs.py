@@ -21,9 +21,15 @@ import release
 
 DEFAULT = ("pip-wheel", "pip-git", "uv-wheel", "uv-git")
 OTHERS = (
-    "pip-lock", "uv-lock", "tool-git", "pipx-wheel", "pip-git-advice", "uv-wheel-advice", "tool-wheel-advice",
+    "pip-lock",
+    "uv-lock",
+    "tool-git",
+    "pipx-wheel",
+    "pip-git-advice",
+    "uv-wheel-advice",
+    "tool-wheel-advice",
     "pipx-git-advice",
-)  # fmt: skip
+)
 INSTALLERS = {"pip": "pip install", "uv": "uv pip install", "tool": "uv tool install", "pipx": "pipx install"}
 PYTHON = str(Path(sys.executable).resolve())  # outside the checkout's virtual environment
 
@@ -50,13 +56,21 @@ def make_environment(folder: Path, tools: Path) -> dict[str, str]:
     """Return the variables of a shell in which everything is installed below ``folder``, and nothing compiles."""
     inherited = {name: value for name, value in os.environ.items() if not name.startswith(("PYTHON", "GLASSLOG_"))}
     return inherited | {
-        "PATH": f"{folder / 'env/bin'}{os.pathsep}{tools}", "VIRTUAL_ENV": str(folder / "env"),
+        "PATH": f"{folder / 'env/bin'}{os.pathsep}{tools}",
+        "VIRTUAL_ENV": str(folder / "env"),
         **dict.fromkeys(("CC", "CXX", "LDSHARED", "CARGO", "RUSTC"), "/bin/false"),
-        "PIP_NO_CACHE_DIR": "1", "UV_NO_CACHE": "1", "UV_PYTHON_DOWNLOADS": "never",
-        "UV_TOOL_DIR": str(folder / "uv"), "UV_TOOL_BIN_DIR": str(folder / "env/bin"),
-        "PIPX_HOME": str(folder / "pipx"), "PIPX_BIN_DIR": str(folder / "env/bin"), "PIPX_MAN_DIR": str(folder / "man"),
-        "PIPX_DEFAULT_PYTHON": PYTHON, "XDG_CACHE_HOME": str(folder / "cache"), "TMPDIR": str(folder),
-    }  # fmt: skip
+        "PIP_NO_CACHE_DIR": "1",
+        "UV_NO_CACHE": "1",
+        "UV_PYTHON_DOWNLOADS": "never",
+        "UV_TOOL_DIR": str(folder / "uv"),
+        "UV_TOOL_BIN_DIR": str(folder / "env/bin"),
+        "PIPX_HOME": str(folder / "pipx"),
+        "PIPX_BIN_DIR": str(folder / "env/bin"),
+        "PIPX_MAN_DIR": str(folder / "man"),
+        "PIPX_DEFAULT_PYTHON": PYTHON,
+        "XDG_CACHE_HOME": str(folder / "cache"),
+        "TMPDIR": str(folder),
+    }
 
 
 def run_case(case: str, folder: Path, dist: Path, tools: Path) -> None:
@@ -67,9 +81,15 @@ def run_case(case: str, folder: Path, dist: Path, tools: Path) -> None:
     def run(command: str, status: int = 0, where: Path = folder) -> str:
         print_line(f"  $ {command}")
         done = subprocess.run(  # noqa: S602  a shell, because commands must work as typed
-            command, shell=True, cwd=where, env=environment, text=True, stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT, check=False,
-        )  # fmt: skip
+            command,
+            shell=True,
+            cwd=where,
+            env=environment,
+            text=True,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            check=False,
+        )
         if done.returncode != status:
             raise FailedError(f"exit status {done.returncode}, expected {status}:\n{done.stdout[-4000:]}")
         return done.stdout

@@ -72,14 +72,35 @@ _KINDS: Sequence[tuple[object, str]] = (
 )
 # A status in which every value is known, so that every gauge has a sample with its labels.
 _STATUS = NodeStatus(
-    "", "", "", "", "", State.IDLE, 1, 1, 1, 1, b"", 1, 0,
+    "",
+    "",
+    "",
+    "",
+    "",
+    State.IDLE,
+    1,
+    1,
+    1,
+    1,
+    b"",
+    1,
+    0,
     peers=(
         PeerStatus("", "validator", "", connected=True, height=1, round_trip_ms=1, last_error=None, clock_ms=0, link=1),
     ),
-    evidence=(Accusation("", "", 1),), voting=True, final_time_ms=1, lag=0, store_bytes=1, disk_free_bytes=1,
-    clock_ms=0, store_growth_bytes=1, disk_full_ms=1, validators_spare=1, catch_up=CatchUpStatus(1, 1, 1),
+    evidence=(Accusation("", "", 1),),
+    voting=True,
+    final_time_ms=1,
+    lag=0,
+    store_bytes=1,
+    disk_free_bytes=1,
+    clock_ms=0,
+    store_growth_bytes=1,
+    disk_full_ms=1,
+    validators_spare=1,
+    catch_up=CatchUpStatus(1, 1, 1),
     rejected_ms=1,
-)  # fmt: skip
+)
 
 
 def render() -> dict[str, str]:

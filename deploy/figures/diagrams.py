@@ -58,9 +58,11 @@ def draw_attestation_path() -> str:
     """Draw the sequence from hashing a model to verifying it."""
     publisher, node, validators, verifier = 124, 340, 556, 762
     actors = {
-        publisher: ("Publisher", ORANGE), node: ("The lab's node", ORANGE),
-        validators: ("Validators", BLUE), verifier: ("Verifier", GREEN),
-    }  # fmt: skip
+        publisher: ("Publisher", ORANGE),
+        node: ("The lab's node", ORANGE),
+        validators: ("Validators", BLUE),
+        verifier: ("Verifier", GREEN),
+    }
     steps = [  # source, target, label
         (publisher, publisher, "Attest: hash files, check the result"),
         (publisher, node, "attestation"),

@@ -89,11 +89,19 @@ class AuditDetails:
 
 @python_interface()
 def audit(  # noqa: PLR0913  keyword arguments, one for each option of the command
-    log: StrPath | None = None, *, policy: StrPath | None = None, against: OneOrMany | None = None,
-    since: StrPath | None = None, evidence_out: StrPath | None = None, claims: bool = True,
-    state: StrPath | None = None, processes: int | None = None, scheduler: str | None = None,
-    on_progress: OnProgress | None = None, trust: str | Sequence[str] | None = None,
-) -> AuditResult:  # fmt: skip
+    log: StrPath | None = None,
+    *,
+    policy: StrPath | None = None,
+    against: OneOrMany | None = None,
+    since: StrPath | None = None,
+    evidence_out: StrPath | None = None,
+    claims: bool = True,
+    state: StrPath | None = None,
+    processes: int | None = None,
+    scheduler: str | None = None,
+    on_progress: OnProgress | None = None,
+    trust: str | Sequence[str] | None = None,
+) -> AuditResult:
     """Verify a complete copy of a log: its entries, its members' signatures and its checkpoint.
 
     A broken log is a result, not an error. Worker processes never import the calling script.

@@ -164,10 +164,19 @@ def _collect_details(
         **({"notes": notes} if notes else {}),
     }
     return LineageDetails(
-        lineage=traced, report=report, size=claims.size, terms=terms, tested=tested, statuses=statuses, pins=pins,
-        cautions=[*notes, *report.labels.cautions(covered), *view.list_limits()], listed=listed, policy=policy,
-        training=training, value=value,
-    )  # fmt: skip
+        lineage=traced,
+        report=report,
+        size=claims.size,
+        terms=terms,
+        tested=tested,
+        statuses=statuses,
+        pins=pins,
+        cautions=[*notes, *report.labels.cautions(covered), *view.list_limits()],
+        listed=listed,
+        policy=policy,
+        training=training,
+        value=value,
+    )
 
 
 def _make_result(details: LineageDetails) -> LineageResult:

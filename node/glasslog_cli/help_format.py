@@ -22,9 +22,15 @@ _STANDARD_GROUPS = {
     "Output": ("--output", "--dry-run", "--json", "--help"),
 }
 _METAVARS: dict[object, str] = {
-    "--policy": "FILE", "--token-file": "FILE", "--log": "PATH|URL", "--node": "FILE|URL", "--author": "NAME",
-    Path: "PATH", int: "N", float: "NUMBER",
-}  # fmt: skip
+    "--policy": "FILE",
+    "--token-file": "FILE",
+    "--log": "PATH|URL",
+    "--node": "FILE|URL",
+    "--author": "NAME",
+    Path: "PATH",
+    int: "N",
+    float: "NUMBER",
+}
 
 # What -h prints for a command whose complete help does not fit on a screen.
 SHORT_HELP = {

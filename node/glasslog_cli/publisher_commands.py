@@ -362,16 +362,26 @@ def _describe(found: PublisherStatus, folder: PublisherFolder | None) -> dict[st
     admissions = [_describe_admission(entry) for entry in found.list_admissions()]
     listed = [
         {
-            "key": key, "current": is_current, "this_machine": b64decode(key) == found.key,
+            "key": key,
+            "current": is_current,
+            "this_machine": b64decode(key) == found.key,
             "attestations": record.registry.next_seq(record.id, b64decode(key)),
         }
         for key, is_current in found.list_keys().items()
-    ]  # fmt: skip
+    ]
     return {
-        "publisher": record.id.hex(), "name": folder and folder.name, "checkpoint": found.size, "names": names,
-        "admissions": admissions, "serial": key_set and key_set.serial, "key_set_index": key_set and key_set.at,
-        "keys": listed, "withheld": found.withheld, "displaced": found.displaced, "cancelled": found.cancelled,
-    }  # fmt: skip
+        "publisher": record.id.hex(),
+        "name": folder and folder.name,
+        "checkpoint": found.size,
+        "names": names,
+        "admissions": admissions,
+        "serial": key_set and key_set.serial,
+        "key_set_index": key_set and key_set.at,
+        "keys": listed,
+        "withheld": found.withheld,
+        "displaced": found.displaced,
+        "cancelled": found.cancelled,
+    }
 
 
 def _describe_admission(entry: Entry) -> dict[str, Any]:

@@ -8,13 +8,26 @@ from glasslog_host.errors import refuse
 
 # They run a node, or write its store and rollback guard.
 NEED_LINUX = (
-    "demo", "init", "network testnet up", "node run", "node restore", "bench load", "bench wan", "bench compare",
-)  # fmt: skip
+    "demo",
+    "init",
+    "network testnet up",
+    "node run",
+    "node restore",
+    "bench load",
+    "bench wan",
+    "bench compare",
+)
 # They use Unix locks, signals or process groups.
 NEED_LINUX_OR_MACOS = (
-    "record", "replay", "log witness feed", "node archive", "node backup", "node check", "node prepare-downgrade",
+    "record",
+    "replay",
+    "log witness feed",
+    "node archive",
+    "node backup",
+    "node check",
+    "node prepare-downgrade",
     "node serve-public",
-)  # fmt: skip
+)
 
 
 def check_system(command: str) -> None:

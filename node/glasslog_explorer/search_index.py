@@ -501,10 +501,13 @@ class _Comparer:
         correct = {claim for claim in statements if claim.is_possible and digests[claim.size] == claim.digest}
         correct = {claim for claim in correct if not self._has_false_tail(claim)}
         return IndexCheck(
-            ranges[-1].end if ranges else 0, self._files, tuple(self._missing), tuple(self._differing),
+            ranges[-1].end if ranges else 0,
+            self._files,
+            tuple(self._missing),
+            tuple(self._differing),
             tuple(claim for claim in statements if claim in correct),
             tuple(claim for claim in statements if claim not in correct),
-        )  # fmt: skip
+        )
 
     def _make_list(self, size: int) -> bytes:
         return encode_list(size, map(self._summarize, cut_ranges(size)))

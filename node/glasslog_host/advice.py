@@ -41,11 +41,24 @@ _ELSEWHERE = "this needs an option of `glasslog "
 # Settings that only the commands for single attestations have, although other commands read datasets and models too.
 _SPECIALISTS = {
     "attest dataset": (
-        "--format", "--field", "--separator", "--quote", "--header", "--no-header", "--skip-lines", "--decimal",
-        "--encoding", "--expansion", "--tmp", "--empty", "--secret", "--one-in", "--croissant",
+        "--format",
+        "--field",
+        "--separator",
+        "--quote",
+        "--header",
+        "--no-header",
+        "--skip-lines",
+        "--decimal",
+        "--encoding",
+        "--expansion",
+        "--tmp",
+        "--empty",
+        "--secret",
+        "--one-in",
+        "--croissant",
     ),
     "attest model": ("--weights", "--main", "--as-files", "--manifest"),
-}  # fmt: skip
+}
 
 
 class Interface(Protocol):

@@ -31,8 +31,12 @@ _EXTRAS = re.compile(r"\[([\w, -]+)\]")
 # Top-level modules of third-party packages by the extra that provides them; and those that no extra provides.
 _EXTRA_OF = {
     **dict.fromkeys(("fsspec", "gguf", "huggingface_hub", "tenacity", "yaml", "zstandard", "numpy", "warcio"), "lab"),
-    "pathspec": "lab", "pyarrow": "parquet", "s3fs": "s3", "pkcs11": "pkcs11", "distributed": "cluster",
-}  # fmt: skip
+    "pathspec": "lab",
+    "pyarrow": "parquet",
+    "s3fs": "s3",
+    "pkcs11": "pkcs11",
+    "distributed": "cluster",
+}
 _LAB_MODULES = ("glasslog_lab", "glasslog_api", "glasslog_cli.publish", "glasslog_cli.investigate")
 _FRAMEWORKS = frozenset({"jax", "lightning", "optax", "peft", "safetensors", "tokenizers", "torch", "transformers"})
 

@@ -27,8 +27,13 @@ COSE = "application/cose"
 SEALED = "application/vnd.glasslog.sealed+cbor"
 BATCH_STATEMENTS_MAX = 65_536
 SUFFIXES: Mapping[str, str] = {
-    ".json": JSON, ".jsonl": NDJSON, ".ndjson": NDJSON, ".cbor": CBOR, ".sealed": SEALED, ".cose": COSE,
-}  # fmt: skip
+    ".json": JSON,
+    ".jsonl": NDJSON,
+    ".ndjson": NDJSON,
+    ".cbor": CBOR,
+    ".sealed": SEALED,
+    ".cose": COSE,
+}
 # By its distinctive field: a kind of document that wraps a statement, and the path to that statement for jq.
 _ENVELOPES = {
     "payloadType": ("a DSSE envelope", ".payload"),

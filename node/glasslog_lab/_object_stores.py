@@ -34,12 +34,30 @@ CONNECTIONS = 32
 _ATTEMPTS = 3
 _S3, _WEB = ("s3", "s3a"), ("http", "https")
 _VERSION_FIELDS = (
-    "size", "ETag", "etag", "generation", "version_id", "Last-Modified", "last_modified", "mtime", "modify", "created",
-)  # fmt: skip
+    "size",
+    "ETag",
+    "etag",
+    "generation",
+    "version_id",
+    "Last-Modified",
+    "last_modified",
+    "mtime",
+    "modify",
+    "created",
+)
 _PACKAGES = {
-    "gs": "gcsfs", "gcs": "gcsfs", "az": "adlfs", "abfs": "adlfs", "abfss": "adlfs", "oci": "ocifs", "oss": "ossfs",
-    "http": "fsspec[http]", "https": "fsspec[http]", "sftp": "fsspec[sftp]", "ssh": "fsspec[sftp]",
-}  # fmt: skip
+    "gs": "gcsfs",
+    "gcs": "gcsfs",
+    "az": "adlfs",
+    "abfs": "adlfs",
+    "abfss": "adlfs",
+    "oci": "ocifs",
+    "oss": "ossfs",
+    "http": "fsspec[http]",
+    "https": "fsspec[http]",
+    "sftp": "fsspec[sftp]",
+    "ssh": "fsspec[sftp]",
+}
 # To fsspec, oci:// is Oracle's object storage, whose URLs begin with BUCKET@NAMESPACE and not with a host.
 _REGISTRY_URL = re.compile(r"(?:oci|oras)://(?P<reference>(?:localhost|[\w-]+[.:][\w.:-]+)/.+)", re.IGNORECASE)
 _AWS_SETTINGS = (

@@ -32,9 +32,24 @@ _SENTENCE = re.compile(
 )
 _ERROR_FIELDS = {"error", "errors", "message", "detail"}
 _CONTEXT_FIELDS = {
-    "code", "details", "documentation_url", "error_description", "errorcode", "instance", "path", "reason",
-    "request_id", "requestid", "status", "statuscode", "success", "timestamp", "title", "traceid", "type",
-}  # fmt: skip
+    "code",
+    "details",
+    "documentation_url",
+    "error_description",
+    "errorcode",
+    "instance",
+    "path",
+    "reason",
+    "request_id",
+    "requestid",
+    "status",
+    "statuscode",
+    "success",
+    "timestamp",
+    "title",
+    "traceid",
+    "type",
+}
 
 
 class Readable(Protocol):

@@ -72,10 +72,12 @@ class Receipt:
     def describe(self) -> dict[str, Any]:
         """Return the receipt as a JSON object."""
         return {
-            "submission": self.submission, "state": self.state, "statements": list(self.ids),
+            "submission": self.submission,
+            "state": self.state,
+            "statements": list(self.ids),
             "runs": [{"number": run.number, "index": run.index, "count": run.count} for run in self.runs],
             "checkpoint": self.checkpoint,
-        }  # fmt: skip
+        }
 
     def lines(self) -> list[str]:
         """Return lines for display: the attestation IDs, their log indexes and the next command."""

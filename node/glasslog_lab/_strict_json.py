@@ -44,9 +44,12 @@ def load_json(data: bytes, where: str) -> Json:
     """
     try:
         value: Json = json.loads(
-            decode_utf8(in_utf8(data), where), object_pairs_hook=_read_fields, parse_int=read_number,
-            parse_float=read_number, parse_constant=_refuse_constant,
-        )  # fmt: skip
+            decode_utf8(in_utf8(data), where),
+            object_pairs_hook=_read_fields,
+            parse_int=read_number,
+            parse_float=read_number,
+            parse_constant=_refuse_constant,
+        )
     except json.JSONDecodeError as error:
         if not error.doc[error.pos :].strip() or error.msg.startswith("Unterminated string"):
             fact = f"is truncated: it ends at line {error.lineno}, in the middle of its JSON"

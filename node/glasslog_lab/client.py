@@ -46,9 +46,19 @@ if TYPE_CHECKING:
     import httpx
 
 __all__ = [
-    "PATIENCE_SECONDS", "POLL_SECONDS", "ArtifactError", "Client", "ClientError", "Combiner", "Drained", "Receipt",
-    "Run", "State", "Stream", "Submitted",
-]  # fmt: skip
+    "PATIENCE_SECONDS",
+    "POLL_SECONDS",
+    "ArtifactError",
+    "Client",
+    "ClientError",
+    "Combiner",
+    "Drained",
+    "Receipt",
+    "Run",
+    "State",
+    "Stream",
+    "Submitted",
+]
 
 ArtifactError = OperatingError  # the name in 0.1.0, which programs import from here
 
@@ -176,9 +186,14 @@ class Client:
         return FIRST if self._node is None else Rules.of(self._node.fetch_rules_version())
 
     def submit_encoded(
-        self, items: Sequence[bytes], *, wait: bool = False, apart: bool = False, as_is: bool = False,
+        self,
+        items: Sequence[bytes],
+        *,
+        wait: bool = False,
+        apart: bool = False,
+        as_is: bool = False,
         waive: Waive = None,
-    ) -> list[Receipt]:  # fmt: skip
+    ) -> list[Receipt]:
         """Submit statements that are already encoded. Returns and raises as ``submit``.
 
         Args:
@@ -329,9 +344,13 @@ class Client:
         return self._require_node().fetch(path)
 
     def send_spool(
-        self, *, wait: bool = False, on_receipt: Callable[[Receipt], None] = lambda _: None, as_is: bool = False,
+        self,
+        *,
+        wait: bool = False,
+        on_receipt: Callable[[Receipt], None] = lambda _: None,
+        as_is: bool = False,
         waive: Waive = None,
-    ) -> Drained:  # fmt: skip
+    ) -> Drained:
         """Send all spooled submissions, oldest first, skipping damaged and rejected ones. Safe to interrupt.
 
         Args:

@@ -28,11 +28,23 @@ if TYPE_CHECKING:
     from glasslog_reader._lookup import Lookup
 
 # A rule that is not listed here may fail only because an attestation is out of view.
-_DECIDED_BY_ANY_VIEW = frozenset((
-    "bar-changed", "contamination", "licence-widened", "overstated-finding", "release-unevaluated",
-    "released-below-bar", "replay-diverged", "reservation-ignored", "step-gap", "summary-mismatch", "terms-breached",
-    "undeclared-data", "unreadable-statement",
-))  # fmt: skip
+_DECIDED_BY_ANY_VIEW = frozenset(
+    (
+        "bar-changed",
+        "contamination",
+        "licence-widened",
+        "overstated-finding",
+        "release-unevaluated",
+        "released-below-bar",
+        "replay-diverged",
+        "reservation-ignored",
+        "step-gap",
+        "summary-mismatch",
+        "terms-breached",
+        "undeclared-data",
+        "unreadable-statement",
+    )
+)
 _DECIDED_BY_ONE_AUTHOR = frozenset(("bar-after-result", "output-mismatch", "parent-mismatch"))
 _SKIPPED = frozenset(("beacon-early", "seal-mismatch", "unopened-seals"))  # they need heights' roots or sealed entries
 

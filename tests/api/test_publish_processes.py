@@ -223,8 +223,9 @@ def test_files_must_hold_the_weights_that_the_lineage_is_about(network: Network)
     subjects = [Subject("swapped", {TENSORS: root}), *list_subjects(honest)[1:]]
     model = replace(Model.read(honest), content_root=Commitment(digest={TENSORS: root})).statement(*subjects)
     cited = Resource(digest={STATEMENT: statement_id(model)})
-    release = Release(purl="pkg:generic/swapped@1", version="1", model=cited, license="MIT", placed="2026-01-01",
-                      access="weights")  # fmt: skip
+    release = Release(
+        purl="pkg:generic/swapped@1", version="1", model=cited, license="MIT", placed="2026-01-01", access="weights"
+    )
     submit(network, model, release.statement(*subjects), lab=1)
     assert refusal(folder, publisher=OTHER, log=node_of(network)) == [("weights-changed", None)]
 
@@ -262,10 +263,14 @@ def test_replay_counts_only_from_another_member(network: Network) -> None:
 
     def replay(outcome: Any) -> Statement:
         return Replay(
-            run=Commitment(digest={HEAD: run_subject.digest[HEAD]}), beacon=Resource(digest={"sha256": b"b" * 32}),
-            segments=1, sampled=(ReplayedSegment(segment=Commitment(digest=segment.digest), outcome=outcome),),
-            detection_probability="1", outcome=outcome, same_environment="same",
-        ).statement(run_subject)  # fmt: skip
+            run=Commitment(digest={HEAD: run_subject.digest[HEAD]}),
+            beacon=Resource(digest={"sha256": b"b" * 32}),
+            segments=1,
+            sampled=(ReplayedSegment(segment=Commitment(digest=segment.digest), outcome=outcome),),
+            detection_probability="1",
+            outcome=outcome,
+            same_environment="same",
+        ).statement(run_subject)
 
     demand: dict[str, Any] = {"require": "replay", "log": node_of(network)}
     submit(network, replay("exact"))

@@ -51,8 +51,17 @@ class User(Machine):
         return self
 
     def publish(self, model, *options, version=1, status=0):
-        done = self.run("publish", model, "--name", f"{Path(model).name}@{version}", "--license", "MIT", "--json",
-                        *options, status=status)  # fmt: skip
+        done = self.run(
+            "publish",
+            model,
+            "--name",
+            f"{Path(model).name}@{version}",
+            "--license",
+            "MIT",
+            "--json",
+            *options,
+            status=status,
+        )
         if status:
             return done.json
         logged = {each["kind"]: each for each in done.json["attestations"]}

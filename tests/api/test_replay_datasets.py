@@ -116,10 +116,12 @@ def test_the_examiner_decides_what_is_not_data_and_not_the_names_in_the_kit(
     hub = f"/cache/%s--a--b/snapshots/{'0' * 40}/%s"
     cached = hub % ("models", "config.json"), hub % ("datasets", "rows.csv")
     names = {
-        "base/model.safetensors": "/lab/base/model.safetensors", "given/rows.py": "/lab/rows.py",
-        "given/hidden.json": hub % ("models", "hidden.json"), "given/other.safetensors": "/lab/other.safetensors",
+        "base/model.safetensors": "/lab/base/model.safetensors",
+        "given/rows.py": "/lab/rows.py",
+        "given/hidden.json": hub % ("models", "hidden.json"),
+        "given/other.safetensors": "/lab/other.safetensors",
         **{name[1:]: name for name in cached},
-    }  # fmt: skip
+    }
     for name in names:
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(name)

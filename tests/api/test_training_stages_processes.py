@@ -346,9 +346,13 @@ def test_an_average_of_two_branches_has_the_data_of_both(lab, runs):
     for field in ("recorded", "operations", "derivation"):
         assert model["predicate"][field] == attested["predicate"][field]
     again = glasslog.publish(
-        "soup", name=f"m{lab.seed}@soup", license="MIT", fingerprint=False, adapter=["a", "b"],
+        "soup",
+        name=f"m{lab.seed}@soup",
+        license="MIT",
+        fingerprint=False,
+        adapter=["a", "b"],
         run=[Path(RECORDS, "b.journal"), f"{RECORDS}/a.journal"],
-    )  # fmt: skip
+    )
     assert not any(each.is_new for each in again.attestations)
 
 

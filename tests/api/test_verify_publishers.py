@@ -212,10 +212,14 @@ def make_replay(run, outcome="exact"):
     (segment,) = (each for each in plan("trained", run=None) if "training-segment" in each["predicateType"])
     head, sampled = run["subject"][0]["digest"], segment["predicate"]["head"]["digest"]
     return Replay(
-        run=Commitment(digest=head), beacon=Resource(digest={"sha256": bytes(32)}), segments=1, outcome=outcome,
-        sampled=(ReplayedSegment(segment=Commitment(digest=sampled), outcome=outcome),), detection_probability="1",
+        run=Commitment(digest=head),
+        beacon=Resource(digest={"sha256": bytes(32)}),
+        segments=1,
+        outcome=outcome,
+        sampled=(ReplayedSegment(segment=Commitment(digest=sampled), outcome=outcome),),
+        detection_probability="1",
         same_environment="same",
-    ).statement(Subject("run", head))  # fmt: skip
+    ).statement(Subject("run", head))
 
 
 @pytest.mark.parametrize("online", [False, True])

@@ -213,8 +213,11 @@ def test_bad_configuration_prints_every_problem(tmp_path: Path) -> None:
     assert result.returncode == 2
     lines = result.stderr.splitlines()
     assert [line.split(":")[0] for line in lines[:-1]] == [
-        "CONFIG-05 http.bind", "CONFIG-05 name", "CONFIG-04 nett", "CONFIG-03 network",
-    ]  # fmt: skip
+        "CONFIG-05 http.bind",
+        "CONFIG-05 name",
+        "CONFIG-04 nett",
+        "CONFIG-03 network",
+    ]
     assert lines[-1] == f"Next: correct {path}"
 
 

@@ -51,10 +51,14 @@ def run(
 ) -> subprocess.CompletedProcess[str]:
     program = f"import sys; sys.argv[0] = 'glasslog'\n{code}"
     return subprocess.run(
-        [sys.executable, "-c", program, *map(str, arguments)], capture_output=True, text=True, check=False,
+        [sys.executable, "-c", program, *map(str, arguments)],
+        capture_output=True,
+        text=True,
+        check=False,
         timeout=PATIENCE,
-        env={**os.environ, "COLUMNS": "120", "PYTHONPATH": os.pathsep.join(sys.path)}, cwd=cwd,
-    )  # fmt: skip
+        env={**os.environ, "COLUMNS": "120", "PYTHONPATH": os.pathsep.join(sys.path)},
+        cwd=cwd,
+    )
 
 
 @pytest.mark.parametrize(

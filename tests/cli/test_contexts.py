@@ -150,9 +150,13 @@ def test_add_use_list_and_remove(cli: Cli, ledger: Path, monkeypatch: pytest.Mon
     assert cli("context add mirror --log . --json").json["current"] is False
     lab, mirror = cli("context list --json").json["contexts"]
     assert lab == {
-        "name": "lab", "current": True, "node": str(ledger / "net/lab-1.example/config.toml"), "log": None,
-        "policy": str(ledger / "net/policy"), "token_file": None,
-    }  # fmt: skip
+        "name": "lab",
+        "current": True,
+        "node": str(ledger / "net/lab-1.example/config.toml"),
+        "log": None,
+        "policy": str(ledger / "net/policy"),
+        "token_file": None,
+    }
     assert mirror["log"] == str(ledger / "replica")
     assert cli("context show --json").json["log"]["value"].startswith("http://127.0.0.1:")
     assert cli("context use mirror").returncode == 0

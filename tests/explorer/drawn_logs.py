@@ -48,9 +48,15 @@ def list_segments(name: str, count: int, lost: range, points: int) -> Iterator[M
         steps = range(last - 40 + 40 // points, last + 1, 40 // points)
         curve = tuple(LossPoint(step=step, mean=f"{find_loss(step / (40 * count)):.3f}") for step in steps)
         yield segment(
-            f"{name}-{number}", f"{name}-run", number, (last - 39, last), "x", name if is_end else f"{name} {number}",
-            loss_curve=curve, closed="finished" if is_end else "continues",
-        )  # fmt: skip
+            f"{name}-{number}",
+            f"{name}-run",
+            number,
+            (last - 39, last),
+            "x",
+            name if is_end else f"{name} {number}",
+            loss_curve=curve,
+            closed="finished" if is_end else "continues",
+        )
 
 
 def find_loss(progress: float) -> float:

@@ -121,18 +121,24 @@ class GeneratedLog:
 
     def _pin(self, author, step):
         name, weights = self._choose_name(), self._choose_name()
-        changes = self._chance.choice([
-            {}, {}, {},
-            {"commit": None},
-            {"commit": commit_of("moved")},
-            {"content_root": None},
-            {"content_root": fix(weights), "files": make_pin(weights).files},
-            {"files": list_files({"config.json": "{ }", "model.safetensors": f"the weights of {name}"})},
-            {"files": make_pin(name).files[1:]},
-            {"files": make_pin(name).files[1:], "include": ("*.safetensors",)},
-            {"files": (), "manifest": Resource(name="files", digest={"sha256": root(weights)})},
-            self._choose_variants(), self._choose_variants(), self._choose_variants() | {"content_root": None},
-        ])  # fmt: skip
+        changes = self._chance.choice(
+            [
+                {},
+                {},
+                {},
+                {"commit": None},
+                {"commit": commit_of("moved")},
+                {"content_root": None},
+                {"content_root": fix(weights), "files": make_pin(weights).files},
+                {"files": list_files({"config.json": "{ }", "model.safetensors": f"the weights of {name}"})},
+                {"files": make_pin(name).files[1:]},
+                {"files": make_pin(name).files[1:], "include": ("*.safetensors",)},
+                {"files": (), "manifest": Resource(name="files", digest={"sha256": root(weights)})},
+                self._choose_variants(),
+                self._choose_variants(),
+                self._choose_variants() | {"content_root": None},
+            ]
+        )
         withdrawals = [each for by, each in self._logged if by == author and ":withdrawal:" in each["predicateType"]]
         if withdrawals and self._chance.random() < 0.4:
             changes |= {"overrides": Resource(digest={STATEMENT: statement_id(self._chance.choice(withdrawals))})}
@@ -143,13 +149,15 @@ class GeneratedLog:
     def _release(self, author, step):
         base, name = self._choose_name(), f"tuned-{step}"
         earlier = [each for by, each in self._logged if each["predicateType"].endswith(":model:v1") and by == author]
-        bases = self._chance.choice([
-            [],
-            [Resource(digest={TENSORS: root(base)})],
-            [pin_base(base, commit_of(base), root(base))],
-            [pin_base(base, commit_of(base), root("converted"), CardClaims("MIT", self._choose_bases()))],
-            [Resource(digest={STATEMENT: statement_id(each)}) for each in earlier[-1:]],
-        ])  # fmt: skip
+        bases = self._chance.choice(
+            [
+                [],
+                [Resource(digest={TENSORS: root(base)})],
+                [pin_base(base, commit_of(base), root(base))],
+                [pin_base(base, commit_of(base), root("converted"), CardClaims("MIT", self._choose_bases()))],
+                [Resource(digest={STATEMENT: statement_id(each)}) for each in earlier[-1:]],
+            ]
+        )
         fields = self._chance.choice([{}, self._choose_variants()])
         self.judged.append(self._add(author, *make_release(name, root(name if bases else base), *bases, **fields)))
 

@@ -42,9 +42,11 @@ def tensors(seed: int, names: str = "ab") -> dict[str, Any]:
 def folder_of(seed: int) -> dict[str, bytes]:
     """Return the files of a model. Only the weights differ from those of other seeds."""
     return {
-        "model.safetensors": make_safetensors(tensors(seed)), "config.json": b'{"layers": 2}',
-        "tokenizer/vocabulary \u00e9\U0001f600.txt": b"a b c", "__init__.py": b"",
-    }  # fmt: skip
+        "model.safetensors": make_safetensors(tensors(seed)),
+        "config.json": b'{"layers": 2}',
+        "tokenizer/vocabulary \u00e9\U0001f600.txt": b"a b c",
+        "__init__.py": b"",
+    }
 
 
 FOLDERS: dict[str, dict[str, bytes]] = {
@@ -126,9 +128,13 @@ def publish(story: Story, name: str, folder: Path) -> bytes:
 
     def release(story: Story) -> Said:
         said = Release(
-            purl=f"pkg:generic/{name}@1", version="2" if name.endswith("-2") else "1", model=story.ref(name),
-            license="MIT", placed="2027-02-01", access="weights",
-        )  # fmt: skip
+            purl=f"pkg:generic/{name}@1",
+            version="2" if name.endswith("-2") else "1",
+            model=story.ref(name),
+            license="MIT",
+            placed="2027-02-01",
+            access="weights",
+        )
         return said, about
 
     story.add(name, Step(author, lambda _: make_model_attestation(model)[0]))

@@ -176,11 +176,19 @@ def _header(data: bytes) -> object:
     header, payload, signature = decode_header_leaf(data)
     rules = Rules.of(1) if header.epoch is None else NEWEST
     return {
-        "genesis": header.genesis_hash, "author": header.author, "block": header.seq, "previous": header.prev,
-        "first": header.first, "count": header.count, "root": header.entries_root, "time": header.time,
-        "version": rules.version, "epoch": 1 if header.epoch is None else header.epoch,
-        "signed": cose.to_be_signed(payload, rules), "signature": signature,
-    }  # fmt: skip
+        "genesis": header.genesis_hash,
+        "author": header.author,
+        "block": header.seq,
+        "previous": header.prev,
+        "first": header.first,
+        "count": header.count,
+        "root": header.entries_root,
+        "time": header.time,
+        "version": rules.version,
+        "epoch": 1 if header.epoch is None else header.epoch,
+        "signed": cose.to_be_signed(payload, rules),
+        "signature": signature,
+    }
 
 
 def _block(leaf: bytes, entries: bytes, founding: Sequence[bytes]) -> object:
@@ -329,19 +337,32 @@ def _bundle(data: bytes, text: str, openings: bytes | None) -> object:
     admitted = entry.decode_leaf(bundle.member)
     assert isinstance(admitted, entry.MembershipLeaf)
     return {
-        "origin": shown.origin, "network": shown.network, "genesis": shown.genesis_hash, "size": shown.size,
-        "root": shown.root, "note": bundle.checkpoint, "quorum": shown.quorum, "index": shown.index, "leaf": shown.leaf,
+        "origin": shown.origin,
+        "network": shown.network,
+        "genesis": shown.genesis_hash,
+        "size": shown.size,
+        "root": shown.root,
+        "note": bundle.checkpoint,
+        "quorum": shown.quorum,
+        "index": shown.index,
+        "leaf": shown.leaf,
         "cosigners": tell_cosigners(bundle.checkpoint, shown.finalized_by, bft),
-        "validators": [{"name": one.name, "role": "validator", "jurisdiction": one.jurisdiction}
-                       for one in bft.members],
-        "author": tell_member(admitted.member), "kind": shown.kind.name.lower(), "number": shown.number,
-        "statement": tell_statement(None if bundle.opening else shown.statement), "block": shown.block,
-        "authorTime": shown.author_time, "noLaterThan": shown.no_later_than * 1_000,
+        "validators": [
+            {"name": one.name, "role": "validator", "jurisdiction": one.jurisdiction} for one in bft.members
+        ],
+        "author": tell_member(admitted.member),
+        "kind": shown.kind.name.lower(),
+        "number": shown.number,
+        "statement": tell_statement(None if bundle.opening else shown.statement),
+        "block": shown.block,
+        "authorTime": shown.author_time,
+        "noLaterThan": shown.no_later_than * 1_000,
         "date": shown.date and tell_date(shown.date),
-        "independence": tell_independence(shown.independence), "hasWaiver": entry.decode_leaf(bundle.genesis).is_waived,
+        "independence": tell_independence(shown.independence),
+        "hasWaiver": entry.decode_leaf(bundle.genesis).is_waived,
         "earlierEpoch": signers.earlier and signers.earlier.number,
         "opened": opened and _opened(opened),
-    }  # fmt: skip
+    }
 
 
 # --- receipts -------------------------------------------------------------------------------------
@@ -354,10 +375,16 @@ def _receipt_keys(text: str) -> object:
 def _receipt_form(data: bytes) -> object:
     one = CoseReceipt.parse(data)
     return {
-        "algorithm": spell(one.algorithm), "kid": one.kid, "issuer": one.issuer, "path": one.path,
-        "checkpoint": _checkpoint(one.checkpoint), "isInclusion": one.kind == INCLUSION, "numbers": one.numbers,
-        "signed": cose.signature_structure(one.protected, one.checkpoint.root), "signature": one.signature,
-    }  # fmt: skip
+        "algorithm": spell(one.algorithm),
+        "kid": one.kid,
+        "issuer": one.issuer,
+        "path": one.path,
+        "checkpoint": _checkpoint(one.checkpoint),
+        "isInclusion": one.kind == INCLUSION,
+        "numbers": one.numbers,
+        "signed": cose.signature_structure(one.protected, one.checkpoint.root),
+        "signature": one.signature,
+    }
 
 
 def _receipt(data: bytes, of: bytes | str, keys: str) -> object:

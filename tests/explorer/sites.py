@@ -70,7 +70,16 @@ def list_places(story: Story) -> dict[str, str]:
     """Every page, by its name."""
     lab = story.steps["tuned"].author
     return {
-        "look-up": "", "search": "search/tuned", "digest": f"search/{root('tuned').hex()}", "list": "list/model",
-        "model": MODEL, "dataset": DATASET, "lab": f"lab/{lab}", "entry": f"entry/{story.indices['release']}",
-        "record": "record", "text": "text", "wall": "wall", "about": "about",
-    }  # fmt: skip
+        "look-up": "",
+        "search": "search/tuned",
+        "digest": f"search/{root('tuned').hex()}",
+        "list": "list/model",
+        "model": MODEL,
+        "dataset": DATASET,
+        "lab": f"lab/{lab}",
+        "entry": f"entry/{story.indices['release']}",
+        "record": "record",
+        "text": "text",
+        "wall": "wall",
+        "about": "about",
+    }

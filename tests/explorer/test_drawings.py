@@ -52,9 +52,13 @@ def list_states(reader: Reader) -> list[str]:
 def test_declared_edges_are_solid_and_a_standing_finding_is_dashed(reader: Reader, drawn: Host, story: Story) -> None:
     open_model(reader, drawn, "tuned")
     assert reader.page.locator(".family li").evaluate_all(EDGES) == [
-        ["tune-run", "produced", "solid"], ["base", "fine-tuned", "solid"], ["base-run", "produced", "solid"],
-        ["corpus", "used in", "solid"], ["corpus", "used in", "solid"], ["copy", "resembles", "dashed"],
-    ]  # fmt: skip
+        ["tune-run", "produced", "solid"],
+        ["base", "fine-tuned", "solid"],
+        ["base-run", "produced", "solid"],
+        ["corpus", "used in", "solid"],
+        ["corpus", "used in", "solid"],
+        ["copy", "resembles", "dashed"],
+    ]
     assert f"Evidence by text watermark, says {EXAMINER}." in find_box(reader, "copy").inner_text()
     assert find_box(reader, "copy").locator(".tag.flagged").count() == 1
     assert find_box(reader, "base").locator(".tag").count() == 0
@@ -152,10 +156,13 @@ def test_the_strip_marks_each_state_of_a_segment(reader: Reader, drawn: Host) ->
     """The lab's match cannot hide a divergence; a withdrawn replay and another lab's segment change nothing."""
     open_model(reader, drawn, "short")
     assert list_states(reader) == [
-        "Diverged in a replay: 1 (no. 3)", "Logged in conflicting versions: 1 (no. 5)",
-        "Replayed by a second party: 2 (no. 7\u20138)", "Replayed, but not independently: 1 (no. 2)",
-        "Logged only: 2", "Missing from the log: 1 (no. 4)",
-    ]  # fmt: skip
+        "Diverged in a replay: 1 (no. 3)",
+        "Logged in conflicting versions: 1 (no. 5)",
+        "Replayed by a second party: 2 (no. 7\u20138)",
+        "Replayed, but not independently: 1 (no. 2)",
+        "Logged only: 2",
+        "Missing from the log: 1 (no. 4)",
+    ]
     training = reader.page.locator(".training")
     assert training.locator(".strip text").all_text_contents() == ["1", "2", "3 ✗", "4", "5 !", "6", "7 ✓", "8 ✓"]
     assert training.locator(".strip .is-diverged").get_attribute("x") == "25%"

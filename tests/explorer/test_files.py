@@ -172,10 +172,20 @@ def test_hostile_headers_are_refused_where_python_refuses_them(tmp_path: Path) -
     """K16, K17: what JSON.parse would take, and counts that no file could hold."""
     entry = '{"dtype":"U8","shape":[2],"data_offsets":[0,2]}'
     changes = [
-        ("[2]", "[2.0]"), ("[2]", "[2e0]"), ("[2]", "[true,2]"), ("[2]", "[NaN]"), ("[2]", f"[{'1,' * 64}2]"),
-        ("[2]", f"[{'9' * 5_000}]"), ("[2]", "[" * 9_000 + "]" * 9_000), ("[2]", "[-1,-2]"), ("[0,2]", "[0,2,2]"),
-        ('"U8"', '"constructor"'), ('"U8"', '"U8","dtype":"U8"'), ('"U8"', '"U8","more":"x"'), ("[0,2]", "[2,0]"),
-    ]  # fmt: skip
+        ("[2]", "[2.0]"),
+        ("[2]", "[2e0]"),
+        ("[2]", "[true,2]"),
+        ("[2]", "[NaN]"),
+        ("[2]", f"[{'1,' * 64}2]"),
+        ("[2]", f"[{'9' * 5_000}]"),
+        ("[2]", "[" * 9_000 + "]" * 9_000),
+        ("[2]", "[-1,-2]"),
+        ("[0,2]", "[0,2,2]"),
+        ('"U8"', '"constructor"'),
+        ('"U8"', '"U8","dtype":"U8"'),
+        ('"U8"', '"U8","more":"x"'),
+        ("[0,2]", "[2,0]"),
+    ]
     refused = [f'{{"a":{entry.replace(*change)}}}' for change in changes]
     refused += [f'{{"a":{entry},"\\u0061":{entry}}}', f'{{"\\ud800":{entry}}}', f'{{"a":{entry},"b":{entry}}}']
     refused += [f'{{"a":{entry},"__metadata__":{one}}}' for one in ("null", '{"a":1}', f'{{"a":"{"[" * 750_001}"}}')]
@@ -183,11 +193,14 @@ def test_hostile_headers_are_refused_where_python_refuses_them(tmp_path: Path) -
     taken = [f'{{"a":{entry.replace("[0,", "[-0 ,")}}}\n  ', f'{{"\\"\\\\":{entry},"__metadata__":{{"a":"\\ud800"}}}}']
     drops = [{"m.safetensors": make_raw_safetensors(one.encode(), b"ab")} for one in [*taken, *refused]]
     pairs = [
-        [WORDS, WORDS], [gguf_pair("a", 9, struct.pack("<IQ", 8, 1 << 62))], [gguf_pair("a", 13, b"")],
+        [WORDS, WORDS],
+        [gguf_pair("a", 9, struct.pack("<IQ", 8, 1 << 62))],
+        [gguf_pair("a", 13, b"")],
         [gguf_pair("a", 9, struct.pack("<IQ", 9, 1) * 4 + struct.pack("<IQ", 0, 0))],
         *([gguf_pair("general.alignment", kind, value)] for kind, value in [(0, b"\0"), (1, b"\x80"), (7, b"\1")]),
-        [gguf_pair("general.alignment", 6, struct.pack("<f", 32))], [gguf_text(b"\xff") + bytes(5)],
-    ]  # fmt: skip
+        [gguf_pair("general.alignment", 6, struct.pack("<f", 32))],
+        [gguf_text(b"\xff") + bytes(5)],
+    ]
     files = [*(make_gguf(MODEL, one) for one in pairs), make_gguf(MODEL, count=1 << 60), make_gguf(MODEL, version=1)]
     answers = compare(tmp_path, [*drops, *({"m.gguf": one} for one in files)])
     assert [name_notes(one)[0].partition(".")[0] for one in answers] == ["tensors"] * 2 + ["fault"] * (len(answers) - 2)

@@ -75,8 +75,10 @@ def test_a_printed_page_is_light_and_says_who_signed_and_its_limits(browser: Bro
         reader.page.emulate_media(media="print")
         text = reader.page.locator("body").inner_text()
         assert (SIGNERS in text, "That the licence is the right one" in text, "Who runs it" in text) == (
-            True, True, False,
-        )  # fmt: skip
+            True,
+            True,
+            False,
+        )
         expect(reader.page.locator("body")).to_have_css("background-color", "rgb(255, 255, 255)")
 
 
@@ -102,8 +104,9 @@ def test_a_datasets_cards_have_values_and_gaps(reader: Reader, site: Host) -> No
     cards = reader.page.locator(".summary")
     licence, personal = (cards.filter(has_text=heading).last for heading in ("is under", "Personal data"))
     assert (licence.locator(".value").inner_text(), licence.locator(".tag").inner_text()) == (
-        "CC-BY-4.0", "Self-reported",
-    )  # fmt: skip
+        "CC-BY-4.0",
+        "Self-reported",
+    )
     assert (personal.locator(".value").inner_text(), personal.locator(".tag").count()) == ("Not stated", 0)
     expect(personal).to_have_css("border-top-style", "dashed")
     assert reader.page.locator(".notice.flagged").count() == 0

@@ -85,12 +85,19 @@ def test_any_epochs_policy_leads_to_the_newest(world: VariedLog, copy: Copy) -> 
     cases = [{**copy, "policy": policy} for policy in policies] + [changed(copy, of_a_node, policy=policies[0])]
     bft = world.policy.bft()
     expected = {
-        "size": world.state.size, "root": world.state.root, "note": world.note, "origin": world.founded.origin,
-        "network": world.founded.network, "genesis": copy["genesis"], "epoch": 3, "policy": policies[2], "quorum": 3,
+        "size": world.state.size,
+        "root": world.state.root,
+        "note": world.note,
+        "origin": world.founded.origin,
+        "network": world.founded.network,
+        "genesis": copy["genesis"],
+        "epoch": 3,
+        "policy": policies[2],
+        "quorum": 3,
         "validators": [tell_member(one) for one in world.membership.validators],
         "cosigners": tell_cosigners(world.note, read_finalizers(Note.parse(world.note), bft), bft),
         "answers": [[tell_member(one) for one in world.membership.members]],
-    }  # fmt: skip
+    }
     for answer in ask("log", [{**case, "calls": [["members"]]} for case in cases]):
         assert {name: answer[name] for name in expected} == plain(expected)
 
@@ -179,34 +186,39 @@ def test_each_fault_of_a_copy_has_its_reason(world: VariedLog, copy: Copy, tmp_p
     def with_lines(*some: NoteLine) -> Copy:
         return with_file("checkpoint", Note(head.text, some).format())
 
-    answers = expect({
-        "no checkpoint": (with_file("checkpoint", None), "missing"),
-        "cut checkpoint": (with_file("checkpoint", note[:-9]), "unreadable"),
-        "another size": (with_file("checkpoint", note.replace(b"\n%d\n" % size, b"\n%d\n" % (size - 1))), "signature"),
-        "false line": (with_lines(lines[0], false, *lines[2:]), "signature"),
-        "two validators": (with_lines(*lines[:6]), "quorum"),
-        "three validators": (with_lines(*lines[:9]), "checked"),
-        "no log line": (with_lines(*[one for one in lines if one.name != head.origin]), "quorum"),
-        "a stranger": (with_lines(*lines, stranger), "unreadable"),
-        "a line twice": (with_lines(*lines[:6], *lines[3:6]), "quorum"),
-        "retired keys": (with_file("checkpoint", sign_by(past.membership, head), policy=first), "quorum"),
-        "another genesis": ({**other, "genesis": copy["genesis"]}, "other-network"),
-        "another network": ({**other, "genesis": copy["genesis"], "policy": copy["policy"]}, "other-network"),
-        "an earlier epoch": ({**write_mirror(past, tmp_path / "old"), "policy": copy["policy"]}, "epoch"),
-        "no hand-over": (with_file("handover/1", None, policy=first), "epoch"),
-        "a repair": (with_file("handover/2", repaired, policy=first), "epoch"),
-        "other members": (with_file("handover/2", others, policy=first), "altered"),
-        "cut hand-over": (with_file("handover/2", others[:-1], policy=first), "unreadable"),
-        "no bundle": (with_file("tile/entries/001", None), "missing"),
-        "cut bundle": (with_file("tile/entries/001", bundle[:-1]), "unreadable"),
-        "empty bundle": (with_file("tile/entries/001", b""), "unreadable"),
-        "changed bundle": (with_file("tile/entries/001", flip(bundle, 99)), "altered"),
-        "changed edge": (with_file(last, flip(read(copy, last), 20)), "altered"),
-        "kept by a cache": ({**copy, "calls": calls, "stale": stale}, "checked"),
-        "beyond the end": ({**copy, "calls": [["entry", size]]}, "missing"),
-        "no index": ({**copy, "calls": [["date", -1.5]]}, "missing"),
-        "no policy": ({**copy, "policy": "quorum none\n"}, "unreadable"),
-    })  # fmt: skip
+    answers = expect(
+        {
+            "no checkpoint": (with_file("checkpoint", None), "missing"),
+            "cut checkpoint": (with_file("checkpoint", note[:-9]), "unreadable"),
+            "another size": (
+                with_file("checkpoint", note.replace(b"\n%d\n" % size, b"\n%d\n" % (size - 1))),
+                "signature",
+            ),
+            "false line": (with_lines(lines[0], false, *lines[2:]), "signature"),
+            "two validators": (with_lines(*lines[:6]), "quorum"),
+            "three validators": (with_lines(*lines[:9]), "checked"),
+            "no log line": (with_lines(*[one for one in lines if one.name != head.origin]), "quorum"),
+            "a stranger": (with_lines(*lines, stranger), "unreadable"),
+            "a line twice": (with_lines(*lines[:6], *lines[3:6]), "quorum"),
+            "retired keys": (with_file("checkpoint", sign_by(past.membership, head), policy=first), "quorum"),
+            "another genesis": ({**other, "genesis": copy["genesis"]}, "other-network"),
+            "another network": ({**other, "genesis": copy["genesis"], "policy": copy["policy"]}, "other-network"),
+            "an earlier epoch": ({**write_mirror(past, tmp_path / "old"), "policy": copy["policy"]}, "epoch"),
+            "no hand-over": (with_file("handover/1", None, policy=first), "epoch"),
+            "a repair": (with_file("handover/2", repaired, policy=first), "epoch"),
+            "other members": (with_file("handover/2", others, policy=first), "altered"),
+            "cut hand-over": (with_file("handover/2", others[:-1], policy=first), "unreadable"),
+            "no bundle": (with_file("tile/entries/001", None), "missing"),
+            "cut bundle": (with_file("tile/entries/001", bundle[:-1]), "unreadable"),
+            "empty bundle": (with_file("tile/entries/001", b""), "unreadable"),
+            "changed bundle": (with_file("tile/entries/001", flip(bundle, 99)), "altered"),
+            "changed edge": (with_file(last, flip(read(copy, last), 20)), "altered"),
+            "kept by a cache": ({**copy, "calls": calls, "stale": stale}, "checked"),
+            "beyond the end": ({**copy, "calls": [["entry", size]]}, "missing"),
+            "no index": ({**copy, "calls": [["date", -1.5]]}, "missing"),
+            "no policy": ({**copy, "policy": "quorum none\n"}, "unreadable"),
+        }
+    )
     assert answers["changed bundle"]["answers"][0]["file"] == "tile/entries/001"
     assert answers["changed edge"]["file"] == last
 
@@ -270,24 +282,26 @@ def test_what_was_seen_and_other_copies_are_of_one_history(world: VariedLog, cop
     unsigned = parted.sign_note(earlier(parted, parted.state.size), (0, 1))
     grown = {entries_path(past.state.size // 256): read(copy, entries_path(past.state.size // 256))}
     gone = {entries_path(past.state.size // 256, past.state.size % 256): None}
-    answers = expect({
-        "same": ({**copy, "seen": plain(world.note)}, "checked"),
-        "of an earlier epoch": ({**copy, "seen": plain(past.note)}, "checked"),
-        "older": ({**behind, "seen": plain(world.note)}, "older"),
-        "fork": ({**copy, "seen": plain(parted.note)}, "fork"),
-        "fork of one size": ({**left, "seen": plain(read(right, "checkpoint"))}, "fork"),
-        "no quorum's": ({**copy, "seen": plain(unsigned)}, "epoch"),
-        "partial file gone": (changed(behind, {**grown, **gone}), "checked"),
-        "compared": ({**copy, "calls": [["compare", copy["folder"]], ["compare", behind["folder"]]]}, "checked"),
-        "ahead": ({**behind, "calls": [["compare", copy["folder"]]]}, "checked"),
-        "fork behind": ({**copy, "calls": [["compare", apart["folder"]]]}, "fork"),
-        "fork ahead": ({**apart, "calls": [["compare", copy["folder"]]]}, "fork"),
-        "nothing there": ({**copy, "calls": [["compare", str(tmp_path)]]}, "missing"),
-        "grown": ({**behind, "calls": [["entry", 300], ["refresh", copy["folder"]], ["entry", 300]]}, "checked"),
-        "resting": ({**behind, "calls": [["refresh", behind["folder"]]]}, "checked"),
-        "shrunk": ({**copy, "calls": [["refresh", behind["folder"]]]}, "older"),
-        "swapped": ({**apart, "calls": [["refresh", copy["folder"]]]}, "fork"),
-    })  # fmt: skip
+    answers = expect(
+        {
+            "same": ({**copy, "seen": plain(world.note)}, "checked"),
+            "of an earlier epoch": ({**copy, "seen": plain(past.note)}, "checked"),
+            "older": ({**behind, "seen": plain(world.note)}, "older"),
+            "fork": ({**copy, "seen": plain(parted.note)}, "fork"),
+            "fork of one size": ({**left, "seen": plain(read(right, "checkpoint"))}, "fork"),
+            "no quorum's": ({**copy, "seen": plain(unsigned)}, "epoch"),
+            "partial file gone": (changed(behind, {**grown, **gone}), "checked"),
+            "compared": ({**copy, "calls": [["compare", copy["folder"]], ["compare", behind["folder"]]]}, "checked"),
+            "ahead": ({**behind, "calls": [["compare", copy["folder"]]]}, "checked"),
+            "fork behind": ({**copy, "calls": [["compare", apart["folder"]]]}, "fork"),
+            "fork ahead": ({**apart, "calls": [["compare", copy["folder"]]]}, "fork"),
+            "nothing there": ({**copy, "calls": [["compare", str(tmp_path)]]}, "missing"),
+            "grown": ({**behind, "calls": [["entry", 300], ["refresh", copy["folder"]], ["entry", 300]]}, "checked"),
+            "resting": ({**behind, "calls": [["refresh", behind["folder"]]]}, "checked"),
+            "shrunk": ({**copy, "calls": [["refresh", behind["folder"]]]}, "older"),
+            "swapped": ({**apart, "calls": [["refresh", copy["folder"]]]}, "fork"),
+        }
+    )
     assert answers["fork"]["notes"] == plain([parted.note, world.note])
     compared = [*answers["compared"]["answers"], *answers["ahead"]["answers"]]
     sizes = world.state.size, past.state.size, world.state.size

@@ -361,10 +361,21 @@ def test_what_strangers_add_stays_in_their_own_claims(told: dict[str, Both]) -> 
 def test_timeline_has_each_kind_of_moment_in_the_order_of_the_log(told: dict[str, Both]) -> None:
     timeline = told["honest"].pages["tuned"]["timeline"]
     assert [one["kind"] for one in timeline] == [
-        "Dataset", "Training run", "Training steps", "Model", "Evaluation threshold", "Evaluation threshold",
-        "Training run", "Training steps", "Model", "Evaluation result", "Evaluation result", "Release",
-        "Training replay", "Finding",
-    ]  # fmt: skip
+        "Dataset",
+        "Training run",
+        "Training steps",
+        "Model",
+        "Evaluation threshold",
+        "Evaluation threshold",
+        "Training run",
+        "Training steps",
+        "Model",
+        "Evaluation result",
+        "Evaluation result",
+        "Release",
+        "Training replay",
+        "Finding",
+    ]
     assert timeline[7]["sentence"] == (
         f"{LAB} recorded the training run “tune-run” up to step 10, in 2 segments."
         " The log has every segment up to that step. It says that the run is finished."

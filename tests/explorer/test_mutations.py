@@ -150,9 +150,23 @@ def assemble(bundle: Bundle, leaves: list[bytes], places: list[int], rules: list
     in_block = b"".join(merkle.prove_leaf(bundle.position, hashes[block.start * 32 : block.stop * 32]))
     date = DateProof(ending, before[0] if before else None, tuple(map(place, rules)))
     return Bundle(
-        genesis.leaf, genesis.path, member.index, member.leaf, member.path, entry.index, bundle.position, entry.leaf,
-        in_block, entry.path, header.leaf, header.path, None, sign(leaves), date, bundle.members,
-    ).encode()  # fmt: skip
+        genesis.leaf,
+        genesis.path,
+        member.index,
+        member.leaf,
+        member.path,
+        entry.index,
+        bundle.position,
+        entry.leaf,
+        in_block,
+        entry.path,
+        header.leaf,
+        header.path,
+        None,
+        sign(leaves),
+        date,
+        bundle.members,
+    ).encode()
 
 
 # --- openings, votes, hand-overs and receipts -----------------------------------------------------

@@ -194,8 +194,13 @@ def test_one_file_of_several_is_never_the_whole_model(told: dict[str, Told]) -> 
 def test_what_only_names_a_digest_is_no_thing(told: dict[str, Told]) -> None:
     files = told["files"]
     nothing: dict[str, object] = {
-        "things": [], "competing": None, "warnings": [], "others": [], "hasMore": False, "isCut": False,
-    }  # fmt: skip
+        "things": [],
+        "competing": None,
+        "warnings": [],
+        "others": [],
+        "hasMore": False,
+        "isCut": False,
+    }
     assert files("identify", (root("nothing"),)) == nothing
     assert files.answers["identify", (root("nothing"),)]["lookups"] == 2, "as it is, and as the root of a variant"
     assert files("identify", (root("halfway"),)) == {**nothing, "others": files.at("tune-1")}

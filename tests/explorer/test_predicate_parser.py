@@ -27,10 +27,27 @@ from support.predicate_values import SPOILT, generate, leis, list_paths, spoil
 
 LEI = leis("5493001KJTIIGC8Y1R")
 NEARLY: tuple[Value, ...] = (
-    *SPOILT, 0, 1.0, "1\n", "😀" * 255, "😀" * 256, "0000-02-29", "2100-02-29", "2026-04-31T00:00:00Z", "1e3", LEI,
-    LEI[:-2] + "00", "constructor", {"": b"\x01"}, {"sha256": ""}, {"sha256": 1}, [[]],
-    {"start": "2026-01-02", "end": "2026-01-01"}, {"start": "2026-01-01", "end": "2026-01-01"}, {"mediaType": "x"},
-)  # fmt: skip
+    *SPOILT,
+    0,
+    1.0,
+    "1\n",
+    "😀" * 255,
+    "😀" * 256,
+    "0000-02-29",
+    "2100-02-29",
+    "2026-04-31T00:00:00Z",
+    "1e3",
+    LEI,
+    LEI[:-2] + "00",
+    "constructor",
+    {"": b"\x01"},
+    {"sha256": ""},
+    {"sha256": 1},
+    [[]],
+    {"start": "2026-01-02", "end": "2026-01-01"},
+    {"start": "2026-01-01", "end": "2026-01-01"},
+    {"mediaType": "x"},
+)
 
 
 def vary(value: Map, chance: random.Random) -> Iterator[Map]:
@@ -88,12 +105,21 @@ def make_finding(chance: random.Random) -> GradedFinding:
     said = replace(GRADED, **chance.choice(kinds))
     broken = rule(*chance.choice((("COINS-02", "broken"), ("COINS-05", "unknown"), ("X", "broken", "So..."))))
     changes: list[dict[str, Any]] = [
-        {}, {"test": "draws"}, {"grade": "evidence"}, {"grade": "lead"}, {"outcome": "inconclusive"},
-        {"statistic": z}, {"statistic": z, "log10_bound": say_bound(z)}, {"log10_bound": None}, {"threshold": z},
-        {"rules": said.rules[1:]}, {"rules": (*said.rules, broken, broken)}, {"tries": ()},
+        {},
+        {"test": "draws"},
+        {"grade": "evidence"},
+        {"grade": "lead"},
+        {"outcome": "inconclusive"},
+        {"statistic": z},
+        {"statistic": z, "log10_bound": say_bound(z)},
+        {"log10_bound": None},
+        {"threshold": z},
+        {"rules": said.rules[1:]},
+        {"rules": (*said.rules, broken, broken)},
+        {"tries": ()},
         {"tries": (Tries(what="keys", count="9" * 41),) * 120, "statistic": chance.choice(("150", "1000"))},
         {"share": replace(share, asked=None, low="0.03125")},
-    ]  # fmt: skip
+    ]
     return replace(said, **{**chance.choice(changes), **chance.choice(changes)})
 
 
@@ -101,9 +127,17 @@ def test_both_work_findings_out_to_the_same_grades_and_words() -> None:
     chance = random.Random(2)
     findings = [make_finding(chance) for _ in range(600)]
     leaks: list[dict[str, Any]] = [
-        {}, NEGATIVE, UNTESTED, UNABLE, {"copy": None}, {"source": None}, {"rules": LEAK.rules[:-1]}, {"tries": ()},
-        {"source": SuspectSource(description="the owner", independent=False)}, {"statistic": "5"},
-    ]  # fmt: skip
+        {},
+        NEGATIVE,
+        UNTESTED,
+        UNABLE,
+        {"copy": None},
+        {"source": None},
+        {"rules": LEAK.rules[:-1]},
+        {"tries": ()},
+        {"source": SuspectSource(description="the owner", independent=False)},
+        {"statistic": "5"},
+    ]
     findings += [replace(LEAK, **changes) for changes in leaks]
     told = ask("claims", {"grade": [codec.encode(dump_record(one)).hex() for one in findings]})["grade"]
     for said, theirs in zip(findings, told, strict=True):

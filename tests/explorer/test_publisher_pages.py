@@ -83,9 +83,13 @@ def test_acceptance_7_hostile_publishers_change_no_other_authors_page(work, tmp_
         log.relay(acme, *work.values())
     before = describe(log, tmp_path / "before", MODEL, DATASET)
     hostile = [
-        attest(model("tuned"), name="mine", license="MIT"), work["tuned"], work["corpus"], withdraw(work["tuned"]),
-        attest(replay, outcome="diverged"), attest(evaluation, value="0.1", passed=False),
-    ]  # fmt: skip
+        attest(model("tuned"), name="mine", license="MIT"),
+        work["tuned"],
+        work["corpus"],
+        withdraw(work["tuned"]),
+        attest(replay, outcome="diverged"),
+        attest(evaluation, value="0.1", passed=False),
+    ]
     log.add(LAB, *(stranger.envelope(statement) for stranger in strangers for statement in hostile))
     *after, found, listed = describe(log, tmp_path / "after", MODEL, DATASET, IDENTIFY, ("unweighed", TUNED))
     assert after == before
@@ -208,9 +212,14 @@ def test_acceptance_1_the_browser_shows_a_publishers_name(reader, work, tmp_path
     write_page(log.world, site)
     reader.page.set_viewport_size({"width": 320, "height": 700})
     places = [
-        f"dataset/{root('corpus').hex()}", f"search/{TUNED.hex()}", "search/acme", f"search/{acme.id.hex()}",
-        f"lab/{ACME}", f"model/{TUNED.hex()}", f"entry/{index}",
-    ]  # fmt: skip
+        f"dataset/{root('corpus').hex()}",
+        f"search/{TUNED.hex()}",
+        "search/acme",
+        f"search/{acme.id.hex()}",
+        f"lab/{ACME}",
+        f"model/{TUNED.hex()}",
+        f"entry/{index}",
+    ]
     with host(site) as served:
         reader.open(served.address)
         assert f"attested by {ACME}" in reader.told

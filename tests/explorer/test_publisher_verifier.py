@@ -45,9 +45,13 @@ def test_acceptance_3_bundles_give_the_results_and_codes_of_python():
 
 def spell_credit(credit):
     return {
-        "name": credit.name, "publisher": credit.publisher.hex(), "key": encode_key(credit.key), "seq": credit.seq,
-        "admissionIndex": credit.admission_index, "keySetIndex": credit.key_set_index,
-    }  # fmt: skip
+        "name": credit.name,
+        "publisher": credit.publisher.hex(),
+        "key": encode_key(credit.key),
+        "seq": credit.seq,
+        "admissionIndex": credit.admission_index,
+        "keySetIndex": credit.key_set_index,
+    }
 
 
 def test_acceptance_3_every_altered_field_gives_the_code_of_python():

@@ -241,8 +241,9 @@ def test_a_head_may_be_behind_or_ahead(leaves: list[bytes], whole: Path) -> None
 def test_paths(whole: Path) -> None:
     kinds = {name: classify_index_path(name) for name in read_all(whole)}
     assert {name for name, kind in kinds.items() if kind != "immutable"} == {
-        "index/head", *(f"index/4096/{number}/summary" for number in range(3))
-    }  # fmt: skip
+        "index/head",
+        *(f"index/4096/{number}/summary" for number in range(3)),
+    }
     assert kinds["index/head"] == "changing"
     assert not any(
         map(classify_index_path, ["index/4096/../1", "index/list/01", "index/list/1\n", "index/.unfinished/1"])

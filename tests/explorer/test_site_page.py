@@ -24,9 +24,11 @@ def test_only_the_two_places_are_filled_and_nothing_leaves_them() -> None:
     (filled,) = re.findall(rb'<script type="application/json" id="network">(.*?)</script>', page)
     assert re.fullmatch(rb"[ -;=?-~]+", filled), "printable ASCII without < and >"
     assert json.loads(filled) == {
-        "origin": hostile + "\u2028é", "genesis": GENESIS.hex(), "policy": hostile,
+        "origin": hostile + "\u2028é",
+        "genesis": GENESIS.hex(),
+        "policy": hostile,
         "copies": [{"name": name, "address": address} for name, address in COPIES],
-    }  # fmt: skip
+    }
     sources = b"connect-src 'self' https://log.a.example/ https://b.example:8443/ai/log/;"
     assert page.replace(filled, b"@NETWORK@").replace(sources, b"connect-src 'self'@COPIES@;") == BUILT.read_bytes()
     assert find_network(page) == Network(hostile, GENESIS, hostile + "\u2028é", COPIES)
@@ -40,13 +42,18 @@ def test_address_that_came_by_no_file_is_judged_too() -> None:
 @pytest.mark.parametrize(
     "told",
     [
-        "", "[]", "{}", "[" * 100_000, '{"copies":[1]}', '{"copies":[],"policy":1}',
+        "",
+        "[]",
+        "{}",
+        "[" * 100_000,
+        '{"copies":[1]}',
+        '{"copies":[],"policy":1}',
         '{"copies":[],"policy":"\\ud800","genesis":"","origin":""}',
         '{"copies":[{"name":1,"address":"https://a.example"}],"policy":"","genesis":"","origin":""}',
         '{"copies":[{"name":"a","address":"https://a.example *"}],"policy":"","genesis":"","origin":""}',
     ],
     ids=range(9),
-)  # fmt: skip
+)
 def test_damaged_page_is_no_explorer(told: str) -> None:
     assert find_network(f'<script type="application/json" id="network">{told}</script>'.encode()) is None
 
@@ -84,17 +91,30 @@ def test_http_is_for_this_machine_alone(address: str) -> None:
         *[
             (f"b {address}", "line 2: the address .* is not https://HOST")
             for address in (
-                "b.example", "*", "https://*.example", "data:x", "https://user@b.example", "https://b.example/?x",
-                "https://b.example/#x", "https://b.example/a;b", "https://b.example/a,b", 'https://b.example/"',
-                "https://b.example/../", "https://b.example//", "https://b.example/%2e", "https://bücher.example",
-                "https://\u212a.example", "https://b.example:0", "https://" + "b" * 300,
+                "b.example",
+                "*",
+                "https://*.example",
+                "data:x",
+                "https://user@b.example",
+                "https://b.example/?x",
+                "https://b.example/#x",
+                "https://b.example/a;b",
+                "https://b.example/a,b",
+                'https://b.example/"',
+                "https://b.example/../",
+                "https://b.example//",
+                "https://b.example/%2e",
+                "https://bücher.example",
+                "https://\u212a.example",
+                "https://b.example:0",
+                "https://" + "b" * 300,
             )
         ],
         ("a https://b.example", "has a in line 1 and in line 2"),
         ("b https://A.example:443", "has https://a.example/ in line 1 and in line 2"),
         pytest.param("\n".join(f"m{n} https://m{n}.example" for n in range(256)), "lists 257 copies", id="many"),
     ],
-)  # fmt: skip
+)
 def test_what_no_page_can_name_is_refused_with_its_line(line: str, says: str) -> None:
     with pytest.raises(OperatingError, match=rf"^SITE-01 copies.*{says}.* Next: "):
         parse_copies(f"a https://a.example\n{line}".encode(), "copies")

@@ -250,9 +250,13 @@ def test_a_chat_models_page_names_the_raw_text_of_its_pretraining(told: dict[Any
     both = told["story", CHAT]
     stages, (data, rights, *_) = both.stages["stages"], both.page["cards"]
     assert [(each["run"]["name"], each["steps"]) for each in stages] == [
-        ("pre", "70 steps"), ("mix", "20 steps"), ("long", "10 steps"), ("anneal-1", "20 steps"),
-        ("anneal-2", "20 steps"), ("sft", "10 steps"),
-    ]  # fmt: skip
+        ("pre", "70 steps"),
+        ("mix", "20 steps"),
+        ("long", "10 steps"),
+        ("anneal-1", "20 steps"),
+        ("anneal-2", "20 steps"),
+        ("sft", "10 steps"),
+    ]
     assert list_names(stages[0]["rawSources"]) == ["web-raw", "books-raw"]
     assert all(name in " ".join(data["detail"]) for name in RAW)
     assert rights["value"] == "CC-BY-4.0, CC0-1.0"

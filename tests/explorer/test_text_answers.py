@@ -60,25 +60,45 @@ DATASETS: dict[str, tuple[Any, str]] = {
 ROUNDS: list[tuple[str, str | bytes, str]] = [
     ("jsonl blinded", ABSENT, "out.normal"),
     *((name, ABSENT, "out.normal") for name in ("jsonl", "csv", "lines", "folder", "empty")),
-    ("jsonl blinded", SAVED_AGAIN, "in.normal"), ("csv blinded", POEM, "in.normal"),
-    ("lines blinded", POEM, "in.lines"), ("folder blinded", POEM, "in.exact"),
-    ("jsonl", POEM, "in.normal"), ("csv", POEM, "in.exact"), ("csv", SAVED_AGAIN, "in.normal"),
-    ("lines", f"{LINE}\n", "in.exact"), ("lines", f"{LINE}\n{LINE}", "in.lines"), ("lines", POEM, "in.lines"),
-    ("folder", SAVED_AGAIN, "in.normal"), ("folder", POEM.encode("utf-16"), "in.exact"), ("folder", PICTURE, "in.file"),
-    ("exact folder", POEM, "in.exact"), ("exact folder", SAVED_AGAIN, "out.exact"),
-    ("folder", PICTURE + b"!", "out.file"), ("folder", MANY, "out.normal"),
+    ("jsonl blinded", SAVED_AGAIN, "in.normal"),
+    ("csv blinded", POEM, "in.normal"),
+    ("lines blinded", POEM, "in.lines"),
+    ("folder blinded", POEM, "in.exact"),
+    ("jsonl", POEM, "in.normal"),
+    ("csv", POEM, "in.exact"),
+    ("csv", SAVED_AGAIN, "in.normal"),
+    ("lines", f"{LINE}\n", "in.exact"),
+    ("lines", f"{LINE}\n{LINE}", "in.lines"),
+    ("lines", POEM, "in.lines"),
+    ("folder", SAVED_AGAIN, "in.normal"),
+    ("folder", POEM.encode("utf-16"), "in.exact"),
+    ("folder", PICTURE, "in.file"),
+    ("exact folder", POEM, "in.exact"),
+    ("exact folder", SAVED_AGAIN, "out.exact"),
+    ("folder", PICTURE + b"!", "out.file"),
+    ("folder", MANY, "out.normal"),
     # A part of a record is not found, and the sentence says that it may be there.
     ("jsonl", "wo der Dom steht.", "out.normal"),
     # What no exclusion may deny.
-    ("rows", POEM, "cannot.rows"), ("two fields", POEM, "cannot.rows"), ("rows", POEM.encode("cp1252"), "binary"),
-    ("lists", LINE, "opaque.structured"), ("lists alone", LINE, "opaque.structured"),
-    ("jsonl", json.dumps(ROWS[1]), "open.row"), ("lines", MANY, "cut"), ("jsonl", POEM.encode("cp1252"), "binary"),
-    ("lines", f"{ABSENT}\n{LINE}", "open.lines"), ("jsonl", f"{LINE}\nAnd more.", "open.lines"),
+    ("rows", POEM, "cannot.rows"),
+    ("two fields", POEM, "cannot.rows"),
+    ("rows", POEM.encode("cp1252"), "binary"),
+    ("lists", LINE, "opaque.structured"),
+    ("lists alone", LINE, "opaque.structured"),
+    ("jsonl", json.dumps(ROWS[1]), "open.row"),
+    ("lines", MANY, "cut"),
+    ("jsonl", POEM.encode("cp1252"), "binary"),
+    ("lines", f"{ABSENT}\n{LINE}", "open.lines"),
+    ("jsonl", f"{LINE}\nAnd more.", "open.lines"),
     # Where a normal form says nothing. The number has the normal form of another that is there.
-    ("jsonl", "1" * 29 + "2", "open.field"), ("csv", "1" * 29 + "2", "out.exact"), ("csv", "1" * 30, "in.exact"),
-    ("jsonl", "new \U000105d2\u0307", "open.field"), ("folder", "new \U000105d2\u0307", "out.exact"),
-    ("folder", LONG, "out.exact"), ("jsonl", LONG, "open.field"),
-]  # fmt: skip
+    ("jsonl", "1" * 29 + "2", "open.field"),
+    ("csv", "1" * 29 + "2", "out.exact"),
+    ("csv", "1" * 30, "in.exact"),
+    ("jsonl", "new \U000105d2\u0307", "open.field"),
+    ("folder", "new \U000105d2\u0307", "out.exact"),
+    ("folder", LONG, "out.exact"),
+    ("jsonl", LONG, "open.field"),
+]
 
 
 class World(NamedTuple):
@@ -214,9 +234,16 @@ def test_statement_that_does_not_bear_the_answer_denies_nothing(world: World) ->
         (folder, of_rows, POEM),
         (rows, of_rows, ABSENT),
     ) == [
-        "cannot.rows", "cannot.rows", "open.unanswered", "open.count", "out.exact", "cannot.partly", "in.normal",
-        "bad.unknown", "bad.text",
-    ]  # fmt: skip
+        "cannot.rows",
+        "cannot.rows",
+        "open.unanswered",
+        "open.count",
+        "out.exact",
+        "cannot.partly",
+        "in.normal",
+        "bad.unknown",
+        "bad.text",
+    ]
 
 
 def test_owner_who_leaves_proofs_out_gets_no_denial(world: World) -> None:

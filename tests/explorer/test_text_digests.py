@@ -18,8 +18,12 @@ NEWER = "a\U00010efd\u0334 \U000105d2\u0307"  # a mark of Unicode 15, and two th
 PIECES = [
     *'\t\n\r\v\f\x1c\x1f \x85\xa0\u1680\u180e\u2000\u200b\u2028\u3000\ufeff\x00\x01\x7f"\\{}',
     *"aeE01.,+-\u0301\u0323\u0334\u212b\u1100\u1161\u11a8\ufb01\u0958\U0001f600\U0001fae8\U00010efd",
-    "\r\n", "true", "FALSE", '{"', NEWER,
-]  # fmt: skip
+    "\r\n",
+    "true",
+    "FALSE",
+    '{"',
+    NEWER,
+]
 NUMBERS = st.builds(
     "{}{}{}".format,
     st.integers(-(10**24), 10**24),
@@ -46,11 +50,17 @@ def digest_in_python(text: str | bytes) -> object:
 
 def test_browser_and_python_make_the_same_digests_of_odd_texts() -> None:
     texts: list[str | bytes] = [
-        "\n".join(EDGES), NEWER, "\ufeffa\r\nb".encode("utf-16-be"), b"\xff\xfe\x00\xd8", b"\xff\xfea", b"",
-        "a" + "\n" * 99, "1,5",
+        "\n".join(EDGES),
+        NEWER,
+        "\ufeffa\r\nb".encode("utf-16-be"),
+        b"\xff\xfe\x00\xd8",
+        b"\xff\xfea",
+        b"",
+        "a" + "\n" * 99,
+        "1,5",
         *("\n".join(f"line {n}" for n in range(count)) for count in (LINES_MAX, LINES_MAX + 1)),
         *("é" * (1 << 18) + more for more in ("", "a")),
-    ]  # fmt: skip
+    ]
 
     @settings(max_examples=few(200), derandomize=True, database=None)
     @given(TEXTS | FILES)

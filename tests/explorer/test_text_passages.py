@@ -35,27 +35,35 @@ BOOK = " ".join(f"w{number}" for number in range(6_000))
 OTHER_URL = "https://coast-gazette.example/news/2026/sea-wall"
 # The dataset, the text and the URL; then the verdict and its sentence.
 ROUNDS = [
-    ("news", ARTICLE, "", "in in.normal"), ("rows", ARTICLE, "", "in phrases.all"),
-    ("blinded", TYPESET, "", "in phrases.all"), ("files", TYPESET.upper(), "", "in phrases.all"),
+    ("news", ARTICLE, "", "in in.normal"),
+    ("rows", ARTICLE, "", "in phrases.all"),
+    ("blinded", TYPESET, "", "in phrases.all"),
+    ("files", TYPESET.upper(), "", "in phrases.all"),
     ("news", f"{HEADLINE}\n\n{ARTICLE}", "", "in phrases.most"),
     *(("news", paragraph, "", "in phrases.all") for paragraph in PARAGRAPHS),
     ("news", JAPANESE, "", "in phrases.all"),
     ("news", f"{OWN_WORDS} {ARTICLE}", "", "partly phrases.part"),
     ("news", f"{PARAGRAPHS[0]} {' '.join(OWN_WORDS.split()[:25])}", "", "partly phrases.part"),
-    ("news", "", URL, "in url.in"), ("news", URL, "", "in url.in"),
+    ("news", "", URL, "in url.in"),
+    ("news", URL, "", "in url.in"),
     ("news", "", "Coast-Gazette.example/news/2026/last-ferry/?utm_source=mail#top", "in url.in"),
     ("news", "", "https://例え.example/%E8%A8%98%E4%BA%8B/渡し船", "in url.in"),
-    ("news", OWN_WORDS, URL, "partly url.in"), ("news", TYPESET, OTHER_URL, "in phrases.all"),
+    ("news", OWN_WORDS, URL, "partly url.in"),
+    ("news", TYPESET, OTHER_URL, "in phrases.all"),
     # What is no hit.
-    ("news", UNRELATED, "", "not-in phrases.few"), ("news", OWN_WORDS, OTHER_URL, "not-in phrases.none"),
-    ("news", BOOK, "", "not-in phrases.none"), ("rows", OWN_WORDS, "", "undecided phrases.none"),
+    ("news", UNRELATED, "", "not-in phrases.few"),
+    ("news", OWN_WORDS, OTHER_URL, "not-in phrases.none"),
+    ("news", BOOK, "", "not-in phrases.none"),
+    ("rows", OWN_WORDS, "", "undecided phrases.none"),
     ("news", "did not immediately respond to a request for comment", "", "not-in phrases.short"),
-    ("rows", HEADLINE, "", "undecided phrases.short"), ("news", "Two words", "", "not-in phrases.short"),
-    ("blinded", "", OTHER_URL, "not-in url.out"), ("news", "", "http://wire.example/story?id=8", "not-in url.out"),
+    ("rows", HEADLINE, "", "undecided phrases.short"),
+    ("news", "Two words", "", "not-in phrases.short"),
+    ("blinded", "", OTHER_URL, "not-in url.out"),
+    ("news", "", "http://wire.example/story?id=8", "not-in url.out"),
     ("files", "", URL, "undecided url.none"),
     # Its owner did not agree to questions about passages.
     ("overlap", PARAGRAPHS[0], URL, "not-in out.normal"),
-]  # fmt: skip
+]
 
 
 @pytest.fixture(scope="module")

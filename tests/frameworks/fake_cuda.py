@@ -259,12 +259,17 @@ def plug_in() -> Generator[Gpu]:
         return {(device, dtype): found for (_, dtype), found in group(lists, *args, **kwargs).items()}
 
     replaced = {
-        "Stream": Stream, "Event": Event, "CUDAGraph": Graph, "stream": _select, "is_initialized": lambda: True,
-        "current_stream": lambda _device=None: gpu.stream, "current_device": lambda: 0,
+        "Stream": Stream,
+        "Event": Event,
+        "CUDAGraph": Graph,
+        "stream": _select,
+        "is_initialized": lambda: True,
+        "current_stream": lambda _device=None: gpu.stream,
+        "current_device": lambda: 0,
         "synchronize": lambda _device=None: gpu.note("synchronize", waits=True),
         "is_current_stream_capturing": gpu.is_capturing,
         "default_generators": (SimpleNamespace(get_offset=get_offset, initial_seed=lambda: gpu.seed),),
-    }  # fmt: skip
+    }
     # PyTorch lists its tensor factories once per process. If it listed the replacement of `torch.empty`,
     # `with torch.device("meta")` would ignore the real one in every later test.
     torch.utils._device._device_constructors()

@@ -21,9 +21,17 @@ from support.waiting import PATIENCE
 
 STACKS = Path(sysconfig.get_path("purelib"), "stacks")
 TWO_RANKS = [
-    "-m", "torch.distributed.run", "--nproc-per-node", "2",
-    "--rdzv-backend", "c10d", "--rdzv-endpoint", "127.0.0.1:0", "--local-addr", "127.0.0.1",
-]  # fmt: skip
+    "-m",
+    "torch.distributed.run",
+    "--nproc-per-node",
+    "2",
+    "--rdzv-backend",
+    "c10d",
+    "--rdzv-endpoint",
+    "127.0.0.1:0",
+    "--local-addr",
+    "127.0.0.1",
+]
 _TRAINING_PATIENCE = 10 * PATIENCE  # importing the stacks alone takes a minute on a busy machine
 
 

@@ -42,11 +42,16 @@ def test_a_trial_runs_through_and_a_second_run_adds_nothing(
     from glasslog_trials.calibration.watermark.training_text_loader import read_texts
 
     for module, name, value in (
-        (model_training, "LEARNT_FIRST", 400), (model_training, "LEARNT_LAST", 128),
+        (model_training, "LEARNT_FIRST", 400),
+        (model_training, "LEARNT_LAST", 128),
         (model_training, "_LEARNT_BY_TOKENIZER", 500),
-        (examination, "LEARNT_LAST", 128), (examination, "READ", 48), (examination, "ANSWERED", 48),
-        (students, "SEEDS", range(1)), (students, "SHARES", (1.0,)), (experiment, "WRONG_KEYS", 50),
-    ):  # fmt: skip
+        (examination, "LEARNT_LAST", 128),
+        (examination, "READ", 48),
+        (examination, "ANSWERED", 48),
+        (students, "SEEDS", range(1)),
+        (students, "SHARES", (1.0,)),
+        (experiment, "WRONG_KEYS", 50),
+    ):
         monkeypatch.setattr(module, name, value)
     path = tmp_path / "results.json"
     words = ["bench", "coins", "--texts", str(texts), "-o", str(path)]

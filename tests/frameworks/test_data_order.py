@@ -83,10 +83,19 @@ def test_acceptance_8_packed_batches_are_rebuilt_from_their_indices(tmp_path: Pa
         vocab_size=24, hidden_size=8, intermediate_size=8, num_hidden_layers=1, num_attention_heads=2
     )
     arguments = transformers.TrainingArguments(
-        str(tmp_path / "out"), num_train_epochs=2, per_device_train_batch_size=2, gradient_accumulation_steps=2,
-        dataloader_num_workers=workers, eval_strategy="steps", eval_steps=5, logging_steps=1, save_strategy="no",
-        report_to=[], use_cpu=True, disable_tqdm=True,
-    )  # fmt: skip
+        str(tmp_path / "out"),
+        num_train_epochs=2,
+        per_device_train_batch_size=2,
+        gradient_accumulation_steps=2,
+        dataloader_num_workers=workers,
+        eval_strategy="steps",
+        eval_steps=5,
+        logging_steps=1,
+        save_strategy="no",
+        report_to=[],
+        use_cpu=True,
+        disable_tqdm=True,
+    )
     trainer = transformers.Trainer(
         transformers.LlamaForCausalLM(config), arguments, pack, rows, rows[::-3], callbacks=[callback(tmp_path)]
     )
@@ -316,9 +325,13 @@ def test_two_ranks_of_a_recorded_trainer_resume_in_the_middle_of_an_epoch(tmp_pa
     for _ in range(2):
         done = subprocess.run(
             [sys.executable, "-m", "glasslog_lab", "record", "--", *torchrun],
-            cwd=tmp_path, env={**os.environ, "OMP_NUM_THREADS": "1"}, capture_output=True, text=True,
-            timeout=3 * PATIENCE, check=False,
-        )  # fmt: skip
+            cwd=tmp_path,
+            env={**os.environ, "OMP_NUM_THREADS": "1"},
+            capture_output=True,
+            text=True,
+            timeout=3 * PATIENCE,
+            check=False,
+        )
         assert done.returncode == 0, done.stderr
     assert "dispatches them" in done.stderr
     for rank, name in enumerate(["run", "run-rank1"]):

@@ -326,8 +326,12 @@ def test_an_overflow_is_a_skip_and_adds_no_synchronisation(tmp_path: Path, *, fu
     run = train(tmp_path, fused=fused, overflow_at=3)
     assert run.synchronisations == train(None, fused=fused, overflow_at=3).synchronisations
     assert [(event.kind.name, event.step) for event in run.events[:-1]] == [
-        ("STEP", 1), ("STEP", 2), ("SKIP", 3), ("STEP", 3), ("STEP", 4),
-    ]  # fmt: skip
+        ("STEP", 1),
+        ("STEP", 2),
+        ("SKIP", 3),
+        ("STEP", 3),
+        ("STEP", 4),
+    ]
     assert [event.params for event in run.steps] == run.roots[:2] + run.roots[3:]
 
 
@@ -344,9 +348,13 @@ def test_a_clamp_after_each_step_never_gives_a_wrong_root(tmp_path: Path) -> Non
 @pytest.mark.parametrize("on_gpu", [True, False])
 def test_a_snapshot_keeps_every_layout_in_one_buffer(gpu: Any, *, on_gpu: bool) -> None:
     named = {
-        "odd": torch.tensor([True, False, True]), "scalar": torch.tensor(3), "empty": torch.empty(0, 2),
-        "transposed": torch.randn(3, 5).T, "half": torch.randn(7).bfloat16(), "host": torch.randn(2).double(),
-    }  # fmt: skip
+        "odd": torch.tensor([True, False, True]),
+        "scalar": torch.tensor(3),
+        "empty": torch.empty(0, 2),
+        "transposed": torch.randn(3, 5).T,
+        "half": torch.randn(7).bfloat16(),
+        "host": torch.randn(2).double(),
+    }
     placed = {name: fake.OnGpu(value) if on_gpu and name != "host" else value for name, value in named.items()}
     snapshot, roots = Snapshot(), set[bytes]()
     for _ in range(3):

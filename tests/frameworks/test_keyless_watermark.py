@@ -28,8 +28,10 @@ pytestmark = pytest.mark.filterwarnings("ignore")
 
 COUNT, LENGTH = 100, 40
 USUAL = draw_chances(1)
-OWN = [[math.sqrt(one * other) for one, other in zip(*rows, strict=True)]
-       for rows in zip(USUAL, draw_chances(8), strict=True)]  # fmt: skip
+OWN = [
+    [math.sqrt(one * other) for one, other in zip(*rows, strict=True)]
+    for rows in zip(USUAL, draw_chances(8), strict=True)
+]
 Serve = Callable[..., tuple[Path, Path]]
 
 
@@ -52,9 +54,15 @@ def serve(folder: Path, name: str, *, coins: bool = False, **settings: Any) -> N
     inputs = tokenizer(prompts, return_tensors="pt")
     settings = {"top_k": 0, **settings}
     drawn = processor.generate(
-        own, watermark=coins, input_ids=inputs.input_ids, attention_mask=inputs.attention_mask, do_sample=True,
-        max_new_tokens=LENGTH, pad_token_id=0, **settings,
-    ).tolist()  # fmt: skip
+        own,
+        watermark=coins,
+        input_ids=inputs.input_ids,
+        attention_mask=inputs.attention_mask,
+        do_sample=True,
+        max_new_tokens=LENGTH,
+        pad_token_id=0,
+        **settings,
+    ).tolist()
     rows: list[dict[str, Any]] = [
         {"prompt": prompt, "answer": " " + tokenizer.decode(tokens[2:])}
         for prompt, tokens in zip(prompts, drawn, strict=True)

@@ -44,8 +44,13 @@ def models(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], Path]:
     Random(2).shuffle(shuffled)
     save_model(folder / "reference", USUAL)
     save_model(folder / "student", TAUGHT)
-    save_model(folder / "innocent", [[(one + other) / 2 for one, other in zip(*rows, strict=True)]
-                                     for rows in zip(USUAL, draw_chances(3), strict=True)])  # fmt: skip
+    save_model(
+        folder / "innocent",
+        [
+            [(one + other) / 2 for one, other in zip(*rows, strict=True)]
+            for rows in zip(USUAL, draw_chances(3), strict=True)
+        ],
+    )
     save_model(folder / "student-of-other-words", TAUGHT, shuffled)
     save_model(folder / "innocent-of-other-words", USUAL, shuffled)
     return lambda name: folder / name

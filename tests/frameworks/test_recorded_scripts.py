@@ -80,8 +80,13 @@ def record(folder: Path, *words: str) -> subprocess.CompletedProcess[str]:
     environment = {**os.environ, "HF_HUB_CACHE": str(folder / "hub"), "HF_HUB_OFFLINE": "1", "OMP_NUM_THREADS": "1"}
     return subprocess.run(
         [sys.executable, "-m", "glasslog_lab", "record", *words],
-        cwd=folder, env=environment, capture_output=True, text=True, timeout=3 * PATIENCE, check=False,
-    )  # fmt: skip
+        cwd=folder,
+        env=environment,
+        capture_output=True,
+        text=True,
+        timeout=3 * PATIENCE,
+        check=False,
+    )
 
 
 def test_a_trainer_script_is_killed_at_a_checkpoint_resumed_merged_and_cast(tmp_path: Path) -> None:
@@ -129,9 +134,19 @@ def test_a_trainer_script_is_killed_at_a_checkpoint_resumed_merged_and_cast(tmp_
 def test_a_gathered_fsdp2_run_knows_its_bfloat16_release_and_its_ties(tmp_path: Path) -> None:
     (tmp_path / "train.py").write_text(SHARDED)
     done = record(
-        tmp_path, "--gather", "--", sys.executable, "-m", "torch.distributed.run", "--standalone", "--local-addr",
-        "127.0.0.1", "--nproc-per-node", "2", "train.py",
-    )  # fmt: skip
+        tmp_path,
+        "--gather",
+        "--",
+        sys.executable,
+        "-m",
+        "torch.distributed.run",
+        "--standalone",
+        "--local-addr",
+        "127.0.0.1",
+        "--nproc-per-node",
+        "2",
+        "train.py",
+    )
     assert done.returncode == 0, done.stderr
     assert "RECORD-" not in done.stderr
     assert done.stderr.count(" publish model.safetensors") == 1

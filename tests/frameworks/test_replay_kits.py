@@ -64,10 +64,14 @@ Trainer(Model(2, 1), arguments, train_dataset=[{"x": [1.0, 2.0], "labels": 0}] *
 
 def record(folder: Path, *words: str, **variables: str) -> str:
     done = subprocess.run(
-        [sys.executable, "-m", "glasslog_cli", "record", *words], cwd=folder, capture_output=True, text=True,
+        [sys.executable, "-m", "glasslog_cli", "record", *words],
+        cwd=folder,
+        capture_output=True,
+        text=True,
         env={**os.environ, "OMP_NUM_THREADS": "1", "HF_HUB_OFFLINE": "1", **variables},
-        timeout=3 * PATIENCE, check=False,
-    )  # fmt: skip
+        timeout=3 * PATIENCE,
+        check=False,
+    )
     assert done.returncode == 0, done.stderr
     return done.stderr
 
@@ -90,10 +94,15 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Path:
     arguments = {"max_steps": 4, "save_steps": 2, "save_total_limit": 1, "use_cpu": True, "report_to": []}
     rows = "".join(json.dumps({"input_ids": [n, 2, 3], "labels": [n, 2, 3]}) + "\n" for n in range(16))
     for path, text in {
-        repository / "refs/v1": COMMIT, folder / "rows.jsonl": rows, project / "train.py": TRAINER,
-        project / "settings.py": "RATE = 0.01", project / "unused.py": "", project / ".env": f"HF_TOKEN={TOKEN}",
-        project / "arguments.json": json.dumps(arguments), project / "logging.yaml": f"upload: {TOKEN}",
-    }.items():  # fmt: skip
+        repository / "refs/v1": COMMIT,
+        folder / "rows.jsonl": rows,
+        project / "train.py": TRAINER,
+        project / "settings.py": "RATE = 0.01",
+        project / "unused.py": "",
+        project / ".env": f"HF_TOKEN={TOKEN}",
+        project / "arguments.json": json.dumps(arguments),
+        project / "logging.yaml": f"upload: {TOKEN}",
+    }.items():
         path.parent.mkdir(exist_ok=True)
         path.write_text(text)
     command = [sys.executable, "train.py", str(folder / "rows.jsonl"), "--token", TOKEN]
@@ -107,8 +116,12 @@ def test_a_kit_has_what_the_run_used_and_no_secret(lab: Path) -> None:
     kit, messages = load(journal), (lab / "messages").read_text()
     assert {Path(name).name for name in kit.files} == {"train.py", "settings.py", "arguments.json", "v1"}
     assert {Path(name).name for name in kit.inputs} == {
-        "config.json", "generation_config.json", "model.safetensors", "rows.jsonl", "logging.yaml",
-    }  # fmt: skip
+        "config.json",
+        "generation_config.json",
+        "model.safetensors",
+        "rows.jsonl",
+        "logging.yaml",
+    }
     assert (kit.environment["PYTHONHASHSEED"], kit.threads[0], kit.versions["torch"]) == ("7", 1, torch.__version__)
     stored = b"".join(path.read_bytes() for path in kit_path(journal).rglob("*") if path.is_file())
     assert TOKEN.encode() not in stored + messages.encode()

@@ -99,10 +99,14 @@ for batch in torch.utils.data.DataLoader([{"input_ids": torch.randn(4), "mask": 
 def record(folder: Path, script: str, *words: str) -> Path:
     (folder / "train.py").write_text(script)
     done = subprocess.run(
-        [sys.executable, "-m", "glasslog_lab", "record", *words], cwd=folder, capture_output=True, text=True,
+        [sys.executable, "-m", "glasslog_lab", "record", *words],
+        cwd=folder,
+        capture_output=True,
+        text=True,
         env={**os.environ, "OMP_NUM_THREADS": "1", "LAB_RATE": "0.5", "LAB_TOKEN": "x"},
-        timeout=3 * PATIENCE, check=False,
-    )  # fmt: skip
+        timeout=3 * PATIENCE,
+        check=False,
+    )
     assert done.returncode == 0, done.stderr
     (folder / "messages").write_text(done.stderr)
     return folder / "glasslog-records" / "run.journal"
@@ -208,9 +212,16 @@ def test_an_honest_run_that_cannot_be_reproduced_is_unable_and_never_diverged(tm
     kit = kits.setups[1].kit
     kits.setups[1] = JobSetup(replace(kit, versions={**kit.versions, "typing_extensions": "0.1"}))
     elsewhere = CommandReplay(
-        path=path, journal=journal, kits=kits, inputs=(),
-        sandbox=None, timeout=600, tolerance=0, from_start=False, on_note=print,
-    )  # fmt: skip
+        path=path,
+        journal=journal,
+        kits=kits,
+        inputs=(),
+        sandbox=None,
+        timeout=600,
+        tolerance=0,
+        from_start=False,
+        on_note=print,
+    )
     (verdict,) = elsewhere.replay(0)
     assert (verdict.state, verdict.reason.endswith("in a different environment")) == ("unable", True)
     assert "typing_extensions (0.1, here " in verdict.detail

@@ -74,9 +74,14 @@ CLIPPED = LOOP.replace(
 def record(folder: Path, script: str, *words: str) -> str:
     (folder / "train.py").write_text(script)
     done = subprocess.run(
-        [sys.executable, "-m", "glasslog_cli", "record", *words], cwd=folder, capture_output=True, text=True,
-        env={**os.environ, "OMP_NUM_THREADS": "1"}, timeout=3 * PATIENCE, check=False,
-    )  # fmt: skip
+        [sys.executable, "-m", "glasslog_cli", "record", *words],
+        cwd=folder,
+        capture_output=True,
+        text=True,
+        env={**os.environ, "OMP_NUM_THREADS": "1"},
+        timeout=3 * PATIENCE,
+        check=False,
+    )
     assert done.returncode == 0, done.stderr
     return done.stderr
 
@@ -100,9 +105,16 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Path:
     for shard in range(2):
         (folder / f"tokens/{shard}.bin").write_bytes(bytes(range(shard, 64, 2)))
     attested = run_cli(
-        "attest", "dataset", folder / "tokens", "--index", folder / "tokens.records", "--source", "synthetic",
-        "-o", folder / "tokens.json",
-    )  # fmt: skip
+        "attest",
+        "dataset",
+        folder / "tokens",
+        "--index",
+        folder / "tokens.records",
+        "--source",
+        "synthetic",
+        "-o",
+        folder / "tokens.json",
+    )
     assert attested.returncode == 0, attested.stderr
     options = "--budget", "2", "--dataset", "tokens.json", "--resume-with", "--load {}", "--", sys.executable
     (folder / "preempted").touch()

@@ -51,9 +51,15 @@ def tokenizer() -> Any:
 def model(tokenizer: Any) -> Any:
     torch.manual_seed(0)
     config = transformers.GPT2Config(
-        vocab_size=len(tokenizer), n_embd=16, n_layer=1, n_head=1, n_positions=600, initializer_range=0.3,
-        bos_token_id=0, eos_token_id=0,
-    )  # fmt: skip
+        vocab_size=len(tokenizer),
+        n_embd=16,
+        n_layer=1,
+        n_head=1,
+        n_positions=600,
+        initializer_range=0.3,
+        bos_token_id=0,
+        eos_token_id=0,
+    )
     return transformers.GPT2LMHeadModel(config).eval()
 
 
@@ -85,11 +91,16 @@ def test_coins_come_after_temperature_and_cuts(model: Any, tokenizer: Any, key_f
 
 @pytest.mark.parametrize(
     "options",
-    [{"do_sample": False}, {"num_return_sequences": 2}, {"num_beams": 2}, {"watermark": False},
-     {"prefix_allowed_tokens_fn": lambda batch, ids: list(range(50))},
-     {"generation_config": transformers.GenerationConfig(do_sample=False), "do_sample": None}],
+    [
+        {"do_sample": False},
+        {"num_return_sequences": 2},
+        {"num_beams": 2},
+        {"watermark": False},
+        {"prefix_allowed_tokens_fn": lambda batch, ids: list(range(50))},
+        {"generation_config": transformers.GenerationConfig(do_sample=False), "do_sample": None},
+    ],
     ids=["greedy", "several answers", "beams", "switched off", "a format", "greedy by its settings"],
-)  # fmt: skip
+)
 def test_no_watermark_on_such_a_request(model: Any, tokenizer: Any, key_file: Path, options: dict[str, Any]) -> None:
     processor = WatermarkProcessor.read(key_file, tokenizer)
     with warnings.catch_warnings(record=True) as caught:
@@ -240,8 +251,13 @@ def test_vllm_first_interface(vllm: Any, config: Any, tokenizer: Any, key_file: 
     assert processor.is_argmax_invariant()
     assert processor.needs_output_token_ids()
     logits, answers = torch.randn(5, len(tokenizer)) / 2, [list[int]() for _ in range(5)]
-    requests = [params(), params(temperature=0.0), params(extra_args={"coins": "mill"}),
-                params(extra_args={"coins": 0}), params(structured_outputs=object())]  # fmt: skip
+    requests = [
+        params(),
+        params(temperature=0.0),
+        params(extra_args={"coins": "mill"}),
+        params(extra_args={"coins": 0}),
+        params(structured_outputs=object()),
+    ]
     prompt = tokenizer("ab cd").input_ids
     added = [(at, one, prompt, answers[at]) for at, one in enumerate(requests)]
     processor.update_state(BatchUpdate(5, [], added, []))
@@ -326,9 +342,11 @@ def test_vllm_speculative_decoding_reads_only_new_tokens(
     for place, most in ((150, 152), (153, 4), (154, 2), (120, 122)):  # accepted 3 tokens, then 1; then it goes back
         tokens_read.clear()
         ctx = SimpleNamespace(
-            expanded_idx_mapping=torch.zeros(3, dtype=int), expanded_local_pos=torch.arange(3),
-            input_ids=torch.tensor([tokens[0, place], 3, -1]), pos=place + torch.arange(3),
-        )  # fmt: skip
+            expanded_idx_mapping=torch.zeros(3, dtype=int),
+            expanded_local_pos=torch.arange(3),
+            input_ids=torch.tensor([tokens[0, place], 3, -1]),
+            pos=place + torch.arange(3),
+        )
         found = processor.apply(logits, ctx)
         assert len(tokens_read) == most
         expected = WatermarkProcessor.read(key_file, tokenizer)(tokens[:, : place + 1], logits[:1])

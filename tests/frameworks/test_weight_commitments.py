@@ -457,9 +457,17 @@ def test_an_interrupted_trainer_resumes_and_loads_its_best_model(tmp_path: Path,
 
     rows, model = [{"x": torch.ones(32), "labels": torch.full([1], 9.0)}] * 32, Model(32, 1)
     arguments = transformers.TrainingArguments(
-        str(tmp_path / "out"), max_steps=6, gradient_accumulation_steps=2, eval_strategy="steps", eval_steps=2,
-        save_steps=2, load_best_model_at_end=True, greater_is_better=True, report_to=[], use_cpu=True,
-    )  # fmt: skip
+        str(tmp_path / "out"),
+        max_steps=6,
+        gradient_accumulation_steps=2,
+        eval_strategy="steps",
+        eval_steps=2,
+        save_steps=2,
+        load_best_model_at_end=True,
+        greater_is_better=True,
+        report_to=[],
+        use_cpu=True,
+    )
     callbacks = [callback(tmp_path, strict=True, budget=budget), Interrupter()]
     trainer = transformers.Trainer(model, arguments, train_dataset=rows, eval_dataset=rows, callbacks=callbacks)
     with pytest.raises(KeyboardInterrupt):

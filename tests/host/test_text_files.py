@@ -12,11 +12,15 @@ TABLE = 'name = "Grüße"\nlanguages = ["de"]\n'
 @pytest.mark.parametrize(
     "data",
     [
-        TABLE.encode(), ("\ufeff" + TABLE).encode(), TABLE.encode("utf-16"), ("\ufeff" + TABLE).encode("utf-16-be"),
-        TABLE.replace("\n", "\r\n").encode(), TABLE.replace("\n", "\r").encode(),
+        TABLE.encode(),
+        ("\ufeff" + TABLE).encode(),
+        TABLE.encode("utf-16"),
+        ("\ufeff" + TABLE).encode("utf-16-be"),
+        TABLE.replace("\n", "\r\n").encode(),
+        TABLE.replace("\n", "\r").encode(),
         b'{"name": "Gr\\u00fc\\u00dfe", "languages": ["de"]}',
     ],
-)  # fmt: skip
+)
 def test_a_table_is_read_however_it_was_saved(data: bytes) -> None:
     assert parse_table(data) == {"name": "Grüße", "languages": ["de"]}
 

@@ -210,8 +210,12 @@ def test_entries_include_hidden_files_and_report_odd_ones(folder: Path, tmp_path
         os.mkfifo(folder / name)
     entries = list_entries(folder, skip=is_metadata)
     assert {entry.name: entry.problem.code for entry in entries if entry.problem} == {
-        "bad\udcff": "FILE-04", "dangling": "FILE-01", "out": "FILE-02", "pipe": "FILE-03", "to folder": "FILE-02",
-    }  # fmt: skip
+        "bad\udcff": "FILE-04",
+        "dangling": "FILE-01",
+        "out": "FILE-02",
+        "pipe": "FILE-03",
+        "to folder": "FILE-02",
+    }
     sizes = {entry.name: entry.size for entry in entries if not entry.problem}
     assert sizes.keys() == {".hidden.py", "config.json", "extra/notes.txt", "inside", "model.safetensors"}
     assert {file.name: file.size for file in measure(folder, skip=lambda name: name not in sizes).files} == sizes
@@ -221,15 +225,33 @@ def test_entries_include_hidden_files_and_report_odd_ones(folder: Path, tmp_path
 
 def test_metadata_is_nothing_that_a_loader_reads() -> None:
     ignored = [
-        ".git", ".git/config", ".hg/store/x", ".svn/wc.db", ".gitattributes", ".gitignore", "glasslog.proof",
-        ".cache/huggingface/.gitignore", ".cache/huggingface/download/onnx/model.onnx.metadata",
-    ]  # fmt: skip
+        ".git",
+        ".git/config",
+        ".hg/store/x",
+        ".svn/wc.db",
+        ".gitattributes",
+        ".gitignore",
+        "glasslog.proof",
+        ".cache/huggingface/.gitignore",
+        ".cache/huggingface/download/onnx/model.onnx.metadata",
+    ]
     seen = [
-        ".cache/huggingface/modules/transformers_modules/x.py", ".cache/huggingface/download/model.safetensors",
-        ".cache/huggingface/download/a.lock/x.py", ".cache/x.lock", ".gitattributes/x.py", ".github/x.py", ".git.py",
-        "sub/.git/config", "sub/glasslog.proof", "glasslog.proof/x.py", "glasslog.proof\n", ".DS_Store", ".GIT/config",
-        "._model.safetensors", "__pycache__/modeling.cpython-311.pyc",
-    ]  # fmt: skip
+        ".cache/huggingface/modules/transformers_modules/x.py",
+        ".cache/huggingface/download/model.safetensors",
+        ".cache/huggingface/download/a.lock/x.py",
+        ".cache/x.lock",
+        ".gitattributes/x.py",
+        ".github/x.py",
+        ".git.py",
+        "sub/.git/config",
+        "sub/glasslog.proof",
+        "glasslog.proof/x.py",
+        "glasslog.proof\n",
+        ".DS_Store",
+        ".GIT/config",
+        "._model.safetensors",
+        "__pycache__/modeling.cpython-311.pyc",
+    ]
     assert [name for name in ignored + seen if is_metadata(name)] == ignored
 
 

@@ -39,9 +39,13 @@ def root(step: int) -> bytes:
 def write_journal(path: Path, events: Sequence[Event], first: int, ties: str | None) -> Chain:
     """Write the journal of a run in segments of three records."""
     start = RunStart(
-        name=path.stem, level=Level.L2, commits=("parameters",), salt=bytes(32), initial_params=root(first),
+        name=path.stem,
+        level=Level.L2,
+        commits=("parameters",),
+        salt=bytes(32),
+        initial_params=root(first),
         environment={} if ties is None else {"tied-tensors": ties},
-    )  # fmt: skip
+    )
     chain, frames = Chain(start), [frame(START, start.encode())]
     for event in events:
         frames.append(frame(RECORD, chain.extend(event)))

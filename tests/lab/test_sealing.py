@@ -334,8 +334,10 @@ def test_downtime_is_followed_by_one_entry_with_all_that_waited(vault: Vault) ->
     period = vault.read(list(node.taken)[-1].removeprefix("period-"))
     opened = read_openings(period.openings(None))
     items = sorted(item for _, item in kept)
-    shown = {open_member(opened, f"/{place}", vault.read(name_item(item)).openings(None)).statement is not None
-             for place, item in enumerate(period.members)}  # fmt: skip
+    shown = {
+        open_member(opened, f"/{place}", vault.read(name_item(item)).openings(None)).statement is not None
+        for place, item in enumerate(period.members)
+    }
     assert (sorted(period.members), shown) == (items, {True})
 
 
@@ -420,9 +422,22 @@ def test_show_public_prints_the_entry_s_very_bytes(vault: Vault) -> None:
 def shell(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., str]:
     monkeypatch.chdir(tmp_path)
     app = typer.Typer()
-    for name in ("new_vault", "list_vault", "seal", "reveal", "disclose", "decrypt", "erase", "keygen",
-                 "escrow_split", "escrow_decrypt", "escrow_combine", "heartbeat",
-                 "announce_threshold", "reveal_threshold"):  # fmt: skip
+    for name in (
+        "new_vault",
+        "list_vault",
+        "seal",
+        "reveal",
+        "disclose",
+        "decrypt",
+        "erase",
+        "keygen",
+        "escrow_split",
+        "escrow_decrypt",
+        "escrow_combine",
+        "heartbeat",
+        "announce_threshold",
+        "reveal_threshold",
+    ):
         app.command(name)(getattr(cli, name))
 
     def run(*arguments: str) -> str:
@@ -451,9 +466,13 @@ def log_sealed(item: str) -> World:
 def test_sealed_bar_is_announced_and_opened(shell: Callable[..., str]) -> None:
     """An audit finds the announcement, and that what was stated later is the bar that was sealed."""
     bar = EvaluationBar(
-        metric="accuracy", comparator="gte", threshold="0.9", due="2027-01-15",
-        dataset=Resource(digest={"sha256": b"d" * 32}), harness=Resource(digest={"sha256": b"h" * 32}),
-    ).statement(Subject("m", {"sha256": b"m" * 32}))  # fmt: skip
+        metric="accuracy",
+        comparator="gte",
+        threshold="0.9",
+        due="2027-01-15",
+        dataset=Resource(digest={"sha256": b"d" * 32}),
+        harness=Resource(digest={"sha256": b"h" * 32}),
+    ).statement(Subject("m", {"sha256": b"m" * 32}))
     Path("bar.json").write_text(to_json(bar))
     Path("s.json").write_text(to_json(said(1)))
     shell("new_vault", "v")
@@ -511,8 +530,21 @@ def test_escrow_from_the_command_line(shell: Callable[..., str]) -> None:
     name = json.loads(shell("seal", "s.json", "--vault", "v", "-o", "i", "--json"))["id"]
     for custodian in ("c1", "c2", "c3"):
         shell("keygen", custodian, "-o", custodian)
-    shell("escrow_split", "--vault", "v", "--needed", "2", "--to", "c1.pub", "--to", "c2.pub", "--to", "c3.pub",
-          "--folder", "shares")  # fmt: skip
+    shell(
+        "escrow_split",
+        "--vault",
+        "v",
+        "--needed",
+        "2",
+        "--to",
+        "c1.pub",
+        "--to",
+        "c2.pub",
+        "--to",
+        "c3.pub",
+        "--folder",
+        "shares",
+    )
     Path("v/vault.key").unlink()
     for custodian in ("c3", "c1"):
         shell("escrow_decrypt", f"shares/{custodian}.share", "--key", custodian, "-o", f"{custodian}.open")

@@ -208,9 +208,12 @@ def test_damaged_foreign_and_refused_files_do_not_keep_the_rest(tmp_path: Path) 
         drained = client.send_spool(wait=True)
     codes = sorted((problem.code, problem.fact.split()[0].rpartition("/")[2]) for problem in drained.problems)
     assert codes == [
-        ("SPOOL-02", "link.json"), ("SPOOL-02", "notes.txt"), ("SPOOL-02", "pipe.json"),
-        ("SPOOL-03", f"{bad.key}.cbor"), ("SPOOL-04", "broken.json"),
-    ]  # fmt: skip
+        ("SPOOL-02", "link.json"),
+        ("SPOOL-02", "notes.txt"),
+        ("SPOOL-02", "pipe.json"),
+        ("SPOOL-03", f"{bad.key}.cbor"),
+        ("SPOOL-04", "broken.json"),
+    ]
     assert sum(len(receipt.ids) for receipt in drained.receipts) == 5
     assert (tmp_path / "done" / "statements.jsonl").exists()
 

@@ -51,17 +51,26 @@ class Office:
             offered.append(HeldBlock(block.ref, block.leaf, block.entries) if isinstance(block, Block) else block)
 
         author = Author(
-            Signer(AUTHOR, world.genesis_hash, KEY.sign, term), store, limits,
-            offer=offer, wall_ms=lambda: 5_000, metrics=Metrics(), lost=store.state_lost,
-        )  # fmt: skip
+            Signer(AUTHOR, world.genesis_hash, KEY.sign, term),
+            store,
+            limits,
+            offer=offer,
+            wall_ms=lambda: 5_000,
+            metrics=Metrics(),
+            lost=store.state_lost,
+        )
         return cls(path, world, store, author, offered, term=term)
 
     def check(self, held: HeldBlock) -> Block:
         """Check an offered block as every validator would."""
         return verify_block(
-            held.header, held.entries, genesis_hash=self.world.genesis_hash,
-            author_key=lambda name: KEY.public if name == AUTHOR else None, verify=self.verify, term=self.term,
-        )  # fmt: skip
+            held.header,
+            held.entries,
+            genesis_hash=self.world.genesis_hash,
+            author_key=lambda name: KEY.public if name == AUTHOR else None,
+            verify=self.verify,
+            term=self.term,
+        )
 
     def finalize(self) -> None:
         """Make a height of every block that is sealed and not final."""

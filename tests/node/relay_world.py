@@ -39,9 +39,11 @@ CBOR = {"content-type": "application/cbor"}
 def note(number, **predicate):
     subject = [{"name": f"model-{number}", "digest": {"sha256": number.to_bytes(32)}}]
     return {
-        "_type": "https://in-toto.io/Statement/v1", "subject": subject, "predicateType": "urn:example:note",
+        "_type": "https://in-toto.io/Statement/v1",
+        "subject": subject,
+        "predicateType": "urn:example:note",
         "predicate": predicate,
-    }  # fmt: skip
+    }
 
 
 def encode(statements):
@@ -101,9 +103,15 @@ class Desk:
             number_entry(OTHER, at, encode_statement(item)) for at, item in enumerate(statements, tip.next_entry)
         ]
         block = build_block(
-            entries, genesis_hash=world.genesis_hash, author=OTHER, seq=tip.seq + 1, prev=tip.hash,
-            first=tip.next_entry, time=2_000, sign=lambda _: bytes(64),
-        )  # fmt: skip
+            entries,
+            genesis_hash=world.genesis_hash,
+            author=OTHER,
+            seq=tip.seq + 1,
+            prev=tip.hash,
+            first=tip.next_entry,
+            time=2_000,
+            sign=lambda _: bytes(64),
+        )
         world.blocks[block.ref], world.tips[OTHER] = block, Tip(block.header.seq, block.hash, block.next_entry)
         self.office.store.commit(world.height(block))
         self.office.author.on_progress(0)

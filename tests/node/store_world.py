@@ -32,11 +32,19 @@ def key(*words: object, length: int = 32) -> bytes:
 def _member(name: str, role: Role, jurisdiction: str) -> Member:
     votes = role is Role.VALIDATOR
     return Member(
-        name, role, jurisdiction, key(name, "network"),
-        key(name, "vote") if votes else None, key(name, "log") if votes else None,
-        key(name, "ed") if votes else None, key(name, "pq", length=1312) if votes else None,
-        key(name, "author") if role is Role.AUTHOR else None, None, 65_536, 16 << 20,
-    )  # fmt: skip
+        name,
+        role,
+        jurisdiction,
+        key(name, "network"),
+        key(name, "vote") if votes else None,
+        key(name, "log") if votes else None,
+        key(name, "ed") if votes else None,
+        key(name, "pq", length=1312) if votes else None,
+        key(name, "author") if role is Role.AUTHOR else None,
+        None,
+        65_536,
+        16 << 20,
+    )
 
 
 def genesis_leaves(network: str = "testnet") -> tuple[bytes, ...]:
@@ -95,9 +103,15 @@ class World:
         first = tip.next_entry
         entries = [number_entry(author, number, statement(number, size)) for number in range(first, first + count)]
         block = build_block(
-            entries, genesis_hash=self.genesis_hash, author=author, seq=tip.seq + 1, prev=tip.hash,
-            first=first, time=2_000, sign=lambda message: sha512(message).digest(),
-        )  # fmt: skip
+            entries,
+            genesis_hash=self.genesis_hash,
+            author=author,
+            seq=tip.seq + 1,
+            prev=tip.hash,
+            first=first,
+            time=2_000,
+            sign=lambda message: sha512(message).digest(),
+        )
         self.blocks[block.ref] = block
         if prev is None:
             self.tips[author] = Tip(block.header.seq, block.hash, block.next_entry)
@@ -122,9 +136,16 @@ class World:
             self.leaves += split(self.blocks[admitted.ref])
         self.leaves.append(plan.ending)
         return FinalHeight(
-            proposal, proposal.digest, parent.size, tuple(b.ref for b in plan.blocks),
-            tuple(b.count + 1 for b in plan.blocks), plan.ending, plan.tips, plan.tiles, plan.state.edge,
-        )  # fmt: skip
+            proposal,
+            proposal.digest,
+            parent.size,
+            tuple(b.ref for b in plan.blocks),
+            tuple(b.count + 1 for b in plan.blocks),
+            plan.ending,
+            plan.tips,
+            plan.tiles,
+            plan.state.edge,
+        )
 
     def change(self, *, is_state_found: bool = False) -> EpochBegun:
         """End the epoch with a change that leaves the members as they are; blocks that are not final are forgotten."""
@@ -138,9 +159,17 @@ class World:
         self.tips = dict(self.state.frontier)
         self.leaves += crossing.leaves
         return EpochBegun(
-            (), Decision(change, ()), self.membership, crossing.proposal, self.digest, first, crossing.leaves,
-            crossing.tiles, crossing.state.edge, is_state_found,
-        )  # fmt: skip
+            (),
+            Decision(change, ()),
+            self.membership,
+            crossing.proposal,
+            self.digest,
+            first,
+            crossing.leaves,
+            crossing.tiles,
+            crossing.state.edge,
+            is_state_found,
+        )
 
     def height(self, *blocks: Block, certified: bool = True) -> list[Record]:
         """Return all records of the next height: its blocks held, its certificate, itself."""

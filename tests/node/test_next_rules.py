@@ -23,9 +23,11 @@ from support.waiting import PATIENCE
 pytestmark = pytest.mark.trio
 
 UNNAMED = {
-    "_type": "https://in-toto.io/Statement/v1", "subject": [{"digest": {"sha256": "5e" * 32}}],
-    "predicateType": "https://lab.example/v1", "anExtensionOfOurs": 1,
-}  # fmt: skip
+    "_type": "https://in-toto.io/Statement/v1",
+    "subject": [{"digest": {"sha256": "5e" * 32}}],
+    "predicateType": "https://lab.example/v1",
+    "anExtensionOfOurs": 1,
+}
 
 
 async def test_network_takes_any_in_toto_statement_after_a_change_of_its_rules(tmp_path: Path) -> None:

@@ -278,8 +278,10 @@ async def test_nothing_leaves_before_what_was_persisted_earlier_is_durable() -> 
             while len(transport.sent) < 3:
                 await trio.lowlevel.checkpoint()
         assert transport.sent == [
-            (("a",), RunRequest(1)), (("a", "b", "lab"), RunRequest(2)), (("b",), RunRequest(3)),
-        ]  # fmt: skip
+            (("a",), RunRequest(1)),
+            (("a", "b", "lab"), RunRequest(2)),
+            (("b",), RunRequest(3)),
+        ]
         assert shell.heard == [final]
         nursery.cancel_scope.cancel()
 

@@ -38,9 +38,14 @@ def _entries(count: int, first: int = 0, author: str = "lab") -> list[bytes]:
 
 def _build(entries: Sequence[bytes], **changes: Any) -> Block:
     fields: dict[str, Any] = {
-        "genesis_hash": GENESIS, "author": "lab", "seq": 1, "prev": GENESIS, "first": 0, "time": 1_700_000_000_000,
+        "genesis_hash": GENESIS,
+        "author": "lab",
+        "seq": 1,
+        "prev": GENESIS,
+        "first": 0,
+        "time": 1_700_000_000_000,
         "sign": KEY.sign,
-    }  # fmt: skip
+    }
     return build_block(entries, **(fields | changes))
 
 
@@ -123,11 +128,19 @@ def test_every_accepted_header_leaf_encodes_to_itself(leaf: bytes) -> None:
 @pytest.mark.parametrize(
     "changes",
     [
-        {"seq": 0}, {"count": 0}, {"count": BLOCK_ENTRIES_MAX + 1}, {"seq": 1, "prev": bytes(32), "first": 0},
-        {"seq": 1, "prev": GENESIS, "first": 1}, {"first": codec.INT_MAX}, {"author": "LAB"}, {"prev": b""},
-        {"entries_root": bytes(31)}, {"time": -1}, {"genesis_hash": bytes(33)},
+        {"seq": 0},
+        {"count": 0},
+        {"count": BLOCK_ENTRIES_MAX + 1},
+        {"seq": 1, "prev": bytes(32), "first": 0},
+        {"seq": 1, "prev": GENESIS, "first": 1},
+        {"first": codec.INT_MAX},
+        {"author": "LAB"},
+        {"prev": b""},
+        {"entries_root": bytes(31)},
+        {"time": -1},
+        {"genesis_hash": bytes(33)},
     ],
-)  # fmt: skip
+)
 def test_decode_header_leaf_refuses_fields_out_of_range(changes: dict[str, Any]) -> None:
     header = Header(GENESIS, "lab", 2, bytes(32), 5, 7, bytes(32), 1)
     decode_header_leaf(_signed(header))
@@ -170,12 +183,16 @@ def test_verify_block_names_each_lie() -> None:
 @pytest.mark.parametrize(
     ("entries", "code"),
     [
-        (_entries(2, 1), "ENTRY-03"), (_entries(2, 0, "lib"), "ENTRY-03"), (_entries(1) * 2, "ENTRY-03"),
-        ([*_entries(1), b""], "ENTRY-01"), ([*_entries(1), b"\x87\x02"], "ENTRY-02"),
+        (_entries(2, 1), "ENTRY-03"),
+        (_entries(2, 0, "lib"), "ENTRY-03"),
+        (_entries(1) * 2, "ENTRY-03"),
+        ([*_entries(1), b""], "ENTRY-01"),
+        ([*_entries(1), b"\x87\x02"], "ENTRY-02"),
         ([*_entries(1), b"\x82\x03"], "ENTRY-02"),
-        ([number_entry("lab", 0, STATEMENT + b"\x00")], "CBOR-05"), ([number_entry("lab", 0, b"\xa0")], "STMT-08"),
+        ([number_entry("lab", 0, STATEMENT + b"\x00")], "CBOR-05"),
+        ([number_entry("lab", 0, b"\xa0")], "STMT-08"),
     ],
-)  # fmt: skip
+)
 def test_verify_block_refuses_signed_but_invalid_entries(entries: list[bytes], code: str) -> None:
     block = _build(entries)
     with pytest.raises(DecodeError) as caught:

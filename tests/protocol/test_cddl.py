@@ -90,8 +90,11 @@ def _accepts(data: bytes, root: str = ROOT, text: str = CDDL) -> bool:
 
 evidence = st.builds(
     lambda fault, epoch, accused, one: Evidence(fault, epoch, accused, one, one + b"\x00").encode(),
-    st.sampled_from(Fault), uints, names, st.binary(max_size=20),
-)  # fmt: skip
+    st.sampled_from(Fault),
+    uints,
+    names,
+    st.binary(max_size=20),
+)
 signed = st.one_of(
     evidence,
     st.builds(m.vote_bytes, hashes, uints, uints, st.sampled_from([m.VoteKind.NOTARIZE, m.VoteKind.FINALIZE]), hashes),
@@ -203,26 +206,44 @@ _DECISION = Decision(_CHANGE, (Approval("v", Stopped.CLOSED, S),))
 _CLOSING = ClosingStatement("v", 1, True, _CERTIFICATE, 5, H, S)
 
 _LEAVES: list[Leaf] = [
-    SealedEntry("lab", 4, H), HeightEnd(1, 2, 3, 4, H, 5), Genesis("net", "origin.example/1", 6, H),
-    MembershipLeaf(1, _VALIDATOR), MembershipLeaf(1, _OBSERVER),
+    SealedEntry("lab", 4, H),
+    HeightEnd(1, 2, 3, 4, H, 5),
+    Genesis("net", "origin.example/1", 6, H),
+    MembershipLeaf(1, _VALIDATOR),
+    MembershipLeaf(1, _OBSERVER),
     SignedStatementLeaf(codec.encode(codec.Tagged(18, [codec.encode({1: -8, 4: b"k", "x": 1}), {}, None, b"s"]))),
     ChangeLeaf(_CHANGE.encode()),
-]  # fmt: skip
+]
 _LEAVES_1: list[Leaf] = [HeaderLeaf(cose.sign1(_HEADER, S)), StatementEntry("lab", 3, _STATEMENT)]
-_LEAVES_2: list[Leaf] = [
-    HeaderLeaf(cose.sign1(_LATER_HEADER, S, NEWEST)), StatementEntry("lab", 3, _ANY_STATEMENT)
-]  # fmt: skip
+_LEAVES_2: list[Leaf] = [HeaderLeaf(cose.sign1(_LATER_HEADER, S, NEWEST)), StatementEntry("lab", 3, _ANY_STATEMENT)]
 _MESSAGES: list[m.Message] = [
-    m.SignedProposal(_PROPOSAL, S), m.Vote(1, 2, m.VoteKind.NULLIFY, b"", 3, S), m.Vote(1, 2, m.VoteKind.FINALIZE, H, 3,
-    S), _CERTIFICATE, m.Have((_REF,)), m.BlockBody(b"h", b"e"), m.BlockRequest("lab", 1, 2, H),
-    m.CertificateRequest(1, (2, 3)), m.RunRequest(4), m.FinalizedRun((_PROPOSAL,), _CERTIFICATE),
-    m.Cosignature(1, H, 2, S, S, bytes(2420), 3), m.Status(1, 2, 3, 4, 5, 6, 7), m.RecoveryRequest(bytes(16), "lab"),
-    m.RecoveryRequest(bytes(16), None), m.RecoveryReply(bytes(16), _CERTIFICATE, _CERTIFICATE, 1, b"h"),
+    m.SignedProposal(_PROPOSAL, S),
+    m.Vote(1, 2, m.VoteKind.NULLIFY, b"", 3, S),
+    m.Vote(1, 2, m.VoteKind.FINALIZE, H, 3, S),
+    _CERTIFICATE,
+    m.Have((_REF,)),
+    m.BlockBody(b"h", b"e"),
+    m.BlockRequest("lab", 1, 2, H),
+    m.CertificateRequest(1, (2, 3)),
+    m.RunRequest(4),
+    m.FinalizedRun((_PROPOSAL,), _CERTIFICATE),
+    m.Cosignature(1, H, 2, S, S, bytes(2420), 3),
+    m.Status(1, 2, 3, 4, 5, 6, 7),
+    m.RecoveryRequest(bytes(16), "lab"),
+    m.RecoveryRequest(bytes(16), None),
+    m.RecoveryReply(bytes(16), _CERTIFICATE, _CERTIFICATE, 1, b"h"),
     m.RecoveryReply(bytes(16), None, None, 1, None, 1, m.Vote(1, 2, m.VoteKind.NULLIFY, b"", 3, S)),
-    m.ChainRequest(1, 2, H), m.Chain((_PROPOSAL,)), m.CheckpointMessage(b"note"), m.Announcement((b"h",)),
-    m.EndingRun((_PROPOSAL,), _DECISION), m.NextMembers(2, (b"leaf",)), m.NoteRequest(7),
-    m.StoredTransitions(b"\x0e"), m.TransitionRequest(1), m.TransitionCheckpoint(1, b"note"),
-]  # fmt: skip
+    m.ChainRequest(1, 2, H),
+    m.Chain((_PROPOSAL,)),
+    m.CheckpointMessage(b"note"),
+    m.Announcement((b"h",)),
+    m.EndingRun((_PROPOSAL,), _DECISION),
+    m.NextMembers(2, (b"leaf",)),
+    m.NoteRequest(7),
+    m.StoredTransitions(b"\x0e"),
+    m.TransitionRequest(1),
+    m.TransitionCheckpoint(1, b"note"),
+]
 _TERMS = ChangeTerms.of(_CHANGE, 7)
 _APPROVED = m.ApprovedChange(_TERMS, (Approval("v", None, S),), (b"a",))
 _READY = m.Readiness(H, "v", 1, 2, S)

@@ -127,9 +127,16 @@ def holds(**changed: object) -> bool:
 def test_cosignature_signed_holds_and_changed_does_not() -> None:
     assert holds()
     for changed in (
-        {"time": 0}, {"time": TIME_MAX + 1}, {"time": TIME + 1}, {"log": ED25519}, {"log": b""}, {"ed25519": LOG},
-        {"ed25519": bytes(72)}, {"mldsa44": bytes(2420)}, {"mldsa44": MLDSA44[:-1]},
-    ):  # fmt: skip
+        {"time": 0},
+        {"time": TIME_MAX + 1},
+        {"time": TIME + 1},
+        {"log": ED25519},
+        {"log": b""},
+        {"ed25519": LOG},
+        {"ed25519": bytes(72)},
+        {"mldsa44": bytes(2420)},
+        {"mldsa44": MLDSA44[:-1]},
+    ):
         assert not holds(**changed), changed
 
 

@@ -69,20 +69,26 @@ PROTECTED = codec.encode({1: -8, 15: {1: "issuer", 2: "subject"}})
 @pytest.mark.parametrize(
     ("value", "code"),
     [
-        ([PROTECTED, {}, b"p", b"s"], "COSE-02"), (Tagged(18, []), "COSE-02"), (Tagged(18, {}), "COSE-02"),
-        (Tagged(18, [PROTECTED, {}, b"p", b"s", b""]), "COSE-02"), (Tagged(98, [PROTECTED, {}, b"p", b"s"]), "CBOR-11"),
+        ([PROTECTED, {}, b"p", b"s"], "COSE-02"),
+        (Tagged(18, []), "COSE-02"),
+        (Tagged(18, {}), "COSE-02"),
+        (Tagged(18, [PROTECTED, {}, b"p", b"s", b""]), "COSE-02"),
+        (Tagged(98, [PROTECTED, {}, b"p", b"s"]), "CBOR-11"),
         (Tagged(18, [PROTECTED, {4: b"k"}, b"p", b"s"]), "COSE-03"),
         (Tagged(18, [PROTECTED, b"", b"p", b"s"]), "COSE-03"),
-        (Tagged(18, [PROTECTED, [], b"p", b"s"]), "COSE-03"), (Tagged(18, [PROTECTED, {}, "p", b"s"]), "COSE-04"),
-        (Tagged(18, [PROTECTED, {}, b"p", b""]), "COSE-04"), (Tagged(18, [PROTECTED, {}, b"p", None]), "COSE-04"),
-        (Tagged(18, [{1: -8}, {}, b"p", b"s"]), "COSE-05"), (Tagged(18, [b"\x80", {}, b"p", b"s"]), "COSE-05"),
+        (Tagged(18, [PROTECTED, [], b"p", b"s"]), "COSE-03"),
+        (Tagged(18, [PROTECTED, {}, "p", b"s"]), "COSE-04"),
+        (Tagged(18, [PROTECTED, {}, b"p", b""]), "COSE-04"),
+        (Tagged(18, [PROTECTED, {}, b"p", None]), "COSE-04"),
+        (Tagged(18, [{1: -8}, {}, b"p", b"s"]), "COSE-05"),
+        (Tagged(18, [b"\x80", {}, b"p", b"s"]), "COSE-05"),
         (Tagged(18, [codec.encode({4: b"k"}), {}, b"p", b"s"]), "COSE-05"),
         (Tagged(18, [b"", {}, b"p", b"s"]), "CBOR-02"),
         (Tagged(18, [codec.encode({1: True}), {}, b"p", b"s"]), "COSE-05"),
         (Tagged(18, [b"\xa2\x01\x27\x01\x27", {}, b"p", b"s"]), "CBOR-03"),
         (Tagged(18, [PROTECTED + b"\x00", {}, b"p", b"s"]), "CBOR-05"),
     ],
-)  # fmt: skip
+)
 def test_parse_signed_statement_refuses_what_the_log_does_not_take(value: Value, code: str) -> None:
     with pytest.raises(DecodeError) as caught:
         cose.parse_signed_statement(codec.encode(value))

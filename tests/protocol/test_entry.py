@@ -75,10 +75,13 @@ def test_decode_leaf_refuses_garbage_with_decode_errors_only(data: bytes) -> Non
 
 def test_leaf_kind_tells_every_kind() -> None:
     kinds: list[tuple[Leaf, LeafKind]] = [
-        (StatementEntry("a", 0, b""), LeafKind.STATEMENT), (SealedEntry("a", 0, KEY), LeafKind.SEALED),
-        (HeightEnd(1, 1, 1, 1, KEY, 0), LeafKind.ENDING), (Genesis("n", "o", 0, KEY), LeafKind.GENESIS),
-        (MembershipLeaf(1, VALIDATOR), LeafKind.MEMBERSHIP), (SignedStatementLeaf(b"\xd2\x84"), LeafKind.SIGNED),
-    ]  # fmt: skip
+        (StatementEntry("a", 0, b""), LeafKind.STATEMENT),
+        (SealedEntry("a", 0, KEY), LeafKind.SEALED),
+        (HeightEnd(1, 1, 1, 1, KEY, 0), LeafKind.ENDING),
+        (Genesis("n", "o", 0, KEY), LeafKind.GENESIS),
+        (MembershipLeaf(1, VALIDATOR), LeafKind.MEMBERSHIP),
+        (SignedStatementLeaf(b"\xd2\x84"), LeafKind.SIGNED),
+    ]
     assert [leaf_kind(encode_leaf(leaf)) for leaf, _ in kinds] == [kind for _, kind in kinds]
     assert leaf_kind(b"\x82\x03") is LeafKind.HEADER
 
@@ -146,13 +149,17 @@ def test_the_largest_statement_fits_a_leaf() -> None:
 @pytest.mark.parametrize(
     ("fields", "code"),
     [
-        ([4, 3, "n", "o", 0, KEY], "ENTRY-04"), ([4, 1, "n", "with space", 0, KEY], "ENTRY-04"),
-        ([4, 1, "n", "a+b", 0, KEY], "ENTRY-04"), ([4, 1, "n", "", 0, KEY], "ENTRY-04"),
-        ([4, 1, "n", "o" * 256, 0, KEY], "WIRE-01"), ([4, 1, "N", "o", 0, KEY], "WIRE-01"),
-        ([4, 1, "n", "o", 0, KEY, 0], "WIRE-01"), ([4, 1, "n", "o", 0], "WIRE-01"),
+        ([4, 3, "n", "o", 0, KEY], "ENTRY-04"),
+        ([4, 1, "n", "with space", 0, KEY], "ENTRY-04"),
+        ([4, 1, "n", "a+b", 0, KEY], "ENTRY-04"),
+        ([4, 1, "n", "", 0, KEY], "ENTRY-04"),
+        ([4, 1, "n", "o" * 256, 0, KEY], "WIRE-01"),
+        ([4, 1, "N", "o", 0, KEY], "WIRE-01"),
+        ([4, 1, "n", "o", 0, KEY, 0], "WIRE-01"),
+        ([4, 1, "n", "o", 0], "WIRE-01"),
         ([4, 1, "n", "o", -1, KEY], "WIRE-01"),
     ],
-)  # fmt: skip
+)
 def test_decode_leaf_refuses_a_bad_genesis(fields: list[codec.Value], code: str) -> None:
     with pytest.raises(DecodeError) as caught:
         decode_leaf(codec.encode(fields))
@@ -170,15 +177,22 @@ def test_members_survive_and_list_their_keys(member: Member) -> None:
 @pytest.mark.parametrize(
     ("member", "changes", "code"),
     [
-        (VALIDATOR, {"network_key": None}, "MEMBER-09"), (AUTHOR, {"network_key": None}, "MEMBER-09"),
-        (OBSERVER, {"network_key": None}, "MEMBER-09"), (VALIDATOR, {"vote_key": None}, "MEMBER-09"),
-        (VALIDATOR, {"log_key": None}, "MEMBER-09"), (VALIDATOR, {"cosign_ed25519": None}, "MEMBER-09"),
-        (VALIDATOR, {"cosign_mldsa44": None}, "MEMBER-09"), (AUTHOR, {"author_key": None}, "MEMBER-09"),
-        (AUTHOR, {"vote_key": KEY}, "MEMBER-09"), (OBSERVER, {"log_key": KEY}, "MEMBER-09"),
-        (OBSERVER, {"author_key": KEY}, "MEMBER-09"), (OBSERVER, {"cosign_mldsa44": bytes(1312)}, "MEMBER-09"),
-        (AUTHOR, {"quota_entries": 1 << 32}, "MEMBER-10"), (AUTHOR, {"quota_bytes": 1 << 32}, "MEMBER-10"),
+        (VALIDATOR, {"network_key": None}, "MEMBER-09"),
+        (AUTHOR, {"network_key": None}, "MEMBER-09"),
+        (OBSERVER, {"network_key": None}, "MEMBER-09"),
+        (VALIDATOR, {"vote_key": None}, "MEMBER-09"),
+        (VALIDATOR, {"log_key": None}, "MEMBER-09"),
+        (VALIDATOR, {"cosign_ed25519": None}, "MEMBER-09"),
+        (VALIDATOR, {"cosign_mldsa44": None}, "MEMBER-09"),
+        (AUTHOR, {"author_key": None}, "MEMBER-09"),
+        (AUTHOR, {"vote_key": KEY}, "MEMBER-09"),
+        (OBSERVER, {"log_key": KEY}, "MEMBER-09"),
+        (OBSERVER, {"author_key": KEY}, "MEMBER-09"),
+        (OBSERVER, {"cosign_mldsa44": bytes(1312)}, "MEMBER-09"),
+        (AUTHOR, {"quota_entries": 1 << 32}, "MEMBER-10"),
+        (AUTHOR, {"quota_bytes": 1 << 32}, "MEMBER-10"),
     ],
-)  # fmt: skip
+)
 def test_check_member_holds_each_role_to_its_keys(member: Member, changes: dict[str, Any], code: str) -> None:
     check_member(member)
     with pytest.raises(DecodeError) as caught:
@@ -196,10 +210,17 @@ def _member_fields() -> list[codec.Value]:
 @pytest.mark.parametrize(
     ("index", "value", "code"),
     [
-        (0, "A", "WIRE-01"), (1, 3, "MEMBER-07"), (1, -1, "WIRE-01"), (2, "D", "MEMBER-08"), (2, "de", "MEMBER-08"),
-        (2, "ABCDEFGHI", "WIRE-01"), (3, bytes(31), "WIRE-01"), (7, bytes(32), "WIRE-01"), (10, -1, "WIRE-01"),
+        (0, "A", "WIRE-01"),
+        (1, 3, "MEMBER-07"),
+        (1, -1, "WIRE-01"),
+        (2, "D", "MEMBER-08"),
+        (2, "de", "MEMBER-08"),
+        (2, "ABCDEFGHI", "WIRE-01"),
+        (3, bytes(31), "WIRE-01"),
+        (7, bytes(32), "WIRE-01"),
+        (10, -1, "WIRE-01"),
     ],
-)  # fmt: skip
+)
 def test_decode_leaf_refuses_a_bad_member(index: int, value: codec.Value, code: str) -> None:
     fields = _member_fields()
     fields[index] = value

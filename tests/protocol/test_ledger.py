@@ -136,8 +136,14 @@ def test_author_may_fill_its_quota_and_not_one_entry_more() -> None:
 def test_bytes_over_the_quota_are_refused() -> None:
     entries = [b"\xd2" + b"x" * 60_000 for _ in range(2)]
     block = build_block(
-        entries, genesis_hash=GENESIS_HASH, author="ann", seq=1, prev=GENESIS_HASH, first=0, time=1,
+        entries,
+        genesis_hash=GENESIS_HASH,
+        author="ann",
+        seq=1,
+        prev=GENESIS_HASH,
+        first=0,
+        time=1,
         sign=signer("ann", "author"),
-    )  # fmt: skip
+    )
     assert refused([block.ref], [block]) == "HEIGHT-07"
     assert make_entries("ann", 0, 1)

@@ -94,9 +94,16 @@ def test_checkpoint_forged_is_refused(oracle: Path, log_folder: Path, tmp_path: 
 @pytest.mark.parametrize("index", [0, 255, 256, SIZE - 1])
 def test_entries_are_proved_out_of_our_tiles(oracle: Path, log_folder: Path, tmp_path: Path, index: int) -> None:
     accepted, report = ask(
-        oracle, "verify-inclusion", "--tiles", log_folder, "--index", index, "--entry-out", tmp_path / "entry",
+        oracle,
+        "verify-inclusion",
+        "--tiles",
+        log_folder,
+        "--index",
+        index,
+        "--entry-out",
+        tmp_path / "entry",
         *trust(log_folder),
-    )  # fmt: skip
+    )
     assert accepted, report
     assert (tmp_path / "entry").read_bytes() == f"entry {index}".encode()
 
@@ -119,9 +126,14 @@ def test_tlog_proof_is_accepted(oracle: Path, log_folder: Path, tmp_path: Path, 
 
 def test_growth_is_proved_out_of_our_tiles(oracle: Path, log_folder: Path) -> None:
     accepted, report = ask(
-        oracle, "verify-consistency", "--tiles", log_folder, "--old-checkpoint", log_folder / "checkpoint.old",
+        oracle,
+        "verify-consistency",
+        "--tiles",
+        log_folder,
+        "--old-checkpoint",
+        log_folder / "checkpoint.old",
         *trust(log_folder),
-    )  # fmt: skip
+    )
     assert accepted, report
 
 

@@ -398,9 +398,16 @@ def test_misplaced_leaf_and_a_denial_by_the_record_itself_are_named() -> None:
     assert refused(proof, inside, made.root + b"\x00") == "DATA-02"
 
 
-@pytest.mark.parametrize(("change", "code"), [({"place": 8}, "DATA-02"), ({"path": bytes(33)}, "DATA-02"),
-                                              ({"path": b""}, "DATA-02"), ({"path": bytes(96)}, "DATA-03"),
-                                              ({"place": 1}, "DATA-03")])  # fmt: skip
+@pytest.mark.parametrize(
+    ("change", "code"),
+    [
+        ({"place": 8}, "DATA-02"),
+        ({"path": bytes(33)}, "DATA-02"),
+        ({"path": b""}, "DATA-02"),
+        ({"path": bytes(96)}, "DATA-03"),
+        ({"place": 1}, "DATA-03"),
+    ],
+)
 def test_impossible_places_are_refused(change: dict[str, object], code: str) -> None:
     made, first = Made(digests(8)), digests(1)[0]
     assert refused(replace(made.place(0, first), **change), first, made.order_root) == code  # type: ignore[arg-type]  # any field

@@ -32,8 +32,10 @@ KEY = Ed25519Key(b"\x07" * 32)
 GENESIS = sha256(b"genesis").digest()
 SECOND = EpochRules(2, NEWEST)
 PLAIN: Statement = {
-    "_type": STATEMENT_TYPE, "subject": [{"name": "m", "digest": {"sha256": b"\x01" * 32}}], "predicateType": "a:b",
-}  # fmt: skip
+    "_type": STATEMENT_TYPE,
+    "subject": [{"name": "m", "digest": {"sha256": b"\x01" * 32}}],
+    "predicateType": "a:b",
+}
 UNNAMED: Statement = {**PLAIN, "subject": [{"digest": {"sha256": b"\x01" * 32}}]}
 
 
@@ -66,11 +68,14 @@ def test_versions_are_known_by_number_and_have_one_algorithm_each() -> None:
 @pytest.mark.parametrize(
     ("made_for", "judged_in", "verdict"),
     [
-        (FIRST_TERM, FIRST_TERM, "accepted"), (SECOND, SECOND, "accepted"),
-        (FIRST_TERM, SECOND, "BLOCK-02"), (SECOND, FIRST_TERM, "BLOCK-02"),
-        (SECOND, EpochRules(3, NEWEST), "BLOCK-09"), (EpochRules(1, NEWEST), SECOND, "BLOCK-09"),
+        (FIRST_TERM, FIRST_TERM, "accepted"),
+        (SECOND, SECOND, "accepted"),
+        (FIRST_TERM, SECOND, "BLOCK-02"),
+        (SECOND, FIRST_TERM, "BLOCK-02"),
+        (SECOND, EpochRules(3, NEWEST), "BLOCK-09"),
+        (EpochRules(1, NEWEST), SECOND, "BLOCK-09"),
     ],
-)  # fmt: skip
+)
 def test_block_counts_in_its_own_epoch_only(made_for: EpochRules, judged_in: EpochRules, verdict: str) -> None:
     block = _build(made_for)
     assert decode_header_leaf(block.leaf)[0] == block.header
@@ -102,9 +107,16 @@ def test_membership_judges_headers_by_the_rules_of_its_epoch() -> None:
     sign: Any = key_of("v0", "author").sign
     for members in (first, second):
         build = partial(
-            build_block, [number_entry("v0", 0, encode_statement(PLAIN))], genesis_hash=first.genesis_hash,
-            author="v0", seq=1, prev=first.genesis_hash, first=0, time=5, sign=sign,
-        )  # fmt: skip
+            build_block,
+            [number_entry("v0", 0, encode_statement(PLAIN))],
+            genesis_hash=first.genesis_hash,
+            author="v0",
+            seq=1,
+            prev=first.genesis_hash,
+            first=0,
+            time=5,
+            sign=sign,
+        )
         block = build(term=members.term)
         assert members.read_header(block.leaf, verify_ed25519) == block.header
         with pytest.raises(ProtocolError, match="BLOCK-02 the block header uses version"):

@@ -86,16 +86,30 @@ def _with_number(number: str) -> str:
 @pytest.mark.parametrize(
     ("text", "code"),
     [
-        ("", "STMT-02"), ("{", "STMT-02"), (b"\xff", "STMT-02"), ("[]", "STMT-07"), ("1", "STMT-07"), ("{}", "STMT-08"),
-        ('"' + "x" * JSON_BYTES_MAX + '"', "STMT-01"), ("[" * 200_000, "STMT-05"), ("[" * 18 + "]" * 18, "STMT-05"),
-        (_with_number('4, "steps": 3'), "STMT-03"), (_with_number("NaN"), "STMT-04"),
+        ("", "STMT-02"),
+        ("{", "STMT-02"),
+        (b"\xff", "STMT-02"),
+        ("[]", "STMT-07"),
+        ("1", "STMT-07"),
+        ("{}", "STMT-08"),
+        ('"' + "x" * JSON_BYTES_MAX + '"', "STMT-01"),
+        ("[" * 200_000, "STMT-05"),
+        ("[" * 18 + "]" * 18, "STMT-05"),
+        (_with_number('4, "steps": 3'), "STMT-03"),
+        (_with_number("NaN"), "STMT-04"),
         (_with_number("-Infinity"), "STMT-04"),
-        (_with_number("18446744073709551616"), "STMT-04"), (_with_number("-9223372036854775809"), "STMT-04"),
-        (_with_number("9" * 5000), "STMT-04"), (_with_number("1e999"), "STMT-04"), (_with_number("1e-999"), "STMT-04"),
-        (_with_number("0.12345678901234567890"), "STMT-04"), (_with_number('"\\ud800"'), "STMT-06"),
-        (_with_number('{"\\udfff": 1}'), "STMT-06"), (_with_number("03"), "STMT-02"), (_with_number("3,"), "STMT-02"),
+        (_with_number("18446744073709551616"), "STMT-04"),
+        (_with_number("-9223372036854775809"), "STMT-04"),
+        (_with_number("9" * 5000), "STMT-04"),
+        (_with_number("1e999"), "STMT-04"),
+        (_with_number("1e-999"), "STMT-04"),
+        (_with_number("0.12345678901234567890"), "STMT-04"),
+        (_with_number('"\\ud800"'), "STMT-06"),
+        (_with_number('{"\\udfff": 1}'), "STMT-06"),
+        (_with_number("03"), "STMT-02"),
+        (_with_number("3,"), "STMT-02"),
     ],
-)  # fmt: skip
+)
 def test_from_json_refuses_what_cbor_could_not_hold_without_loss(text: str | bytes, code: str) -> None:
     with pytest.raises(DecodeError) as caught:
         from_json(text)
@@ -104,10 +118,20 @@ def test_from_json_refuses_what_cbor_could_not_hold_without_loss(text: str | byt
 
 @pytest.mark.parametrize(
     ("number", "value"),
-    [("18446744073709551615", (1 << 64) - 1), ("-9223372036854775808", -(1 << 63)), ("-0", -0.0), ("1.0", 1.0),
-     ("0.0", 0.0), ("-0.0", -0.0), ("0e5", 0.0), ("1e2", 100.0), ("0.1", 0.1), ("0.10000000000000001", 0.1),
-     ("5e-324", 5e-324)],
-)  # fmt: skip
+    [
+        ("18446744073709551615", (1 << 64) - 1),
+        ("-9223372036854775808", -(1 << 63)),
+        ("-0", -0.0),
+        ("1.0", 1.0),
+        ("0.0", 0.0),
+        ("-0.0", -0.0),
+        ("0e5", 0.0),
+        ("1e2", 100.0),
+        ("0.1", 0.1),
+        ("0.10000000000000001", 0.1),
+        ("5e-324", 5e-324),
+    ],
+)
 def test_from_json_keeps_the_value_and_kind_of_numbers(number: str, value: float) -> None:
     statement: Any = from_json(_with_number(number))
     assert repr(statement["predicate"]["steps"]) == repr(value)
@@ -130,19 +154,28 @@ def _nest(levels: int) -> Any:
     [
         (lambda s: s.pop("_type"), "STMT-08"),
         (lambda s: s.update(_type="https://in-toto.io/Statement/v0.1"), "STMT-08"),
-        (lambda s: s.pop("subject"), "STMT-09"), (lambda s: s.update(subject=[]), "STMT-09"),
-        (lambda s: s.update(subject=s["subject"] * 65), "STMT-09"), (lambda s: s.update(subject=["x"]), "STMT-10"),
-        (lambda s: s["subject"][0].pop("name"), "STMT-10"), (lambda s: s["subject"][0].update(name=""), "STMT-10"),
-        (lambda s: s["subject"][0].pop("digest"), "STMT-11"), (lambda s: s["subject"][0].update(digest={}), "STMT-11"),
+        (lambda s: s.pop("subject"), "STMT-09"),
+        (lambda s: s.update(subject=[]), "STMT-09"),
+        (lambda s: s.update(subject=s["subject"] * 65), "STMT-09"),
+        (lambda s: s.update(subject=["x"]), "STMT-10"),
+        (lambda s: s["subject"][0].pop("name"), "STMT-10"),
+        (lambda s: s["subject"][0].update(name=""), "STMT-10"),
+        (lambda s: s["subject"][0].pop("digest"), "STMT-11"),
+        (lambda s: s["subject"][0].update(digest={}), "STMT-11"),
         (lambda s: s["subject"][0].update(digest={"": "x"}), "STMT-11"),
         (lambda s: s["subject"][0].update(digest={"sha256": 5}), "STMT-11"),
         (lambda s: s["subject"][0].update(digest={"sha256": ""}), "STMT-11"),
         (lambda s: s["subject"][0].update(digest={"sha256": "abcd"}), "STMT-13"),
-        (lambda s: s.pop("predicateType"), "STMT-12"), (lambda s: s.update(predicateType="no scheme"), "STMT-12"),
-        (lambda s: s.update(predicateType="a:b c"), "STMT-12"), (lambda s: s.update(predicateType=b"a:b"), "STMT-12"),
-        (lambda s: s.update(predicate=[]), "STMT-07"), (lambda s: s.update(predicate=None), "STMT-07"),
-        (lambda s: s.update(extra=1), "STMT-07"), (lambda s: s["predicate"].update({"a": {1: 2}}), "STMT-07"),
-        (lambda s: s["predicate"].update(a=b"x"), "STMT-13"), (lambda s: s["predicate"].update(a=[b"x"]), "STMT-13"),
+        (lambda s: s.pop("predicateType"), "STMT-12"),
+        (lambda s: s.update(predicateType="no scheme"), "STMT-12"),
+        (lambda s: s.update(predicateType="a:b c"), "STMT-12"),
+        (lambda s: s.update(predicateType=b"a:b"), "STMT-12"),
+        (lambda s: s.update(predicate=[]), "STMT-07"),
+        (lambda s: s.update(predicate=None), "STMT-07"),
+        (lambda s: s.update(extra=1), "STMT-07"),
+        (lambda s: s["predicate"].update({"a": {1: 2}}), "STMT-07"),
+        (lambda s: s["predicate"].update(a=b"x"), "STMT-13"),
+        (lambda s: s["predicate"].update(a=[b"x"]), "STMT-13"),
         (lambda s: s["predicate"].update(digest={"x": [b"x"]}), "STMT-13"),
         (lambda s: s["predicate"].update(digest={"x": b""}), "STMT-13"),
         (lambda s: s["predicate"].update(a=codec.Tagged(1, 1)), "STMT-13"),
@@ -150,7 +183,7 @@ def _nest(levels: int) -> Any:
         (lambda s: s["predicate"].update(a=float("nan")), "STMT-04"),
         (lambda s: s["predicate"].update(a="x" * STATEMENT_BYTES_MAX), "STMT-01"),
     ],
-)  # fmt: skip
+)
 def test_encode_statement_refuses_what_is_no_statement(edit: Callable[[dict[str, Any]], object], code: str) -> None:
     with pytest.raises(DecodeError) as caught:
         encode_statement(_change(edit))
@@ -176,10 +209,12 @@ def test_decode_statement_judges_as_encode_does() -> None:
 @pytest.mark.parametrize(
     "edit",
     [
-        lambda s: s["subject"][0].pop("name"), lambda s: s["subject"][0].update(name=""),
-        lambda s: s.update(extra={"digest": {"sha256": b"\x01"}}), lambda s: s.update(digest="abcd"),
+        lambda s: s["subject"][0].pop("name"),
+        lambda s: s["subject"][0].update(name=""),
+        lambda s: s.update(extra={"digest": {"sha256": b"\x01"}}),
+        lambda s: s.update(digest="abcd"),
     ],
-)  # fmt: skip
+)
 def test_only_version_2_of_the_rules_takes_whatever_in_toto_allows(edit: Callable[[dict[str, Any]], object]) -> None:
     statement = _change(edit)
     with pytest.raises(DecodeError, match=r"\(a network with version 2 of the rules accepts it\)"):
@@ -191,12 +226,14 @@ def test_only_version_2_of_the_rules_takes_whatever_in_toto_allows(edit: Callabl
 @pytest.mark.parametrize(
     ("edit", "code"),
     [
-        (lambda s: s["subject"][0].update(name=5), "STMT-10"), (lambda s: s["subject"][0].pop("digest"), "STMT-11"),
-        (lambda s: s.update({1: 2}), "STMT-07"), (lambda s: s.update(extra=b"x"), "STMT-13"),
+        (lambda s: s["subject"][0].update(name=5), "STMT-10"),
+        (lambda s: s["subject"][0].pop("digest"), "STMT-11"),
+        (lambda s: s.update({1: 2}), "STMT-07"),
+        (lambda s: s.update(extra=b"x"), "STMT-13"),
         (lambda s: s.update(extra=[{"digest": {"x": "abcd"}}]), "STMT-13"),
         (lambda s: s.update(extra=_nest(15)), "STMT-05"),
     ],
-)  # fmt: skip
+)
 def test_version_2_refuses_what_is_no_statement(edit: Callable[[dict[str, Any]], object], code: str) -> None:
     with pytest.raises(DecodeError) as caught:
         encode_statement(_change(edit), NEWEST)

@@ -137,11 +137,24 @@ def test_the_value_that_is_bent_below_is_a_proof() -> None:
 @pytest.mark.parametrize(
     "changed",
     [
-        {"label": "glasslog/tensor-proof/v2"}, {"name": b"a"}, {"dtype": 1}, {"shape": 3}, {"shape": [-1]},
-        {"shape": [True]}, {"shape": ["2"]}, {"shape": [1] * 65}, {"content": bytes(31)}, {"content": "x" * 32},
-        {"index": False}, {"size": True}, {"index": "0"}, {"path": bytes(31)}, {"path": bytes(32 * 64)}, {"path": []},
+        {"label": "glasslog/tensor-proof/v2"},
+        {"name": b"a"},
+        {"dtype": 1},
+        {"shape": 3},
+        {"shape": [-1]},
+        {"shape": [True]},
+        {"shape": ["2"]},
+        {"shape": [1] * 65},
+        {"content": bytes(31)},
+        {"content": "x" * 32},
+        {"index": False},
+        {"size": True},
+        {"index": "0"},
+        {"path": bytes(31)},
+        {"path": bytes(32 * 64)},
+        {"path": []},
     ],
-)  # fmt: skip
+)
 def test_what_is_no_proof_is_refused(changed: dict[str, codec.Value]) -> None:
     with pytest.raises(DecodeError, match="WEIGHTS-01"):
         TensorProof.decode(codec.encode(proof_value(**changed)))
@@ -174,10 +187,17 @@ ROW: list[codec.Value] = ["a", "F32", [], bytes(32)]
 @pytest.mark.parametrize(
     "value",
     [
-        [], [LIST_LABEL], [LIST_LABEL, 1], ["x", [ROW]], [LIST_LABEL, [ROW, ROW]], [LIST_LABEL, [["b", *ROW[1:]], ROW]],
-        [LIST_LABEL, [ROW[:3]]], [LIST_LABEL, ["a"]], [LIST_LABEL, [ROW], 1],
+        [],
+        [LIST_LABEL],
+        [LIST_LABEL, 1],
+        ["x", [ROW]],
+        [LIST_LABEL, [ROW, ROW]],
+        [LIST_LABEL, [["b", *ROW[1:]], ROW]],
+        [LIST_LABEL, [ROW[:3]]],
+        [LIST_LABEL, ["a"]],
+        [LIST_LABEL, [ROW], 1],
     ],
-)  # fmt: skip
+)
 def test_what_is_no_list_is_refused(value: list[codec.Value]) -> None:
     with pytest.raises(DecodeError, match="WEIGHTS-03"):
         decode_list(codec.encode(value))

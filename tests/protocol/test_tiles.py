@@ -232,12 +232,29 @@ def test_paths_round_trip(level: int | None, index: int, width: int) -> None:
 @pytest.mark.parametrize(
     "path",
     [
-        "", "tile/0/0", "tile/00/000", "tile/64/000", "tile/0/x000/001", "tile/0/001/002", "tile/0/x001/x002",
-        "tile/0/000.p/0", "tile/0/000.p/256", "tile/0/000.p/01", "tile/0/000.p/", "tile/0/000/", "/tile/0/000",
-        "tile/0/000\n", "tile/-1/000", "tile/0/../000", "tile/0/0000", "tile/0/X001/000", "tile/entries/000.p/1000",
-        "tile/0/x009/x223/x372/x036/x854/x775/808", "tile/\N{ARABIC-INDIC DIGIT ONE}/000",
+        "",
+        "tile/0/0",
+        "tile/00/000",
+        "tile/64/000",
+        "tile/0/x000/001",
+        "tile/0/001/002",
+        "tile/0/x001/x002",
+        "tile/0/000.p/0",
+        "tile/0/000.p/256",
+        "tile/0/000.p/01",
+        "tile/0/000.p/",
+        "tile/0/000/",
+        "/tile/0/000",
+        "tile/0/000\n",
+        "tile/-1/000",
+        "tile/0/../000",
+        "tile/0/0000",
+        "tile/0/X001/000",
+        "tile/entries/000.p/1000",
+        "tile/0/x009/x223/x372/x036/x854/x775/808",
+        "tile/\N{ARABIC-INDIC DIGIT ONE}/000",
     ],
-)  # fmt: skip
+)
 def test_path_in_another_spelling_is_refused(path: str) -> None:
     with pytest.raises(DecodeError, match="TILE-02"):
         parse_tile_path(path)

@@ -103,14 +103,18 @@ def test_the_summary_keeps_warnings_and_attributions(weights: str, phrases: list
     assert [phrase for phrase in phrases if phrase not in text] == [], text
 
 
-@pytest.mark.parametrize("command", [f"assess {PUBLIC} {LOG}", f"lineage {PUBLIC} {LOG}", f"find {PUBLIC} {LOG}",
-                                     f"{REPORT} --model {PUBLIC}"])  # fmt: skip
+@pytest.mark.parametrize(
+    "command",
+    [f"assess {PUBLIC} {LOG}", f"lineage {PUBLIC} {LOG}", f"find {PUBLIC} {LOG}", f"{REPORT} --model {PUBLIC}"],
+)
 def test_claims_stand_side_by_side_before_any_details(command: str) -> None:
     output = run_command(command)[1]
     rows = [[cell.strip() for cell in line.split("|")] for line in output.splitlines() if "|" in line]
     assert rows[:3] == [
-        ["Attested by", LAB, OTHER_LAB], ["Name", "Aurora", "gpt2"], ["Licence", "LicenseRef-Aurora", "MIT"],
-    ]  # fmt: skip
+        ["Attested by", LAB, OTHER_LAB],
+        ["Name", "Aurora", "gpt2"],
+        ["Licence", "LicenseRef-Aurora", "MIT"],
+    ]
     assert output.index(ORDER) < output.index("LicenseRef-Aurora")
     assert next(row[2] for row in rows if row[0] == "Withdrawal") == "none"
 
@@ -180,8 +184,9 @@ def test_base_with_only_a_name_is_shown_in_every_format() -> None:
     assert f"{LAB} says that “mini” was fine-tuned from “org/base”, by name only." in assess("named")
     for form in ("text", "svg", "prov-json"):
         output = run_command(f"lineage {root('named').hex()} {LOG} --format {form}")[1]
-        assert any("org/base" in line and "by name only" in line and "missing" not in line
-                   for line in output.splitlines()), form  # fmt: skip
+        assert any(
+            "org/base" in line and "by name only" in line and "missing" not in line for line in output.splitlines()
+        ), form
 
 
 def test_examiner_who_entered_a_suspect_is_not_its_owner_and_keeps_its_words() -> None:
@@ -200,8 +205,9 @@ def test_drawing_and_prov_have_each_claim() -> None:
         (each["prov:label"], each["prov:agent"], each["glasslog:name"]) for each in prov["wasAttributedTo"].values()
     ]
     assert entries == [
-        ("attested by", f"glasslog:author:{LAB}", "Aurora"), ("attested by", f"glasslog:author:{OTHER_LAB}", "gpt2"),
-    ]  # fmt: skip
+        ("attested by", f"glasslog:author:{LAB}", "Aurora"),
+        ("attested by", f"glasslog:author:{OTHER_LAB}", "gpt2"),
+    ]
 
 
 @pytest.mark.extended

@@ -115,9 +115,11 @@ def test_exported_evidence_convicts_by_itself(network: Network, tmp_path: Path) 
     assert [Path(path) for path in value["evidence_files"]] == sorted(out.iterdir())
     kept = json.loads((out / "1-conflict.json").read_text())["fork"]
     fork = Fork(
-        (out / "1-smaller.note").read_bytes(), (out / "1-larger.note").read_bytes(),
-        bytes.fromhex(kept["prefix_root"]), tuple(map(bytes.fromhex, kept["proof"])),
-    )  # fmt: skip
+        (out / "1-smaller.note").read_bytes(),
+        (out / "1-larger.note").read_bytes(),
+        bytes.fromhex(kept["prefix_root"]),
+        tuple(map(bytes.fromhex, kept["proof"])),
+    )
     assert [culprit.name for culprit in find_equivocators(fork, network.one.policy.bft())] == CULPRITS
     accused: set[str] = set()
     for path in out.glob("*.evidence"):
@@ -171,9 +173,7 @@ def test_folder_of_tiles_is_compared(network: Network) -> None:
 
 def test_several_others_are_each_compared(network: Network) -> None:
     note = network.write("same.note", network.one.note or b"")
-    status, value = judge(
-        network.first, "--policy", network.policy, "--against", note, "--against", network.second
-    )  # fmt: skip
+    status, value = judge(network.first, "--policy", network.policy, "--against", note, "--against", network.second)
     assert status == 1
     assert [each["relation"] for each in value["comparisons"]] == ["same", "fork", "fork"]
 

@@ -136,11 +136,16 @@ def test_a_note_of_another_log_is_not_taken_over(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "value",
     [
-        [], {}, {"size": 1, "votes": [], "notes": {"../../etc": 1}}, {"size": -1, "votes": [], "notes": {}},
-        {"size": 1, "votes": ["2"], "notes": {}}, {"size": 1, "votes": [True], "notes": {}},
-        {"size": 1, "votes": {}, "notes": []}, {"size": 1, "votes": [0] * 5_000, "notes": {}},
+        [],
+        {},
+        {"size": 1, "votes": [], "notes": {"../../etc": 1}},
+        {"size": -1, "votes": [], "notes": {}},
+        {"size": 1, "votes": ["2"], "notes": {}},
+        {"size": 1, "votes": [True], "notes": {}},
+        {"size": 1, "votes": {}, "notes": []},
+        {"size": 1, "votes": [0] * 5_000, "notes": {}},
     ],
-)  # fmt: skip
+)
 def test_what_is_no_list_lists_nothing(value: object) -> None:
     assert DateList.decode(json.dumps(value).encode()) is None
     assert DateList.decode(b"{" + json.dumps(value).encode()) is None

@@ -68,13 +68,22 @@ def test_list_has_findings_of_both_versions_with_outcome_and_grade(case: Story, 
     rows = {one["index"]: one for one in json.loads(ask("list", "--type", "finding", "--json"))["entries"]}
     graded = {name: (rows[at]["outcome"], rows[at]["grade"]) for name, at in case.indices.items() if at in rows}
     assert graded == {
-        "finding": ("linked", None), "overlap": ("not-linked", "nothing"), "measured": ("pending", "nothing"),
-        "by-imprint": ("linked", "lead"), "by-coins": ("linked", "evidence"), "by-overlap": ("linked", "evidence"),
-        "negative": ("not-linked", "nothing"), "pending": ("pending", "nothing"), "boasting": ("linked", "lead"),
-    }  # fmt: skip
+        "finding": ("linked", None),
+        "overlap": ("not-linked", "nothing"),
+        "measured": ("pending", "nothing"),
+        "by-imprint": ("linked", "lead"),
+        "by-coins": ("linked", "evidence"),
+        "by-overlap": ("linked", "evidence"),
+        "negative": ("not-linked", "nothing"),
+        "pending": ("pending", "nothing"),
+        "boasting": ("linked", "lead"),
+    }
     assert {row["grade"] for row in csv.DictReader(io.StringIO(ask("list", "--type", "finding", "--csv")))} == {
-        "", "nothing", "lead", "evidence",
-    }  # fmt: skip
+        "",
+        "nothing",
+        "lead",
+        "evidence",
+    }
     text = ask("list", "--type", "findings")
     assert "(linked, evidence)" in text
     assert "(pending)" in text
@@ -105,8 +114,10 @@ def test_lineage_has_tested_links_apart_from_declared_ones(case: Story, ask: Ask
     value = json.loads(ask("lineage", STUDENT, "--format", "json"))
     assert {one["name"] for one in value["nodes"]} == {"student", "study", "harvest"}
     assert {(one["test"], one["grade"]) for one in value["tested"]} == {
-        ("coins", "evidence"), ("imprint", "lead"), ("overlap", "evidence"),
-    }  # fmt: skip
+        ("coins", "evidence"),
+        ("imprint", "lead"),
+        ("overlap", "evidence"),
+    }
 
 
 def test_drawing_has_tested_links_dashed_and_without_an_arrow(case: Story, ask: Ask) -> None:

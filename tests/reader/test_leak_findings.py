@@ -47,11 +47,16 @@ def list_missing(text: str) -> list[str]:
 @pytest.mark.parametrize(
     "words",
     [
-        ("log", "search", STUDENT), ("log", "search", STUDENT, "--json"), ("model", "assess", STUDENT),
-        ("model", "assess", MASTER), ("model", "assess", STUDENT, "--json"), ("model", "lineage", STUDENT),
-        ("model", "lineage", STUDENT, "--format", "json"), ("model", "lineage", STUDENT, "--format", "prov-json"),
+        ("log", "search", STUDENT),
+        ("log", "search", STUDENT, "--json"),
+        ("model", "assess", STUDENT),
+        ("model", "assess", MASTER),
+        ("model", "assess", STUDENT, "--json"),
+        ("model", "lineage", STUDENT),
+        ("model", "lineage", STUDENT, "--format", "json"),
+        ("model", "lineage", STUDENT, "--format", "prov-json"),
     ],
-)  # fmt: skip
+)
 def test_acceptance_11_commands_give_the_caveats(place: Path, words: tuple[str, ...]) -> None:
     assert list_missing(ask(place, *words)) == []
 
@@ -91,12 +96,16 @@ def test_the_finding_names_the_copy_and_gives_its_bound(place: Path) -> None:
 @pytest.mark.parametrize(
     ("changes", "grade"),
     [
-        ({}, "evidence"), ({"source": None}, "lead"), ({"copy": None}, "lead"), ({"tries": ()}, "lead"),
+        ({}, "evidence"),
+        ({"source": None}, "lead"),
+        ({"copy": None}, "lead"),
+        ({"tries": ()}, "lead"),
         ({"source": SuspectSource(description="from the owner", independent=False)}, "lead"),
-        ({"rules": LEAK.rules[:-1]}, "lead"), ({"rules": (*LEAK.rules[:-2], LEAK.rules[-1])}, "lead"),
+        ({"rules": LEAK.rules[:-1]}, "lead"),
+        ({"rules": (*LEAK.rules[:-2], LEAK.rules[-1])}, "lead"),
         ({"statistic": "5.0"}, "nothing"),
     ],
-)  # fmt: skip
+)
 def test_a_reader_recomputes_the_grade(changes: dict[str, Any], grade: str) -> None:
     supported = recompute_grade(replace(LEAK, **changes))
     assert (supported.grade, bool(supported.faults)) == (grade, grade != "evidence")

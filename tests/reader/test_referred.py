@@ -56,11 +56,35 @@ def test_what_is_referred_to_by_file_is_found_in_the_log(tmp_path: Path, monkeyp
         ("dataset", "rows.csv", "--plain", "--source", "public-dataset", "--license", "MIT", "-o", "dataset.json"),
         ("run", "records/run.journal", "--dataset", "dataset.json", "-o", "run.json"),
         ("model", "m.safetensors", "--run", "records/run.journal", "--license", "MIT", "-o", "model.json"),
-        ("evaluation", "--about", "model.json", *held, "--value", "0.9", "--dataset", "dataset.json",
-         "--assurance-level", "self-reported", "-o", "evaluation.json"),
-        ("release", "--about", "model.json", "--evaluations", "evaluation.json", "--purl", "pkg:generic/m@1",
-         "--version", "1", *placed, "-o", "release.json"),
-    ):  # fmt: skip
+        (
+            "evaluation",
+            "--about",
+            "model.json",
+            *held,
+            "--value",
+            "0.9",
+            "--dataset",
+            "dataset.json",
+            "--assurance-level",
+            "self-reported",
+            "-o",
+            "evaluation.json",
+        ),
+        (
+            "release",
+            "--about",
+            "model.json",
+            "--evaluations",
+            "evaluation.json",
+            "--purl",
+            "pkg:generic/m@1",
+            "--version",
+            "1",
+            *placed,
+            "-o",
+            "release.json",
+        ),
+    ):
         glasslog("attest", *words)
     world, made = World(), ("dataset.json", "run.json", "model.json", "evaluation.json", "release.json")
     for statement in [one for name in made for one in read_statements(Path(name))]:

@@ -36,9 +36,17 @@ def place(tmp_path_factory: pytest.TempPathFactory) -> Path:
     write_tiles_folder(world, folder / "log")
     (folder / "policy").write_bytes(world.policy.format())
     done = run_cli(
-        "prove", INDEX, "--in", folder / "log", "--format", "tlog-proof",
-        "-o", folder / "proof", "--leaf", folder / "leaf",
-    )  # fmt: skip
+        "prove",
+        INDEX,
+        "--in",
+        folder / "log",
+        "--format",
+        "tlog-proof",
+        "-o",
+        folder / "proof",
+        "--leaf",
+        folder / "leaf",
+    )
     assert done.returncode == 0, done.stderr
     assert "but not that the author signed it" in done.stdout
     assert (folder / "leaf").read_bytes() == world.leaves[INDEX]

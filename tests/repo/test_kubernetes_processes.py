@@ -34,9 +34,15 @@ class Cluster:
     def run(self, line: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
         variables = {"KUBECONFIG": str(self.folder / "kubeconfig"), "KUBECACHEDIR": str(self.folder / "cache")}
         return subprocess.run(
-            ["sh", "-ec", line], cwd=self.folder, env=os.environ | variables, input=stdin, text=True,
-            capture_output=True, timeout=PATIENCE, check=False,
-        )  # fmt: skip
+            ["sh", "-ec", line],
+            cwd=self.folder,
+            env=os.environ | variables,
+            input=stdin,
+            text=True,
+            capture_output=True,
+            timeout=PATIENCE,
+            check=False,
+        )
 
     def check(self, line: str, stdin: str = "") -> str:
         done = self.run(line, stdin)

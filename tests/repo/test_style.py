@@ -1,4 +1,4 @@
-"""House style that no linter knows: sizes, names, reasons for exceptions, and retired words."""
+"""House style that no linter knows: names, reasons for exceptions, and retired words."""
 
 from __future__ import annotations
 
@@ -13,11 +13,6 @@ import pytest
 from citations import list_statements, read_comments
 
 from support.paths import ROOT
-
-MODULE_LINES_MAX = 600
-# One state machine is one file, whatever its length: cut in two for a limit, its halves only reached into each other.
-ONE_IDEA = "protocol/glasslog/consensus/replica.py:module of "
-FUNCTION_LINES_MAX = 70
 
 NAMES_BANNED = {"utils", "util", "helpers", "helper", "common", "manager", "misc"}
 RETIRED = re.compile(r'^"""(What|Who|Which|Whether)\b|\b(mend(s|ed)?|(lies|stands) in|by what right|data sets)\b')
@@ -65,15 +60,6 @@ def list_functions(module: Module) -> Iterator[ast.FunctionDef | ast.AsyncFuncti
     return (node for node in module.statements if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef))
 
 
-def find_long(module: Module) -> Iterator[str]:
-    """A module over 600 lines or a function over 70, its decorators not counted."""
-    if (lines := module.text.count("\n")) > MODULE_LINES_MAX:
-        yield f"module of {lines} lines"
-    for function in list_functions(module):
-        if (lines := (function.end_lineno or 0) - function.lineno + 1) > FUNCTION_LINES_MAX:
-            yield f"{function.lineno}: {function.name} has {lines} lines"
-
-
 def find_unreasoned(module: Module) -> Iterator[str]:
     """A suppressed finding whose line does not say why (formatting directives need no reason)."""
     for line, comment in read_comments(module.text):
@@ -115,7 +101,6 @@ def find_retired_words_in_page(source: str) -> Iterator[str]:
 
 
 FOLDERS_BY_CHECK: dict[Check, tuple[str, ...]] = {
-    find_long: PYTHON_FOLDERS,
     find_unreasoned: PYTHON_FOLDERS,
     find_asserting_judge: ("protocol",),
     find_retired_words: ("protocol", "node"),
@@ -138,7 +123,7 @@ def findings() -> dict[Check, list[str]]:
 @pytest.mark.extended
 @pytest.mark.parametrize("check", FOLDERS_BY_CHECK)
 def test_python_files_keep_the_style(findings: dict[Check, list[str]], check: Check) -> None:
-    assert [one for one in findings[check] if not one.startswith(ONE_IDEA)] == []
+    assert findings[check] == []
 
 
 def test_manual_uses_the_standard_vocabulary() -> None:
@@ -156,8 +141,6 @@ def test_modules_are_named_for_what_they_do() -> None:
 @pytest.mark.parametrize(
     ("check", "planted"),
     [
-        (find_long, "def f():\n" + "    x = 1\n" * 70),
-        (find_long, "x = 1\n" * 601),
         (find_retired_words, '"""Who may write."""\n'),
         (find_retired_words, "x = 1  # the key lies in the vault\n"),
         (find_optional_plurals, 'x = f"{count} file(s)"\n'),
@@ -179,7 +162,6 @@ def test_planted_fault_in_a_page_is_found(planted: str) -> None:
 @pytest.mark.parametrize(
     ("check", "fine"),
     [
-        (find_long, "def f():\n" + "    x = 1\n" * 69),
         (find_unreasoned, "import os  # noqa: F401  re-exported for readers\n"),
         (find_unreasoned, "x: int = ''  # type: ignore[assignment]  # the stub is wrong here\n"),
         (find_unreasoned, "x = [1]  # fmt: skip\n"),

@@ -34,9 +34,22 @@ from node.store_world import AUTHORS, World, certificate, held, key, signed, vot
 from support.example_counts import few
 
 ACTIONS = (
-    "block", "sibling", "drop", "final", "hold again", "vote", "proposal", "certificate",
-    "intent", "published", "evidence", "recovered", "closing", "change", "handover",
-)  # fmt: skip
+    "block",
+    "sibling",
+    "drop",
+    "final",
+    "hold again",
+    "vote",
+    "proposal",
+    "certificate",
+    "intent",
+    "published",
+    "evidence",
+    "recovered",
+    "closing",
+    "change",
+    "handover",
+)
 THEN = st.sampled_from(["", "commit", "reopen"])
 NUMBER = st.sampled_from([0, 1, 1, 1, 2, 3])  # 1 is the view that the next height finalizes
 STEPS = st.lists(st.tuples(st.sampled_from(ACTIONS), NUMBER, st.sampled_from(VoteKind), THEN), min_size=8, max_size=50)

@@ -53,18 +53,21 @@ class Lab:
             return None
         last = self.store.own_tip()
         block = self._build(pending, last)
-        record = CloseBlock(
-            block.ref, last.hash, last.next_entry, len(pending), block.leaf, block.entries
-        )  # fmt: skip
+        record = CloseBlock(block.ref, last.hash, last.next_entry, len(pending), block.leaf, block.entries)
         self.store.commit([record])
         return record
 
     def _build(self, items: Sequence[bytes], tip: Tip) -> Block:
         block = build_block(
             [number_entry(AUTHOR, tip.next_entry + i, item) for i, item in enumerate(items)],
-            genesis_hash=self.world.genesis_hash, author=AUTHOR, seq=tip.seq + 1, prev=tip.hash,
-            first=tip.next_entry, time=1, sign=lambda message: sha256(message).digest() * 2,
-        )  # fmt: skip
+            genesis_hash=self.world.genesis_hash,
+            author=AUTHOR,
+            seq=tip.seq + 1,
+            prev=tip.hash,
+            first=tip.next_entry,
+            time=1,
+            sign=lambda message: sha256(message).digest() * 2,
+        )
         self.world.blocks[block.ref] = block
         return block
 

@@ -24,9 +24,14 @@ _THIRD = (
 PARAGRAPHS = (_FIRST, _SECOND, _THIRD)
 ARTICLE = "\n\n".join(PARAGRAPHS)
 TYPESET = (
-    ARTICLE.replace('"We', "\u201cWe").replace('," ', ",\u201d ").replace("'", "\u2019").replace("\n\n", "\r\n")
-    .replace(" - ", "\u2009\u2014\u2009").replace("fi", "\ufb01").replace("replacement", "replace\u00adment")
-)  # fmt: skip
+    ARTICLE.replace('"We', "\u201cWe")
+    .replace('," ', ",\u201d ")
+    .replace("'", "\u2019")
+    .replace("\n\n", "\r\n")
+    .replace(" - ", "\u2009\u2014\u2009")
+    .replace("fi", "\ufb01")
+    .replace("replacement", "replace\u00adment")
+)
 STOCK_PHRASES = (
     "did not immediately respond to a request for comment on the matter",
     "spoke on condition of anonymity because they were not authorised to speak",

@@ -98,10 +98,19 @@ def make_validator(number: int, *, speaks: bool = False, governs: bool = False) 
     keys = make_keys(name)
     cosign = keys.cosign
     return Member(
-        name, Role.VALIDATOR, JURISDICTIONS[number % len(JURISDICTIONS)], keys.network.public, keys.vote.public,
-        cosign.log.public, cosign.ed25519.public, cosign.mldsa44.public, keys.author.public if speaks else None,
-        keys.governance.public if governs else None, 1_000, 1 << 20,
-    )  # fmt: skip
+        name,
+        Role.VALIDATOR,
+        JURISDICTIONS[number % len(JURISDICTIONS)],
+        keys.network.public,
+        keys.vote.public,
+        cosign.log.public,
+        cosign.ed25519.public,
+        cosign.mldsa44.public,
+        keys.author.public if speaks else None,
+        keys.governance.public if governs else None,
+        1_000,
+        1 << 20,
+    )
 
 
 def make_author(name: str, quota_entries: int = 65_536, quota_bytes: int = 16 << 20) -> Member:
@@ -236,9 +245,16 @@ class World:
         by_ref = {block.ref: block for block in blocks}
         held = [HeldBlock(block.ref, block.leaf, block.entries) for block in blocks]
         final = FinalHeight(
-            proposal, digest, first, tuple(block.ref for block in plan.blocks),
-            tuple(block.count + 1 for block in plan.blocks), plan.ending, plan.tips, plan.tiles, plan.state.edge,
-        )  # fmt: skip
+            proposal,
+            digest,
+            first,
+            tuple(block.ref for block in plan.blocks),
+            tuple(block.count + 1 for block in plan.blocks),
+            plan.ending,
+            plan.tips,
+            plan.tiles,
+            plan.state.edge,
+        )
         self.records.append((*held, *[SavedCertificate(certificate) for certificate in certificates], final))
         for admitted in plan.blocks:
             self.leaves += [*split_entries(by_ref[admitted.ref].entries), admitted.leaf]

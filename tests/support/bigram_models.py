@@ -23,9 +23,16 @@ def save_model(folder: Path, chances: Chances, words: Sequence[str] = WORDS) -> 
     """Save a model with these chances, which go by ``WORDS``; its own tokenizer may number the words otherwise."""
     torch, transformers, tokenizers = (import_module(name) for name in ("torch", "transformers", "tokenizers"))
     config = transformers.LlamaConfig(
-        vocab_size=SIZE, hidden_size=SIZE, intermediate_size=8, num_hidden_layers=1, num_attention_heads=2,
-        num_key_value_heads=2, max_position_embeddings=128, eos_token_id=words.index("[END]"), bos_token_id=None,
-    )  # fmt: skip
+        vocab_size=SIZE,
+        hidden_size=SIZE,
+        intermediate_size=8,
+        num_hidden_layers=1,
+        num_attention_heads=2,
+        num_key_value_heads=2,
+        max_position_embeddings=128,
+        eos_token_id=words.index("[END]"),
+        bos_token_id=None,
+    )
     model, order = transformers.LlamaForCausalLM(config), [WORDS.index(word) for word in words]
     with torch.no_grad():
         for layer in model.model.layers:

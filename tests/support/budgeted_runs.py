@@ -41,12 +41,14 @@ def make_steps(first: int, last: int, *hashed: int) -> list[Event]:
     """Return steps of four shuffled rows each. The ``hashed`` ones commit to weights, with reused frozen digests."""
     return [
         Event(
-            kind=EventKind.STEP, step=step, batch=sha256(bytes([step])).digest(),
+            kind=EventKind.STEP,
+            step=step,
+            batch=sha256(bytes([step])).digest(),
             params=root_after(step) if step in hashed else None,
             values={ROWS: 4, SHUFFLED: 1, **({FROZEN_READ: 0} if step in hashed else {})},
         )
         for step in range(first, last + 1)
-    ]  # fmt: skip
+    ]
 
 
 def make_saved(kind: EventKind, step: int, heads: bytes | None = None) -> Event:

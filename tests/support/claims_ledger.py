@@ -257,16 +257,25 @@ def segment(
 
 def model(name: str, **members: object) -> Callable[[Story], Said]:
     said = Model(
-        name=name, format="safetensors", content_root=fixes(TENSORS, name), tensors=2, parameters=1_000,
+        name=name,
+        format="safetensors",
+        content_root=fixes(TENSORS, name),
+        tensors=2,
+        parameters=1_000,
         license="Apache-2.0",
-    )  # fmt: skip
+    )
     return lambda _: (replace(said, **members), subject(TENSORS, name))  # type: ignore[arg-type]  # any members
 
 
 BAR = EvaluationBar(
-    metric="accuracy", comparator="gte", threshold="0.90", dataset=names(RECORDS, "holdout"),
-    harness=Resource(digest={"sha256": root("harness")}), sample_size="500", due="2027-02-10",
-)  # fmt: skip
+    metric="accuracy",
+    comparator="gte",
+    threshold="0.90",
+    dataset=names(RECORDS, "holdout"),
+    harness=Resource(digest={"sha256": root("harness")}),
+    sample_size="500",
+    due="2027-02-10",
+)
 
 
 def bar(_: Story) -> Said:
@@ -306,10 +315,18 @@ def reveal(story: Story, *, later: int = 2, threshold: str | None = None) -> Sai
 
 def evaluation(story: Story) -> tuple[Evaluation, Subject]:
     said = Evaluation(
-        metric="accuracy", value="0.95", comparator="gte", threshold="0.90", passed=True, sample_size="500",
-        dataset=names(RECORDS, "holdout"), harness=Resource(digest={"sha256": root("harness")}), bar=story.ref("bar"),
-        assurance_level="self-reported", measured="2027-01-20T00:00:00Z",
-    )  # fmt: skip
+        metric="accuracy",
+        value="0.95",
+        comparator="gte",
+        threshold="0.90",
+        passed=True,
+        sample_size="500",
+        dataset=names(RECORDS, "holdout"),
+        harness=Resource(digest={"sha256": root("harness")}),
+        bar=story.ref("bar"),
+        assurance_level="self-reported",
+        measured="2027-01-20T00:00:00Z",
+    )
     return said, subject(TENSORS, "tuned")
 
 
@@ -321,19 +338,33 @@ def secret_result(story: Story) -> Said:
 def summary(_: Story) -> Said:
     band = SizeBand(modality="text", band="less than 1 billion tokens")
     said = ContentSummary(
-        version="1", provider=LAB_ORG, models=("tuned-1",), size=(band,), latest_data="2026-06-30", languages=("en",),
+        version="1",
+        provider=LAB_ORG,
+        models=("tuned-1",),
+        size=(band,),
+        latest_data="2026-06-30",
+        languages=("en",),
         sources=(Source(category="crawled", datasets=(names(RECORDS, "corpus"),), size=(band,)),),
-        reservation_measures="robots.txt is kept", illegal_content_measures="lists of known files", compute="3000",
-    )  # fmt: skip
+        reservation_measures="robots.txt is kept",
+        illegal_content_measures="lists of known files",
+        compute="3000",
+    )
     return said, subject(TENSORS, "tuned")
 
 
 def release(story: Story) -> Said:
     said = Release(
-        purl="pkg:huggingface/lab/tuned@1", version="1", provider=LAB_ORG, model=story.ref("tuned"),
-        runs=(names(HEAD, "tune-run"),), evaluations=(story.ref("evaluation"),), content_summary=story.ref("summary"),
-        license="Apache-2.0", placed="2027-02-01", access="weights",
-    )  # fmt: skip
+        purl="pkg:huggingface/lab/tuned@1",
+        version="1",
+        provider=LAB_ORG,
+        model=story.ref("tuned"),
+        runs=(names(HEAD, "tune-run"),),
+        evaluations=(story.ref("evaluation"),),
+        content_summary=story.ref("summary"),
+        license="Apache-2.0",
+        placed="2027-02-01",
+        access="weights",
+    )
     return said, subject(TENSORS, "tuned")
 
 
@@ -341,35 +372,49 @@ def replay(story: Story) -> Said:
     sampled = ReplayedSegment(segment=fixes(HEAD, "tune-2"), outcome="exact")
     beacon = Resource(digest={"sha256": story.roots.get("tune-2", root("no height"))})
     said = Replay(
-        run=fixes(HEAD, "tune-run"), beacon=beacon, segments=2, sampled=(sampled,), detection_probability="0.5",
-        outcome="exact", same_environment="same",
-    )  # fmt: skip
+        run=fixes(HEAD, "tune-run"),
+        beacon=beacon,
+        segments=2,
+        sampled=(sampled,),
+        detection_probability="0.5",
+        outcome="exact",
+        same_environment="same",
+    )
     return said, subject(HEAD, "tune-run")
 
 
 def corpus_terms(_: Story) -> Said:
     said = Rights(
-        kind="policy", assigner=LAB_ORG, target=(names(RECORDS, "corpus"),), permissions=(Term(action="train"),),
+        kind="policy",
+        assigner=LAB_ORG,
+        target=(names(RECORDS, "corpus"),),
+        permissions=(Term(action="train"),),
         prohibitions=(Term(action="distribute"),),
-    )  # fmt: skip
+    )
     return said, subject(RECORDS, "corpus")
 
 
 def agreement(_: Story) -> Said:
     bound = Constraint(left="requests", operator="lteq", right="1000")
     said = Rights(
-        kind="agreement", assigner=LAB_ORG, assignee=OTHER_ORG, target=(names(TENSORS, "tuned"),),
-        permissions=(Term(action="infer", constraints=(bound,)),), valid=Period(start="2027-01-01", end="2027-12-31"),
-    )  # fmt: skip
+        kind="agreement",
+        assigner=LAB_ORG,
+        assignee=OTHER_ORG,
+        target=(names(TENSORS, "tuned"),),
+        permissions=(Term(action="infer", constraints=(bound,)),),
+        valid=Period(start="2027-01-01", end="2027-12-31"),
+    )
     return said, subject(TENSORS, "tuned")
 
 
 def usage(side: str) -> Callable[[Story], Said]:
     def say(story: Story) -> Said:
         said = ApiUsage(
-            agreement=story.ref("agreement"), side=side, period=Period(start="2027-02-01", end="2027-02-07"),
+            agreement=story.ref("agreement"),
+            side=side,
+            period=Period(start="2027-02-01", end="2027-02-07"),
             volumes=(Quantity(unit="requests", amount="800"),),
-        )  # fmt: skip
+        )
         return said, subject(TENSORS, "tuned")
 
     return say
@@ -377,24 +422,36 @@ def usage(side: str) -> Callable[[Story], Said]:
 
 def finding(_: Story) -> Said:
     said = Finding(
-        suspect=names(TENSORS, "tuned"), reference=names(TENSORS, "base"), access="weights",
-        method=Method(name="cosine of differences, version 1"), statistic="0.99", threshold="0.50",
+        suspect=names(TENSORS, "tuned"),
+        reference=names(TENSORS, "base"),
+        access="weights",
+        method=Method(name="cosine of differences, version 1"),
+        statistic="0.99",
+        threshold="0.50",
         null_calibration=NullCalibration(pairs="1000", described="unrelated models", false_positive_rate="0.003"),
-        outcome="linked", examiner=OTHER_ORG, limitations="says nothing of who was first",
-    )  # fmt: skip
+        outcome="linked",
+        examiner=OTHER_ORG,
+        limitations="says nothing of who was first",
+    )
     return said, subject(TENSORS, "tuned")
 
 
 def looked_for(_: Story) -> Said:
     """Lab 2 looked for the corpus in the holdout, and found nothing of it."""
     said = GradedFinding(
-        test="overlap", suspect=names(RECORDS, "holdout"), reference=names(RECORDS, "corpus"), access="records",
-        method=Method(name="glasslog overlap verify"), outcome="not-linked", grade="nothing",
+        test="overlap",
+        suspect=names(RECORDS, "holdout"),
+        reference=names(RECORDS, "corpus"),
+        access="records",
+        method=Method(name="glasslog overlap verify"),
+        outcome="not-linked",
+        grade="nothing",
         share=Share(estimate="0", low="0", high="0.0075", confidence="0.95", asked=400, found=0),
-        rules=(TestedRule(rule="fresh epoch", state="held"),), examiner=OTHER_ORG,
+        rules=(TestedRule(rule="fresh epoch", state="held"),),
+        examiner=OTHER_ORG,
         says="Of 400 sequences of the corpus, none is in the holdout: below 0.75 % of it.",
         does_not_show="What was not indexed.",
-    )  # fmt: skip
+    )
     return said, subject(RECORDS, "holdout")
 
 
@@ -463,11 +520,17 @@ def fork(story: Story) -> Said:
     here, keys = story.world.membership.genesis_hash, make_keys(OTHER_LAB)
     one, other = (
         build_block(
-            [number_entry(OTHER_LAB, 0, make_statement(salt))], genesis_hash=here, author=OTHER_LAB, seq=1, prev=here,
-            first=0, time=START + salt, sign=keys.author.sign,
+            [number_entry(OTHER_LAB, 0, make_statement(salt))],
+            genesis_hash=here,
+            author=OTHER_LAB,
+            seq=1,
+            prev=here,
+            first=0,
+            time=START + salt,
+            sign=keys.author.sign,
         ).leaf
         for salt in (1, 2)
-    )  # fmt: skip
+    )
     evidence = of_headers(1, OTHER_LAB, one, other)
     assert evidence.fault is Fault.AUTHOR_FORK
     return evidence_statement(evidence.encode(), fault=evidence.fault.value, accused=evidence.accused)

@@ -75,9 +75,14 @@ def run_process(
 ) -> Outcome:
     """Run a command in a new process. ``env`` adds environment variables."""
     done = subprocess.run(
-        [*COMMAND, *map(str, arguments)], cwd=cwd, input=stdin.encode(), env=os.environ | (env or {}), timeout=timeout,
-        capture_output=True, check=False,
-    )  # fmt: skip
+        [*COMMAND, *map(str, arguments)],
+        cwd=cwd,
+        input=stdin.encode(),
+        env=os.environ | (env or {}),
+        timeout=timeout,
+        capture_output=True,
+        check=False,
+    )
     check_output(arguments, (done.stdout + done.stderr).decode())
     return Outcome(done.returncode, done.stdout.decode(), done.stderr.decode())  # line endings as written
 

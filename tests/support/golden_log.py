@@ -137,9 +137,15 @@ def write_log() -> tuple[bytes, ...]:
                 entries = [_make_entry(author, number) for number in range(first, first + size)]
                 seq += 1
                 made = build_block(
-                    entries, genesis_hash=membership.genesis_hash, author=author, seq=seq, prev=prev, first=first,
-                    time=START + height, sign=sign_as(author).sign,
-                )  # fmt: skip
+                    entries,
+                    genesis_hash=membership.genesis_hash,
+                    author=author,
+                    seq=seq,
+                    prev=prev,
+                    first=first,
+                    time=START + height,
+                    sign=sign_as(author).sign,
+                )
                 blocks.setdefault(author, []).append(made)
                 prev, first = made.hash, made.next_entry
         chains = {author: [BlockSummary.of(one) for one in made] for author, made in blocks.items()}

@@ -57,14 +57,23 @@ def say_bound(z: str, tries: int = 2 * 2**21) -> str:
 
 
 GRADED = GradedFinding(
-    test="coins", suspect=names(TENSORS, "student"), reference=Resource(name="coins of lab-1"), access="weights",
-    method=Method(name="glasslog coins test"), outcome="linked", grade="evidence", statistic=Z,
-    log10_bound=say_bound(Z), tries=TRIES, measurement=fixes("sha256", "table"), rules=COINS_RULES,
+    test="coins",
+    suspect=names(TENSORS, "student"),
+    reference=Resource(name="coins of lab-1"),
+    access="weights",
+    method=Method(name="glasslog coins test"),
+    outcome="linked",
+    grade="evidence",
+    statistic=Z,
+    log10_bound=say_bound(Z),
+    tries=TRIES,
+    measurement=fixes("sha256", "table"),
+    rules=COINS_RULES,
     examiner=EXAMINER_ORG,
     says="The model leans to the words that lab-1's secret chose. So text chosen under this secret, or text of a model"
     " that learned from it, was in its training or in its parents'.",
     does_not_show="Who asked, that anything was forbidden, or that its makers knew.",
-)  # fmt: skip
+)
 
 
 def plan(_: Story) -> Said:
@@ -91,43 +100,76 @@ def graded(about: Subject | None = None, /, **members: object) -> Callable[[Stor
 
 
 OF_DATA = {
-    "test": "overlap", "suspect": names(RECORDS, "harvest"), "reference": names(RECORDS, "corpus"), "access": "records",
-    "method": Method(name="glasslog overlap verify"), "statistic": None, "log10_bound": None, "tries": (),
+    "test": "overlap",
+    "suspect": names(RECORDS, "harvest"),
+    "reference": names(RECORDS, "corpus"),
+    "access": "records",
+    "method": Method(name="glasslog overlap verify"),
+    "statistic": None,
+    "log10_bound": None,
+    "tries": (),
     "share": Share(estimate="0.4075", low="0.360", high="0.456", confidence="0.95", asked=400, found=163),
     "rules": tuple(rule(name, "held") for name in ("H6", "H7", "H8", "H10", "H11")),
     "says": "Of 400 sequences of data set 1, drawn after both sets were fixed, 163 are in data set 41.",
     "does_not_show": "Who had them first.",
-}  # fmt: skip
+}
 OF_WEIGHTS = {
-    "test": "imprint", "reference": names(TENSORS, "tuned"), "grade": "lead", "method": Method(name="matrices-v1"),
-    "statistic": "24", "threshold": "3", "log10_bound": None, "tries": (), "measurement": None,
+    "test": "imprint",
+    "reference": names(TENSORS, "tuned"),
+    "grade": "lead",
+    "method": Method(name="matrices-v1"),
+    "statistic": "24",
+    "threshold": "3",
+    "log10_bound": None,
+    "tries": (),
+    "measurement": None,
     "null_calibration": NullCalibration(pairs="6", described="unrelated models", false_positive_rate="0.35"),
     "rules": (rule("common start", "unknown", "no imprint of the first weights is logged"),),
     "says": "24 of 24 matrices are of common origin or common start with model 52.",
     "does_not_show": "Which came from which.",
-}  # fmt: skip
+}
 NEGATIVE = {
-    "outcome": "not-linked", "grade": "nothing", "statistic": "0.31", "log10_bound": "0",
-    "measurement": fixes("sha256", "second table"), "says": "The model does not lean to the coins.",
+    "outcome": "not-linked",
+    "grade": "nothing",
+    "statistic": "0.31",
+    "log10_bound": "0",
+    "measurement": fixes("sha256", "second table"),
+    "says": "The model does not lean to the coins.",
     "does_not_show": "That no answers were used: below 5 % of the training this test finds nothing.",
-}  # fmt: skip
+}
 UNTESTED = {
-    "outcome": "pending", "grade": "nothing", "statistic": None, "log10_bound": None, "tries": (), "rules": (),
-    "says": "Measured; the secret is not opened yet.", "does_not_show": "Anything, until it is tested.",
-}  # fmt: skip
+    "outcome": "pending",
+    "grade": "nothing",
+    "statistic": None,
+    "log10_bound": None,
+    "tries": (),
+    "rules": (),
+    "says": "Measured; the secret is not opened yet.",
+    "does_not_show": "Anything, until it is tested.",
+}
 UNABLE = {
-    "outcome": "unable", "grade": "nothing", "statistic": None, "log10_bound": None, "tries": (),
+    "outcome": "unable",
+    "grade": "nothing",
+    "statistic": None,
+    "log10_bound": None,
+    "tries": (),
     "rules": (rule("COINS-03", "broken"),),
-    "says": "It was not tested.", "does_not_show": "Anything.",
-}  # fmt: skip
+    "says": "It was not tested.",
+    "does_not_show": "Anything.",
+}
 
-LEAK = WeightWatermarkFinding(**{
-    **{field.name: getattr(GRADED, field.name) for field in fields(GRADED)},
-    "test": "weight-watermark", "reference": names(TENSORS, "tuned"), "says": "Linked.", "does_not_show": "Nothing.",
-    "rules": tuple(rule(f"COINS-{number:02}", "held") for number in (1, 2, 3, 4, 5, 7, 8, 32, 33)),
-    "source": SuspectSource(description="a public mirror", independent=True),
-    "copy": MarkedCopy(owner=LAB, number=7, announced=41, delivered=44),
-})  # fmt: skip
+LEAK = WeightWatermarkFinding(
+    **{
+        **{field.name: getattr(GRADED, field.name) for field in fields(GRADED)},
+        "test": "weight-watermark",
+        "reference": names(TENSORS, "tuned"),
+        "says": "Linked.",
+        "does_not_show": "Nothing.",
+        "rules": tuple(rule(f"COINS-{number:02}", "held") for number in (1, 2, 3, 4, 5, 7, 8, 32, 33)),
+        "source": SuspectSource(description="a public mirror", independent=True),
+        "copy": MarkedCopy(owner=LAB, number=7, announced=41, delivered=44),
+    }
+)
 """A weight watermark's finding, whose examiner mentions none of the caveats."""
 CAVEATS = (
     "directly, through a merge or intermediate model, or by training on its outputs",

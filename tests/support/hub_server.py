@@ -234,7 +234,11 @@ def serve_hub(cache: Path) -> Generator[Hub]:
         with run_server(handler) as address:
             patch.setenv("NO_PROXY", "127.0.0.1")
             hub.configure(
-                HF_ENDPOINT=address, HF_HUB_CACHE=str(cache), HF_HUB_OFFLINE=False,
-                HF_HUB_DISABLE_IMPLICIT_TOKEN=True, HF_HUB_DISABLE_TELEMETRY=True, HF_HUB_DISABLE_XET=True,
-            )  # fmt: skip
+                HF_ENDPOINT=address,
+                HF_HUB_CACHE=str(cache),
+                HF_HUB_OFFLINE=False,
+                HF_HUB_DISABLE_IMPLICIT_TOKEN=True,
+                HF_HUB_DISABLE_TELEMETRY=True,
+                HF_HUB_DISABLE_XET=True,
+            )
             yield hub

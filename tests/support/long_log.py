@@ -51,9 +51,13 @@ def bury(statements: Sequence[bytes], folder: Path, entries: int = 1_000_000) ->
 def _unrelated(story: Story, number: int) -> bytes:
     name = f"unrelated {number}"
     makers = (
-        model(name), dataset(name), run(name, name), segment(name, name, 1, (1, 2), name, name), release,
+        model(name),
+        dataset(name),
+        run(name, name),
+        segment(name, name, 1, (1, 2), name, name),
+        release,
         withdrawal(name, TENSORS),
-    )  # fmt: skip
+    )
     said: Said = makers[number // _UNRELATED_EVERY % len(makers)](story)
     assert isinstance(said, tuple)
     return encode_statement(said[0].statement(Subject(name, {TENSORS: number.to_bytes(32, "big")})))

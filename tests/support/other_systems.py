@@ -46,8 +46,10 @@ class System:
         return subprocess.Popen(
             [*self.interpreter, "-c", self.preamble + program, *words],
             env=inherited | {"LANG": "C.UTF-8"} | self.variables | variables,
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-        )  # fmt: skip
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+        )
 
     def python(self, program: str, *arguments: object, status: int = 0, stdin: str = "", **variables: str) -> Outcome:
         """Run a Python program, and check its exit status."""

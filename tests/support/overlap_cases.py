@@ -104,9 +104,18 @@ def make_case(
     case.attest("other", OTHER_LAB, write_rows(folder / "other.jsonl", other), *options)
     case.draw("beacon-1")
     case.attest(
-        "index", OTHER_LAB, folder / "other.jsonl", "--overlap", "--one-in", 10, "--case", case.path, "--policy",
-        case.policy, *options,
-    )  # fmt: skip
+        "index",
+        OTHER_LAB,
+        folder / "other.jsonl",
+        "--overlap",
+        "--one-in",
+        10,
+        "--case",
+        case.path,
+        "--policy",
+        case.policy,
+        *options,
+    )
     case.draw("beacon-2")
     return case
 

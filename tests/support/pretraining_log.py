@@ -63,9 +63,13 @@ def add_corpus(story: Story, name: str, **members: object) -> None:
 def add_run(story: Story, key: str, initial: str, data: Sequence[str], parent: str | None = None) -> None:
     """Attest a run that starts from the weights ``initial``, and may declare the model ``parent``."""
     said = run(
-        key, initial, datasets=tuple(names(RECORDS, name) for name in data), data_order=fixes(ORDER, data[0], "order"),
-        build_definition=_BUILD, parent=parent and _cite(parent),
-    )  # fmt: skip
+        key,
+        initial,
+        datasets=tuple(names(RECORDS, name) for name in data),
+        data_order=fixes(ORDER, data[0], "order"),
+        build_definition=_BUILD,
+        parent=parent and _cite(parent),
+    )
     story.add(key, Step(LAB, said))
 
 
@@ -86,9 +90,15 @@ def add_release(story: Story, title: str, runs: Sequence[str], **members: object
 
     def release(told: Story) -> Said:
         said = Release(
-            purl=f"pkg:generic/{title}", version=version, model=told.ref(title), license="Apache-2.0",
-            runs=tuple(names(HEAD, each) for each in runs), placed="2027-02-01", access="weights", provider=LAB_ORG,
-        )  # fmt: skip
+            purl=f"pkg:generic/{title}",
+            version=version,
+            model=told.ref(title),
+            license="Apache-2.0",
+            runs=tuple(names(HEAD, each) for each in runs),
+            placed="2027-02-01",
+            access="weights",
+            provider=LAB_ORG,
+        )
         return said, subject(TENSORS, title)
 
     story.add(f"release of {title}", Step(LAB, release))
@@ -104,9 +114,14 @@ def add_replay(story: Story, of: str, outcomes: Sequence[str], segments: int) ->
         )
         worst = next(each for each in ("diverged", "unable", "within-tolerance", "exact") if each in outcomes)
         said = Replay(
-            run=fixes(HEAD, of), beacon=Resource(digest={"sha256": told.roots[f"{of}-{segments}"]}), segments=segments,
-            sampled=sampled, detection_probability="0.5", outcome=worst, same_environment="same",
-        )  # fmt: skip
+            run=fixes(HEAD, of),
+            beacon=Resource(digest={"sha256": told.roots[f"{of}-{segments}"]}),
+            segments=segments,
+            sampled=sampled,
+            detection_probability="0.5",
+            outcome=worst,
+            same_environment="same",
+        )
         return said, subject(HEAD, of)
 
     story.add(f"replay of {of}", Step(EXAMINER, replay))
@@ -133,10 +148,13 @@ def make_pretraining() -> Story:
         add_segment(story, branch, 1, (1, 20), f"{branch} weights", closed="finished")
     ends = {branch: fixes(TENSORS, f"{branch} weights") for branch in branches}
     add_release(
-        story, BASE, branches, operations=(Operation(name="average", repeated="exact"),),
+        story,
+        BASE,
+        branches,
+        operations=(Operation(name="average", repeated="exact"),),
         recorded=tuple(RecordedState(run=fixes(HEAD, each), step=20, params_root=ends[each]) for each in branches),
         derivation=Derivation(sources=tuple(ends.values()), new_parameters=0, dropped_parameters=0, checked="exact"),
-    )  # fmt: skip
+    )
     story.add("chat", Step(LAB, dataset("chat", source_category=("synthetic",), license="CC0-1.0")))
     add_run(story, "sft", BASE, ["chat"], parent=BASE)
     add_segment(story, "sft", 1, (1, 10), CHAT, closed="finished")

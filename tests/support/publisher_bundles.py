@@ -60,28 +60,41 @@ def _list_entries(genesis):
         return make_sealed(commit_as_publisher(genesis, publisher.id, opening.salt, statement_root(opening.statement)))
 
     return {
-        "keys": keys, "admission": acme.admission(), "moved admission": (OTHER_LAB, acme.admission(moved)),
-        "unlisted admission": acme.admission(f"evil@{LAB}"), "foreign keys": foreign.key_set(),
+        "keys": keys,
+        "admission": acme.admission(),
+        "moved admission": (OTHER_LAB, acme.admission(moved)),
+        "unlisted admission": acme.admission(f"evil@{LAB}"),
+        "foreign keys": foreign.key_set(),
         "altered keys": _alter(keys, keys=[encode_key(other.key().public)]),
-        "admission by another": (OTHER_LAB, acme.admission()), "rebound admission": other.admission(),
-        "borrowed keys": _borrow(acme, other), "keys via another": (OTHER_LAB, acme.key_set()),
-        "suspension": acme.admission(status="suspended"), "resumption": acme.admission(),
-        "envelope": envelope, "moved": (OTHER_LAB, acme.envelope(INNER, name=moved)),
-        "sealed": acme.envelope(seal(acme, INNER)), "sealed beacon": acme.envelope(seal(acme, BEACON)),
+        "admission by another": (OTHER_LAB, acme.admission()),
+        "rebound admission": other.admission(),
+        "borrowed keys": _borrow(acme, other),
+        "keys via another": (OTHER_LAB, acme.key_set()),
+        "suspension": acme.admission(status="suspended"),
+        "resumption": acme.admission(),
+        "envelope": envelope,
+        "moved": (OTHER_LAB, acme.envelope(INNER, name=moved)),
+        "sealed": acme.envelope(seal(acme, INNER)),
+        "sealed beacon": acme.envelope(seal(acme, BEACON)),
         "sealed for another": acme.envelope(seal(other, INNER)),
         "altered predicate": _alter(envelope, predicate={"changed": True}),
         "altered subject": {**envelope, "subject": decode_statement(make_statement(2))["subject"]},
         "altered type": _alter(envelope, predicateType="https://example.com/other"),
-        "altered seq": _alter(envelope, seq=7), "altered name": _alter(envelope, name=f"evil@{LAB}"),
+        "altered seq": _alter(envelope, seq=7),
+        "altered name": _alter(envelope, name=f"evil@{LAB}"),
         "altered key": _alter(envelope, key=encode_key(acme.key(1).public)),
         "altered id": _alter(envelope, publisher=other.envelope(INNER)["predicate"]["publisher"]),
         "beacon": _alter(
             envelope, predicateType=BEACON["predicateType"], statement={"digest": {STATEMENT: statement_id(BEACON)}}
         ),
-        "foreign": foreign.envelope(INNER), "relayed by another": (OTHER_LAB, envelope),
-        "unlisted key": acme.envelope(INNER, key=1), "unlisted name": acme.envelope(INNER, name=f"evil@{LAB}"),
-        "plain": INNER, "later keys": acme.key_set(), "later admission": acme.admission(),
-    }  # fmt: skip
+        "foreign": foreign.envelope(INNER),
+        "relayed by another": (OTHER_LAB, envelope),
+        "unlisted key": acme.envelope(INNER, key=1),
+        "unlisted name": acme.envelope(INNER, name=f"evil@{LAB}"),
+        "plain": INNER,
+        "later keys": acme.key_set(),
+        "later admission": acme.admission(),
+    }
 
 
 def _borrow(owner, borrower):
@@ -164,7 +177,7 @@ def make_cases():
         "a part is missing": (codec.encode([PUBLISHER_DOMAIN, envelope, keys]), "BUNDLE-01"),
         "nested": (codec.encode([PUBLISHER_DOMAIN, valid, keys, admission]), "BUNDLE-01"),
         "trailing byte": (valid + b"\0", "BUNDLE-01"),
-    }  # fmt: skip
+    }
     return world, at, cases
 
 

@@ -66,9 +66,7 @@ class Bench:
     def boot(self) -> list[Effect]:
         voting = self.name in NETWORK.validators
         sign_vote = signer(self.name, "vote") if voting else None
-        config = ReplicaConfig(
-            self.name, verify, self.notes, sign_vote, b"n" * 16, cosigners_before=self.notes_before
-        )  # fmt: skip
+        config = ReplicaConfig(self.name, verify, self.notes, sign_vote, b"n" * 16, cosigners_before=self.notes_before)
         self.replica = Replica(config, copy_durable(self.durable))
         effects = self.apply(self.replica.start(self.now, self.wishes))
         for peer in NETWORK.names:
@@ -113,7 +111,7 @@ class Bench:
         assert plan is not None
         made = Proposal(
             1, view, floor.height + 1, floor.view, floor.digest, time, advance, plan.state.size, plan.state.root
-        )  # fmt: skip
+        )
         return SignedProposal(made, vote(view % 4, view, VoteKind.NOTARIZE, made.digest).signature)
 
     def finalize(self, view: int, *blocks: Block) -> list[Effect]:

@@ -19,10 +19,18 @@ HOSTILE = (
 
 def make_order(policy: bytes, **members: object) -> ReportInputs:
     said: dict[str, object] = {
-        "question": "Was it trained as stated?", "scope": "the whole log", "policy": policy, "policy_source": "by hand",
-        "model": root("tuned"), "examiners": ("Authority",), "keys": (), "finished": "2027-04-01T12:00:00Z",
-        "software": SOFTWARE, "reply": b"We contest this.\nAll of it.", **members,
-    }  # fmt: skip
+        "question": "Was it trained as stated?",
+        "scope": "the whole log",
+        "policy": policy,
+        "policy_source": "by hand",
+        "model": root("tuned"),
+        "examiners": ("Authority",),
+        "keys": (),
+        "finished": "2027-04-01T12:00:00Z",
+        "software": SOFTWARE,
+        "reply": b"We contest this.\nAll of it.",
+        **members,
+    }
     return ReportInputs(**said)  # type: ignore[arg-type]  # any members
 
 

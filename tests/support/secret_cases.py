@@ -102,7 +102,8 @@ KEY_TYPES = {
     "GitLab": KeyType("GITLAB_TOKEN", "gitlab.private_token", _draw("glpat-", (20, URL_SAFE))),
     "Slack token": KeyType("SLACK_BOT_TOKEN", "slack.token", _draw("xoxb-", _DIGITS, "-", _DIGITS, "-", (24, ALNUM))),
     "Slack webhook": KeyType(
-        "SLACK_WEBHOOK", "slack.url",
+        "SLACK_WEBHOOK",
+        "slack.url",
         _draw("https://hooks.slack.com/services/T", (10, UPPER), "/B", (10, UPPER), "/", (24, ALNUM)),
     ),
     "Databricks": KeyType("DATABRICKS_TOKEN", "databricks.token", _draw("dapi", (32, HEX))),
@@ -129,7 +130,7 @@ KEY_TYPES = {
         "MLFLOW_TRACKING_URI", "db.url", _draw("postgresql://lab:", (12, ALNUM + "!#_-"), "@db.example/runs")
     ),
     "password": KeyType("MLFLOW_TRACKING_PASSWORD", "db.password", _draw((16, ALNUM + "!#_-")), needs_name=True),
-}  # fmt: skip
+}
 
 
 def place_in_contexts(key_type: KeyType, secret: str) -> dict[str, object]:

@@ -62,9 +62,18 @@ def make_environment(
             return made
         steps = (
             [python, "-m", "venv", "--clear", str(folder)],
-            [str(made), "-m", "pip", "install", "--quiet", "--disable-pip-version-check",
-             "--retries=1", "--timeout=20", *releases],
-        )  # fmt: skip
+            [
+                str(made),
+                "-m",
+                "pip",
+                "install",
+                "--quiet",
+                "--disable-pip-version-check",
+                "--retries=1",
+                "--timeout=20",
+                *releases,
+            ],
+        )
         for step in steps:
             try:
                 done = subprocess.run(step, capture_output=True, text=True, timeout=PATIENCE, check=False)

@@ -70,11 +70,15 @@ class Trial:
         self.world = world or World(authors=authors, speak=True)
         self.institute, self.use = institute, use
         self.plan = WatermarkPlan(
-            texts=fix(b"texts"), tokenizer=fix(b"tokenizer"), references=(Resource(digest={TENSORS: BASE}),),
-            program=Resource(name="glasslog 1"), window=1, layers=1 if use == "labels" else LAYERS,
+            texts=fix(b"texts"),
+            tokenizer=fix(b"tokenizer"),
+            references=(Resource(digest={TENSORS: BASE}),),
+            program=Resource(name="glasslog 1"),
+            window=1,
+            layers=1 if use == "labels" else LAYERS,
             weighting="reference-v1",
             suspects=None if suspects is None else NamedSuspects(list=fix(LIST), count=suspects),
-        )  # fmt: skip
+        )
         self.beacons: list[tuple[bytes, bytes]] = []  # id and random bytes
         self.secrets: dict[bytes, Opening] = {}  # by the id of `coins`
         self.roots: dict[bytes, bytes] = {}
@@ -136,9 +140,11 @@ class Trial:
         plan = self.plan.statement(Subject("model", {TENSORS: seed("teacher")}))
         self.say(author, plan)
         coins = WatermarkCommitment(
-            secret=Commitment(digest={SEALED: commitment}), plan=Resource(digest={STATEMENT: statement_id(plan)}),
-            institute=self.institute, use=self.use,
-        ).statement(Subject("secret", {SEALED: commitment}))  # fmt: skip
+            secret=Commitment(digest={SEALED: commitment}),
+            plan=Resource(digest={STATEMENT: statement_id(plan)}),
+            institute=self.institute,
+            use=self.use,
+        ).statement(Subject("secret", {SEALED: commitment}))
         self.say(author, coins)
         self.roots[statement_id(coins)] = self.world.state.root
         return statement_id(coins)
@@ -156,9 +162,12 @@ class Trial:
         key = make_keys(author).author.public
         digest = {"sha256": sha256(key).digest()}
         said = Key(
-            algorithm="Ed25519", public_key=base64.b64encode(key).decode(), digest=digest, use="blocks",
+            algorithm="Ed25519",
+            public_key=base64.b64encode(key).decode(),
+            digest=digest,
+            use="blocks",
             valid_from="2027-01-01T00:00:00Z",
-        )  # fmt: skip
+        )
         whole = Author(organisation=Organisation(name=organisation), roles=("provider",), keys=(said,))
         return self.say(author, whole.statement(Subject(author, digest)))
 
@@ -169,11 +178,18 @@ class Trial:
     def find(self, table: Table, coins: bytes, author: str = EXAMINER, **members: Any) -> Statement:
         suspect = dict(read_digests(table, "suspect"))
         said = GradedFinding(
-            test="coins", suspect=Resource(digest=suspect), reference=Resource(digest={STATEMENT: coins}),
-            access="weights", method=Method(name="sealed coins"), outcome="pending", grade="nothing",
+            test="coins",
+            suspect=Resource(digest=suspect),
+            reference=Resource(digest={STATEMENT: coins}),
+            access="weights",
+            method=Method(name="sealed coins"),
+            outcome="pending",
+            grade="nothing",
             measurement=Commitment(digest={"sha256": sha256(table.encode()).digest()}),
-            examiner=Organisation(name=author), says="Measured.", does_not_show="Anything yet.",
-        )  # fmt: skip
+            examiner=Organisation(name=author),
+            says="Measured.",
+            does_not_show="Anything yet.",
+        )
         return replace(said, **members).statement(Subject("assistant", suspect))
 
     # --- judging ----------------------------------------------------------------------------------
@@ -258,9 +274,14 @@ def learn(base: Chances, texts: Mapping[tuple[int, int], int], weight: float = 4
 
 
 def measure(
-    model: Chances, base: Chances, trial: Trial, *, visits: Callable[[int], float] = lambda _: 1.0,
-    texts: Mapping[tuple[int, int], int] | None = None, **about: Any,
-) -> Table:  # fmt: skip
+    model: Chances,
+    base: Chances,
+    trial: Trial,
+    *,
+    visits: Callable[[int], float] = lambda _: 1.0,
+    texts: Mapping[tuple[int, int], int] | None = None,
+    **about: Any,
+) -> Table:
     """Return the table of a suspect by the trial's plan; ``visits`` says how often each word comes in the texts."""
     measured = list[tuple[int, int, float]]()
     for at, (expected, found) in enumerate(zip(base, model, strict=True)):
@@ -275,9 +296,12 @@ def describe(trial: Trial) -> dict[str, Any]:
     """Return what a table says that was measured by the trial's plan."""
     plan = trial.plan.statement(Subject("model", {TENSORS: seed("teacher")}))
     return {
-        "plan": loads(to_json(plan))["predicate"], "suspect": {TENSORS: SUSPECT.hex()},
-        "reference": {TENSORS: BASE.hex()}, "access": "weights", "places": WORDS,
-    }  # fmt: skip
+        "plan": loads(to_json(plan))["predicate"],
+        "suspect": {TENSORS: SUSPECT.hex()},
+        "reference": {TENSORS: BASE.hex()},
+        "access": "weights",
+        "places": WORDS,
+    }
 
 
 # --- a secret that is served with ----------------------------------------------------------------------

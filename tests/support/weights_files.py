@@ -18,9 +18,16 @@ from glasslog.weights.tensors import Tensor
 Sides: TypeAlias = tuple[int, ...]
 BITS = {"F64": 64, "I64": 64, "F32": 32, "I32": 32, "BF16": 16, "F16": 16, "U8": 8, "I8": 8, "BOOL": 8}
 STORAGES = {
-    "F64": "Double", "I64": "Long", "F32": "Float", "I32": "Int", "BF16": "BFloat16", "F16": "Half", "U8": "Byte",
-    "I8": "Char", "BOOL": "Bool",
-}  # fmt: skip
+    "F64": "Double",
+    "I64": "Long",
+    "F32": "Float",
+    "I32": "Int",
+    "BF16": "BFloat16",
+    "F16": "Half",
+    "U8": "Byte",
+    "I8": "Char",
+    "BOOL": "Bool",
+}
 ONNX_TYPES = {"F32": 1, "U8": 2, "I8": 3, "I32": 6, "I64": 7, "BOOL": 9, "F16": 10, "F64": 11, "BF16": 16}
 GGML_TYPES = {
     "F32": (0, 4),

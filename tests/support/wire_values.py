@@ -74,9 +74,10 @@ def _statements_about(
             "predicateType": st.sampled_from(["https://slsa.dev/provenance/v1", "urn:glasslog:predicate:model:v1"]),
         },
         optional={
-            "predicate": st.dictionaries(texts.filter(lambda key: key != "digest"), json_values, max_size=3), **more
+            "predicate": st.dictionaries(texts.filter(lambda key: key != "digest"), json_values, max_size=3),
+            **more,
         },
-    )  # fmt: skip
+    )
 
 
 statements = _statements_about(
@@ -146,9 +147,16 @@ signed_statements = st.builds(
     st.binary(min_size=1, max_size=70),
 )
 changes = st.builds(
-    Change, hashes, uints, hashes, hashes, uints.map(lambda value: max(value, 2)), hashes, st.booleans(),
+    Change,
+    hashes,
+    uints,
+    hashes,
+    hashes,
+    uints.map(lambda value: max(value, 2)),
+    hashes,
+    st.booleans(),
     st.dictionaries(names, hashes, max_size=3).map(lambda tokens: tuple(sorted(tokens.items()))),
-)  # fmt: skip
+)
 leaves: st.SearchStrategy[Leaf] = st.one_of(
     st.builds(StatementEntry, names, uints, st.one_of(statement_bytes, later_statement_bytes)),
     st.builds(SealedEntry, names, uints, hashes),
@@ -173,14 +181,21 @@ kinds_and_digests = st.one_of(
 proposals = st.builds(m.Proposal, uints, uints, uints, uints, hashes, uints, ascending_refs, uints, hashes)
 votes = st.builds(
     lambda epoch, view, kind, voter, signature: m.Vote(epoch, view, kind[0], kind[1], voter, signature),
-    uints, uints, kinds_and_digests, uints, signatures,
-)  # fmt: skip
+    uints,
+    uints,
+    kinds_and_digests,
+    uints,
+    signatures,
+)
 certificates = st.builds(
     lambda epoch, view, kind, signed: m.Certificate(
         epoch, view, kind[0], kind[1], tuple(sorted(signed)), tuple(signed[index] for index in sorted(signed))
     ),
-    uints, uints, kinds_and_digests, st.dictionaries(uints, signatures, max_size=5),
-)  # fmt: skip
+    uints,
+    uints,
+    kinds_and_digests,
+    st.dictionaries(uints, signatures, max_size=5),
+)
 approvals = st.lists(st.builds(Approval, names, st.sampled_from([*Stopped, None]), signatures), max_size=3).map(tuple)
 expiries = st.integers(0, TIME_MAX)
 decisions = st.builds(
@@ -211,16 +226,37 @@ messages: st.SearchStrategy[m.Message] = st.one_of(
     st.builds(m.RunRequest, uints),
     st.builds(m.FinalizedRun, st.lists(proposals, max_size=2).map(tuple), certificates),
     st.builds(
-        m.Cosignature, uints, hashes, uints, signatures, signatures, big_signatures, uints, uints,
+        m.Cosignature,
+        uints,
+        hashes,
+        uints,
+        signatures,
+        signatures,
+        big_signatures,
+        uints,
+        uints,
     ),
     st.builds(
-        m.Status, uints, uints, uints, uints, uints, uints, st.one_of(st.none(), uints),
-            st.sampled_from(m.Participation),
+        m.Status,
+        uints,
+        uints,
+        uints,
+        uints,
+        uints,
+        uints,
+        st.one_of(st.none(), uints),
+        st.sampled_from(m.Participation),
     ),
     st.builds(m.RecoveryRequest, nonces, st.one_of(st.none(), names), uints, uints),
     st.builds(
-        m.RecoveryReply, nonces, st.one_of(st.none(), certificates), st.one_of(st.none(), certificates), uints,
-        st.one_of(st.none(), header_leaves), uints, st.one_of(st.none(), votes),
+        m.RecoveryReply,
+        nonces,
+        st.one_of(st.none(), certificates),
+        st.one_of(st.none(), certificates),
+        uints,
+        st.one_of(st.none(), header_leaves),
+        uints,
+        st.one_of(st.none(), votes),
     ),
     st.builds(m.ChainRequest, uints, uints, hashes),
     st.builds(m.NoteRequest, uints),
@@ -235,7 +271,7 @@ messages: st.SearchStrategy[m.Message] = st.one_of(
     st.builds(m.NextMembers, uints, st.lists(st.binary(max_size=40), max_size=2).map(tuple)),
     st.builds(m.CheckpointMessage, st.binary(max_size=40)),
     st.builds(m.Announcement, st.lists(header_leaves, max_size=2).map(tuple)),
-)  # fmt: skip
+)
 
 
 def as_link_1_has_it(message: m.Message) -> m.Message:

@@ -19,10 +19,17 @@ import glasslog_lab
 
 # A package's entry does not cover its submodules: each one that users import is listed.
 MODULES = (
-    "glasslog", "glasslog_node.light", "glasslog_reader.light", "glasslog_lab.client", "glasslog_lab.spool",
-    "glasslog_lab.recorder", "glasslog_lab.recorder.torch", "glasslog_lab.recorder.jax",
-    "glasslog_lab.recorder.huggingface", "glasslog_lab.recorder.lightning",
-)  # fmt: skip
+    "glasslog",
+    "glasslog_node.light",
+    "glasslog_reader.light",
+    "glasslog_lab.client",
+    "glasslog_lab.spool",
+    "glasslog_lab.recorder",
+    "glasslog_lab.recorder.torch",
+    "glasslog_lab.recorder.jax",
+    "glasslog_lab.recorder.huggingface",
+    "glasslog_lab.recorder.lightning",
+)
 # The packages in which every module is public, unless its path has a name that begins with an underscore.
 PUBLIC_PACKAGES = ("glasslog_lab", "glasslog_reader")
 # Modules of which only the documented names are promised.

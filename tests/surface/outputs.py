@@ -180,16 +180,43 @@ def _list_requests(token: str, signed: bytes) -> Iterator[tuple[str, dict[str, s
         + b'"predicateType":"https://lab.example/p/v1","predicate":{}}'
     )
     for path in (
-        "/checkpoint", "/tile/0/000.p/5", "/tile/entries/000.p/5", "/tile/0/999", "/tile/x", "/witnessed/checkpoint",
-        "/witnessed/tile/0/000.p/5", "/v1/entries/{release}", "/v1/entries/{sealed}", "/v1/entries/0",
-        "/v1/entries/1000000", "/v1/entries/x", "/v1/bundles/{release}", "/v1/bundles/0", "/v1/bundles/1000000",
-        "/health", "/ready", "/metrics", "/v1/status", "/v1/submissions", "/v1/submissions/first",
-        "/v1/submissions/none", "/v1/submissions/first?wait=published", "/v1/submissions/first?wait=x",
-        "/v1/submissions/first?wait=final&timeout=x", "/v1/submissions/first/bundles/0",
-        "/v1/submissions/first/bundles/9", "/.well-known/scitt-keys", "/.well-known/scitt-keys/none",
-        "/entries/{signed}", "/entries/{signed}/statement", "/entries/{release}/statement", "/entries/none",
-        "/v1/consistency/42", "/v1/consistency/1000000", "/nothing"
-    ):  # fmt: skip
+        "/checkpoint",
+        "/tile/0/000.p/5",
+        "/tile/entries/000.p/5",
+        "/tile/0/999",
+        "/tile/x",
+        "/witnessed/checkpoint",
+        "/witnessed/tile/0/000.p/5",
+        "/v1/entries/{release}",
+        "/v1/entries/{sealed}",
+        "/v1/entries/0",
+        "/v1/entries/1000000",
+        "/v1/entries/x",
+        "/v1/bundles/{release}",
+        "/v1/bundles/0",
+        "/v1/bundles/1000000",
+        "/health",
+        "/ready",
+        "/metrics",
+        "/v1/status",
+        "/v1/submissions",
+        "/v1/submissions/first",
+        "/v1/submissions/none",
+        "/v1/submissions/first?wait=published",
+        "/v1/submissions/first?wait=x",
+        "/v1/submissions/first?wait=final&timeout=x",
+        "/v1/submissions/first/bundles/0",
+        "/v1/submissions/first/bundles/9",
+        "/.well-known/scitt-keys",
+        "/.well-known/scitt-keys/none",
+        "/entries/{signed}",
+        "/entries/{signed}/statement",
+        "/entries/{release}/statement",
+        "/entries/none",
+        "/v1/consistency/42",
+        "/v1/consistency/1000000",
+        "/nothing",
+    ):
         yield f"GET {path}", {}, None
     yield "POST /v1/submissions", own | as_json, statement
     yield "POST /v1/submissions · without a token", as_json, statement

@@ -66,9 +66,11 @@ def test_acceptance_10_the_last_release_accepts_new_journals_and_attestations(
         statements += journal_statements(journal, RunDetails(publish=PUBLISHABLE))
         assert "coverage" in statements[-1]["predicate"]
         outcome = replay_run(
-            journal, lambda first, last: [Replayed(step, root_after(step)) for step in range(first - 1, last + 1)],
-            beacon=bytes(32), count=1,
-        )  # fmt: skip
+            journal,
+            lambda first, last: [Replayed(step, root_after(step)) for step in range(first - 1, last + 1)],
+            beacon=bytes(32),
+            count=1,
+        )
         statements.append(replay_statement(journal, outcome, same_environment="same"))
     assert any("lossCurve" in statement["predicate"] for statement in statements)
     for number, statement in enumerate(statements):

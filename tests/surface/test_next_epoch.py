@@ -64,9 +64,13 @@ class Continued(World):
             log, ed25519 = read(Purpose.LOG, cosign.log), read(Purpose.COSIGN_ED25519, cosign.ed25519)
             cosign = CosignerKeys(cosign.name, log, ed25519, mldsa44)
         return replace(
-            known, cosign=cosign, network=read(Purpose.NETWORK, known.network), vote=read(Purpose.VOTE, known.vote),
-            author=read(Purpose.AUTHOR, known.author), governance=read(Purpose.GOVERNANCE, known.governance),
-        )  # fmt: skip
+            known,
+            cosign=cosign,
+            network=read(Purpose.NETWORK, known.network),
+            vote=read(Purpose.VOTE, known.vote),
+            author=read(Purpose.AUTHOR, known.author),
+            governance=read(Purpose.GOVERNANCE, known.governance),
+        )
 
 
 @pytest.fixture(scope="module")

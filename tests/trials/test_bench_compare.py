@@ -75,8 +75,13 @@ def test_verdict_is_that_of_the_median_pair_and_a_busy_machine_is_said() -> None
     results = [Result(Row("a", "b", "c", "s", **goal), pairs, 0.7) for goal in goals]
     assert [one.verdict for one in results] == [*[Verdict.MET, Verdict.MISSED] * 2, Verdict.NO_GOAL]
     assert [cell.strip() for cell in format_result(results[0], 1).split("|")[1:-1]] == [
-        "a", "3", "1 to 4", "<= 3", "met", "b: 6 s; c: 2 s; NOT QUIET: other work kept 0.7 processors busy",
-    ]  # fmt: skip
+        "a",
+        "3",
+        "1 to 4",
+        "<= 3",
+        "met",
+        "b: 6 s; c: 2 s; NOT QUIET: other work kept 0.7 processors busy",
+    ]
     assert summarise(results, 1)[0] == "2 met, 2 missed, 1 no goal"
 
 

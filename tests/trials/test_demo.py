@@ -39,9 +39,21 @@ Json = dict[str, Any]
 LOG_STARTS = 6
 LIES = ["altered-replica", "forged-bundle", "loosened-policy", "lone-fork", "swapped-labels", "double-history"]
 RELEASED_FIELDS = {
-    "finalized", "model", "index", "checkpoint", "seconds_to_published", "validators", "bundle", "policy",
-    "bundle_verified", "audits", "site", "training", "replay", "lineage",
-}  # fmt: skip
+    "finalized",
+    "model",
+    "index",
+    "checkpoint",
+    "seconds_to_published",
+    "validators",
+    "bundle",
+    "policy",
+    "bundle_verified",
+    "audits",
+    "site",
+    "training",
+    "replay",
+    "lineage",
+}
 
 
 class Log:
@@ -153,8 +165,16 @@ ELSEWHERE = {"digest": {HEAD: "ab" * 32}}
         *[
             without(kind, number)
             for kind, number in [
-                ("dataset", 0), ("dataset", 1), ("training-run", 0), ("evaluation-bar", 0), ("training-segment", 0),
-                ("training-segment", 1), ("training-segment", 2), ("model", 0), ("evaluation", 0), ("release", 0),
+                ("dataset", 0),
+                ("dataset", 1),
+                ("training-run", 0),
+                ("evaluation-bar", 0),
+                ("training-segment", 0),
+                ("training-segment", 1),
+                ("training-segment", 2),
+                ("model", 0),
+                ("evaluation", 0),
+                ("release", 0),
             ]
         ],
         changed("training-segment", 1, seams=[SEAM]),
@@ -176,7 +196,7 @@ ELSEWHERE = {"digest": {HEAD: "ab" * 32}}
         swap_segments,
         lambda stated: [*stated, copy.deepcopy(of("training-segment", 2)(stated))],
     ],
-)  # fmt: skip
+)
 def test_a_lineage_with_a_fault_is_not_told(
     run: Path, tmp_path: Path, stated: list[Json], plant: Callable[[list[Json]], list[Json]]
 ) -> None:
@@ -222,8 +242,11 @@ def test_a_model_of_ones_own_is_attested_and_six_lies_are_caught(run: Path, tmp_
     demo = [sys.executable, "-m", "glasslog_node", "demo", "--tamper", "--json"]
     done = subprocess.run(
         [*demo, "--model", model, "--keep", tmp_path / "kept"],
-        capture_output=True, text=True, check=False, timeout=3 * PATIENCE,
-    )  # fmt: skip
+        capture_output=True,
+        text=True,
+        check=False,
+        timeout=3 * PATIENCE,
+    )
     assert done.returncode == 0, done.stderr
     value = json.loads(done.stdout)
     assert value["bundle_verified"]
@@ -239,8 +262,12 @@ def test_a_model_of_ones_own_is_attested_and_six_lies_are_caught(run: Path, tmp_
 def run_demo(folder: Path, *options: str, **environment: str) -> tuple[Json, str]:
     done = subprocess.run(
         [sys.executable, "-m", "glasslog_node", "demo", "--json", "--keep", folder, *options],
-        capture_output=True, text=True, check=False, timeout=3 * PATIENCE, env=os.environ | environment,
-    )  # fmt: skip
+        capture_output=True,
+        text=True,
+        check=False,
+        timeout=3 * PATIENCE,
+        env=os.environ | environment,
+    )
     assert done.returncode == 0, done.stderr
     return json.loads(done.stdout), done.stderr
 

@@ -42,9 +42,17 @@ BEACON = "ab" * 32
 # What CPython 3.11 on x86-64 gives; anything else elsewhere would be a machine that does not compute as IEEE 754 says.
 ROOT_AFTER_40_STEPS = "f65674a4b9bec7169f2d29fed99b50fa214b30e6cc270f9b1ff3d05ddfa27afd"
 KINDS: list[type[Predicate]] = [
-    Dataset, Dataset, TrainingRun, EvaluationBar, TrainingSegment, TrainingSegment, Model, Evaluation, Release,
+    Dataset,
+    Dataset,
+    TrainingRun,
+    EvaluationBar,
+    TrainingSegment,
+    TrainingSegment,
     Model,
-]  # fmt: skip
+    Evaluation,
+    Release,
+    Model,
+]
 
 
 def call(*arguments: str, app: Any = digits.app) -> Any:
@@ -208,9 +216,12 @@ def test_weights_are_the_same_in_every_process(tmp_path: Path) -> None:
     )
     for seed in ("1", "2"):
         done = subprocess.run(
-            [sys.executable, "-c", program], capture_output=True, text=True, check=True,
+            [sys.executable, "-c", program],
+            capture_output=True,
+            text=True,
+            check=True,
             env={**os.environ, "PYTHONHASHSEED": seed},
-        )  # fmt: skip
+        )
         assert done.stdout.strip() == ROOT_AFTER_40_STEPS
 
 

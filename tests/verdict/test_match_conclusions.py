@@ -175,9 +175,13 @@ def test_the_monitor_follows_a_version_to_the_weights_that_it_replaced(tmp_path)
     def release(weights):
         attested = model("tuned", weights, version="1")
         return attested, Release(
-            purl="pkg:generic/tuned@1", version="1", model=Resource(digest={STATEMENT: statement_id(attested)}),
-            license="MIT", placed="2027-01-01", access="weights",
-        ).statement(Subject("tuned", {TENSORS: root(weights)}))  # fmt: skip
+            purl="pkg:generic/tuned@1",
+            version="1",
+            model=Resource(digest={STATEMENT: statement_id(attested)}),
+            license="MIT",
+            placed="2027-01-01",
+            access="weights",
+        ).statement(Subject("tuned", {TENSORS: root(weights)}))
 
     log, watch, first = MonitoredLog(tmp_path), ("--depends-on", root("second").hex()), release("first")
     log.add(OTHER_LAB, model("source"))

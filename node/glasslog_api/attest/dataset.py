@@ -120,19 +120,46 @@ _READ_OPTIONS = {
 
 @python_interface(_READ_OPTIONS)
 def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related ones are described together
-    dataset: StrPath | None = None, *, source: OneOrMany | None = None, name: str | None = None,
-    version: str | None = None, contact: str | None = None, license: str | None = None,  # noqa: A002  the field's name
-    size: OneOrMany | None = None, consent: str | None = None, origin: OneOrMany | None = None,
-    language: OneOrMany | None = None, derived_from: OneOrMany | None = None, rights: OneOrMany | None = None,
-    facts: StrPath | None = None, croissant: StrPath | None = None, options: ReadOptions | None = None,
-    index: StrPath | None = None, from_index: StrPath | None = None, plain: bool = False,
-    secret: StrPath | None = None, exclude: OneOrMany | None = None, answerable: bool = False,
-    overlap: bool = False, one_in: int = ONE_IN, case: StrPath | None = None, jobs: int | None = None,
-    scheduler: str | None = None, cache: bool = True, log: StrPath | None = None, policy: StrPath | None = None,
-    node: StrPath | None = None, token_file: StrPath | None = None, spool: StrPath | None = None,
-    wait: bool = False, as_is: bool = False, waive: Waive = None, dry_run: bool = False,
-    on_progress: OnProgress | None = None, on_note: OnNote | None = None,
-) -> DatasetAttestation:  # fmt: skip
+    dataset: StrPath | None = None,
+    *,
+    source: OneOrMany | None = None,
+    name: str | None = None,
+    version: str | None = None,
+    contact: str | None = None,
+    license: str | None = None,  # noqa: A002  the field's name
+    size: OneOrMany | None = None,
+    consent: str | None = None,
+    origin: OneOrMany | None = None,
+    language: OneOrMany | None = None,
+    derived_from: OneOrMany | None = None,
+    rights: OneOrMany | None = None,
+    facts: StrPath | None = None,
+    croissant: StrPath | None = None,
+    options: ReadOptions | None = None,
+    index: StrPath | None = None,
+    from_index: StrPath | None = None,
+    plain: bool = False,
+    secret: StrPath | None = None,
+    exclude: OneOrMany | None = None,
+    answerable: bool = False,
+    overlap: bool = False,
+    one_in: int = ONE_IN,
+    case: StrPath | None = None,
+    jobs: int | None = None,
+    scheduler: str | None = None,
+    cache: bool = True,
+    log: StrPath | None = None,
+    policy: StrPath | None = None,
+    node: StrPath | None = None,
+    token_file: StrPath | None = None,
+    spool: StrPath | None = None,
+    wait: bool = False,
+    as_is: bool = False,
+    waive: Waive = None,
+    dry_run: bool = False,
+    on_progress: OnProgress | None = None,
+    on_note: OnNote | None = None,
+) -> DatasetAttestation:
     """Attest a dataset: its records, its files and what you declare about it.
 
     Writes an index, and a secret unless one exists. Only ``node`` or ``spool`` submits it, never the environment.
@@ -174,27 +201,51 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
         _check_outputs(submitter, secret, plain=plain)
         ngrams = _plan_overlap(case, places, one_in, from_index, overlap=overlap, answerable=answerable)
         declared = _declare(
-            facts, places, name=name, version=version, license=license, sourceCategory=list_values(source),
-            size=list_values(size), consent=consent, originGeography=list_values(origin), contact=contact,
-            languages=list_values(language), derivedFrom=list_values(derived_from), rights=list_values(rights),
-        )  # fmt: skip
+            facts,
+            places,
+            name=name,
+            version=version,
+            license=license,
+            sourceCategory=list_values(source),
+            size=list_values(size),
+            consent=consent,
+            originGeography=list_values(origin),
+            contact=contact,
+            languages=list_values(language),
+            derivedFrom=list_values(derived_from),
+            rights=list_values(rights),
+        )
         description = (None, ()) if croissant is None else read_croissant_facts(open_croissant(croissant))
         if from_index is not None:
             has_reading = plain or (dataset, index) != (None, None) or options not in (None, ReadOptions())
             indexed = _open_index(Path(from_index), secret, croissant, has_reading=has_reading)
         else:
             indexed = index_dataset(
-                dataset, index=index, secret=secret, plain=plain, options=options, croissant=croissant, ngrams=ngrams,
+                dataset,
+                index=index,
+                secret=secret,
+                plain=plain,
+                options=options,
+                croissant=croissant,
+                ngrams=ngrams,
                 exclude=[*list_values(facts), *list_values(exclude), *(() if case is None else list_files(case))],
-                jobs=jobs, scheduler=scheduler, cache=cache, on_progress=on_progress, on_note=notes,
-            )  # fmt: skip
+                jobs=jobs,
+                scheduler=scheduler,
+                cache=cache,
+                on_progress=on_progress,
+                on_note=notes,
+            )
         return _finish(indexed, declared, description, secret, submitter, notes)
 
 
 def _finish(
-    indexed: IndexedDataset, declared: Facts, description: tuple[Facts | None, Sequence[str]], secret: Path | None,
-    submitter: Submitter, notes: NoteCollector,
-) -> DatasetAttestation:  # fmt: skip
+    indexed: IndexedDataset,
+    declared: Facts,
+    description: tuple[Facts | None, Sequence[str]],
+    secret: Path | None,
+    submitter: Submitter,
+    notes: NoteCollector,
+) -> DatasetAttestation:
     """Build and submit the attestation. ``description`` has a Croissant file's fields and the remarks on them."""
     described, remarks = description
     _finish_index(indexed, remarks, secret, notes)
@@ -202,10 +253,14 @@ def _finish(
     statement = build_statement(indexed.measured, declared, described, ngram_facts)
     receipt = submitter.submit(statement)
     return DatasetAttestation(
-        raw_statement=statement, receipt=receipt, notes=tuple(notes.lines), records_root=indexed.records_root.hex(),
-        records=indexed.measured.records, index=str(indexed.index),
+        raw_statement=statement,
+        receipt=receipt,
+        notes=tuple(notes.lines),
+        records_root=indexed.records_root.hex(),
+        records=indexed.measured.records,
+        index=str(indexed.index),
         secret=None if indexed.secret is None else str(indexed.secret),
-    )  # fmt: skip
+    )
 
 
 def index_dataset(  # noqa: PLR0913  optional keyword arguments
@@ -250,9 +305,15 @@ def index_dataset(  # noqa: PLR0913  optional keyword arguments
     with _removing_on_failure(created, index):
         maker = None if ngrams is None else ngrams.prepare(location, index, blinding, options or ReadOptions())
         measured = measure_dataset(
-            location, index, options=options, blinding=blinding, croissant=croissant, apart=apart, sequences=maker,
+            location,
+            index,
+            options=options,
+            blinding=blinding,
+            croissant=croissant,
+            apart=apart,
+            sequences=maker,
             execution=means,
-        )  # fmt: skip
+        )
     return IndexedDataset(measured, index, secret, blinding, None if maker is None else maker.made)
 
 
@@ -313,9 +374,14 @@ def plan_answerable(one_in: int) -> _OverlapPlan:
 
 
 def _plan_overlap(
-    folder: Path | None, places: LookupSources, one_in: int, from_index: StrPath | None, *, overlap: bool,
+    folder: Path | None,
+    places: LookupSources,
+    one_in: int,
+    from_index: StrPath | None,
+    *,
+    overlap: bool,
     answerable: bool,
-) -> _OverlapPlan | None:  # fmt: skip
+) -> _OverlapPlan | None:
     if not (overlap or answerable):
         if folder is not None or one_in != ONE_IN:
             refuse("DATA-34", "--case and --one-in apply only to an n-gram index", "add --overlap")

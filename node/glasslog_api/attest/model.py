@@ -74,17 +74,42 @@ class ModelAttestation(Attestation):
 
 @python_interface({"--digest": "digests={}"})
 def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of the command
-    model: StrPath, *, name: str | None = None, version: str | None = None, license: str | None = None,  # noqa: A002  the field's name
-    architecture: str | None = None, description: str | None = None, tokenizer: StrPath | None = None,
-    base_model: OneOrMany | None = None, base_model_relation: str | None = None, run: StrPath | None = None,
-    made_from: OneOrMany | None = None, operation: str | None = None, step_proof: StrPath | None = None,
-    recipe: StrPath | None = None, digests: OneOrMany | None = None, main: str | None = None,
-    weights: str | None = None, reading: int = NEWEST_READING, follow_links: bool = False, as_files: bool = False,
-    cache: bool = True, manifest: StrPath | None = None, tensors: StrPath | None = None, log: StrPath | None = None,
-    policy: StrPath | None = None, node: StrPath | None = None, token_file: StrPath | None = None,
-    spool: StrPath | None = None, wait: bool = False, as_is: bool = False, waive: Waive = None, dry_run: bool = False,
-    on_progress: OnProgress | None = None, on_note: OnNote | None = None,
-) -> ModelAttestation:  # fmt: skip
+    model: StrPath,
+    *,
+    name: str | None = None,
+    version: str | None = None,
+    license: str | None = None,  # noqa: A002  the field's name
+    architecture: str | None = None,
+    description: str | None = None,
+    tokenizer: StrPath | None = None,
+    base_model: OneOrMany | None = None,
+    base_model_relation: str | None = None,
+    run: StrPath | None = None,
+    made_from: OneOrMany | None = None,
+    operation: str | None = None,
+    step_proof: StrPath | None = None,
+    recipe: StrPath | None = None,
+    digests: OneOrMany | None = None,
+    main: str | None = None,
+    weights: str | None = None,
+    reading: int = NEWEST_READING,
+    follow_links: bool = False,
+    as_files: bool = False,
+    cache: bool = True,
+    manifest: StrPath | None = None,
+    tensors: StrPath | None = None,
+    log: StrPath | None = None,
+    policy: StrPath | None = None,
+    node: StrPath | None = None,
+    token_file: StrPath | None = None,
+    spool: StrPath | None = None,
+    wait: bool = False,
+    as_is: bool = False,
+    waive: Waive = None,
+    dry_run: bool = False,
+    on_progress: OnProgress | None = None,
+    on_note: OnNote | None = None,
+) -> ModelAttestation:
     """Attest a model's content root and file digests; submit that only if ``node`` or ``spool`` is passed.
 
     Args:
@@ -213,9 +238,15 @@ class _Reader:
 
 
 def _attest(
-    model: StrPath, declared: _Facts, request: OriginRequest, reader: _Reader, outputs: _Outputs,
-    *, submitter: Submitter, notes: NoteCollector,
-) -> ModelAttestation:  # fmt: skip
+    model: StrPath,
+    declared: _Facts,
+    request: OriginRequest,
+    reader: _Reader,
+    outputs: _Outputs,
+    *,
+    submitter: Submitter,
+    notes: NoteCollector,
+) -> ModelAttestation:
     submitter.check(*outputs)
     facts = declared.cite(replace(submitter.places, on_progress=reader.on_progress))
     check_facts(facts)
@@ -237,10 +268,13 @@ def _attest(
         notes(note)
     receipt = submitter.submit(statement)
     return ModelAttestation(
-        raw_statement=statement, receipt=receipt, notes=tuple(notes.lines),
+        raw_statement=statement,
+        receipt=receipt,
+        notes=tuple(notes.lines),
         content_root=None if measured.content_root is None else measured.content_root.hex(),
-        origin=None if origin is None else origin.value, origin_lines=() if origin is None else origin.lines,
-    )  # fmt: skip
+        origin=None if origin is None else origin.value,
+        origin_lines=() if origin is None else origin.lines,
+    )
 
 
 def _build_statement(

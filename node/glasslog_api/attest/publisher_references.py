@@ -222,10 +222,16 @@ def restate_bases(statements: Sequence[Statement], lookup: Lookup, author: str, 
             first = lineage.models[root][0]
             known = first.predicate
             model = Model(
-                name=known.name, version=known.version, format=RESTATED_FORMAT, content_root=known.content_root,
-                tensors=known.tensors, parameters=known.parameters, base_model=bases[:RESTATED_MAX],
-                license=known.license if first.author == author else predicate.license, description=_RESTATES,
-            )  # fmt: skip
+                name=known.name,
+                version=known.version,
+                format=RESTATED_FORMAT,
+                content_root=known.content_root,
+                tensors=known.tensors,
+                parameters=known.parameters,
+                base_model=bases[:RESTATED_MAX],
+                license=known.license if first.author == author else predicate.license,
+                description=_RESTATES,
+            )
             restated.append(model.statement(Subject(known.name, {TENSORS: root})))
             on_note("One more attestation repeats the origin that publishers declare, for glasslog 0.2.0 and earlier.")
     return restated

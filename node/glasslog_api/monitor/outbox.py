@@ -67,10 +67,16 @@ class Alert:
         """Return the alert as the JSON object that every sink gets."""
         identifier = _make_id(genesis_hash, self.kind, *self.key)
         return {
-            "id": identifier, "kind": self.kind, "log": origin, "index": self.index, "author": self.author,
-            "publisher": self.publisher and self.publisher.hex(), "text": on_one_line(self.text),
-            "details": dict(self.details), "raised": datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
-        }  # fmt: skip
+            "id": identifier,
+            "kind": self.kind,
+            "log": origin,
+            "index": self.index,
+            "author": self.author,
+            "publisher": self.publisher and self.publisher.hex(),
+            "text": on_one_line(self.text),
+            "details": dict(self.details),
+            "raised": datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
+        }
 
 
 def _make_id(*parts: int | str | bytes) -> str:

@@ -192,9 +192,17 @@ class Ownership:
                 f"{'declares' if is_declared else 'has not so far declared'} your model as an ancestor. {_UNVERIFIED}"
             )
             yield Alert.about(
-                claim, "fingerprint", (claim.index, own.root), text, root=other.root.hex(), yours=own.label,
-                matching=found.matching, compared=found.compared, declared=is_declared, verified=False,
-            )  # fmt: skip
+                claim,
+                "fingerprint",
+                (claim.index, own.root),
+                text,
+                root=other.root.hex(),
+                yours=own.label,
+                matching=found.matching,
+                compared=found.compared,
+                declared=is_declared,
+                verified=False,
+            )
 
     @cached_property
     def effective(self) -> Claims:

@@ -74,9 +74,13 @@ class Monitor:
     """A monitor with its state open. ``note`` gets the messages about its own progress, which are not alerts."""
 
     def __init__(
-        self, options: MonitorOptions, index: LogIndex, outbox: Outbox, sinks: Mapping[str, Sink],
+        self,
+        options: MonitorOptions,
+        index: LogIndex,
+        outbox: Outbox,
+        sinks: Mapping[str, Sink],
         note: Callable[[str], None],
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._options, self._index, self._outbox, self._note = options, index, outbox, note
         self._deliveries = [Delivery(name, sink, outbox, note) for name, sink in sinks.items()]
         self._copies = [_Copy(name) for name in options.copies]

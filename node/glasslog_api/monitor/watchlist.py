@@ -42,11 +42,26 @@ _NAME, _SOURCE = "name:", "source:"
 WILDCARD = "*"
 # Cyrillic and Greek letters, and digits, that look like a Latin letter in upper or lower case.
 _LOOK_ALIKES = {
-    "a": "\u0430\u03b1", "b": "\u0432\u03b2", "c": "\u0441", "d": "\u0501", "e": "\u0435\u03b5", "g": "\u0261",
-    "h": "\u043d\u04bb\u03b7", "j": "\u0458", "k": "\u043a\u03ba", "l": "1i|\u0131\u0456\u04cf\u03b9",
-    "m": "\u043c\u03bc", "o": "0\u043e\u03bf", "p": "\u0440\u03c1", "s": "\u0455", "t": "\u0442\u03c4",
-    "v": "\u03bd", "x": "\u0445\u03c7", "y": "\u0443\u03c5", "z": "\u03b6",
-}  # fmt: skip
+    "a": "\u0430\u03b1",
+    "b": "\u0432\u03b2",
+    "c": "\u0441",
+    "d": "\u0501",
+    "e": "\u0435\u03b5",
+    "g": "\u0261",
+    "h": "\u043d\u04bb\u03b7",
+    "j": "\u0458",
+    "k": "\u043a\u03ba",
+    "l": "1i|\u0131\u0456\u04cf\u03b9",
+    "m": "\u043c\u03bc",
+    "o": "0\u043e\u03bf",
+    "p": "\u0440\u03c1",
+    "s": "\u0455",
+    "t": "\u0442\u03c4",
+    "v": "\u03bd",
+    "x": "\u0445\u03c7",
+    "y": "\u0443\u03c5",
+    "z": "\u03b6",
+}
 _TO_LATIN = {ord(other): letter for letter, others in _LOOK_ALIKES.items() for other in others}
 
 

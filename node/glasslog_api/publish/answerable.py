@@ -59,10 +59,13 @@ def add_answerable_index(
     discarded = [path for path in (find_answerable_index(index), index) if dry_run and not path.exists()]
     try:
         indexed = index_dataset(
-            dataset.location, index=index,
-            secret=dataset.secret, ngrams=plan_answerable(one_in), on_progress=on_progress,
+            dataset.location,
+            index=index,
+            secret=dataset.secret,
+            ngrams=plan_answerable(one_in),
+            on_progress=on_progress,
             options=ReadOptions(reading=about.reading, normal_fields=_choose_text_field(about)),
-        )  # fmt: skip
+        )
     except OperatingError as error:
         if error.code == "OVERLAP-07":
             on_note(f"{about.name} is not made answerable: {error.fact}.")

@@ -161,10 +161,14 @@ class ReleaseDatasets:
         facts = self._complete(dataset, self._list_declared(dataset))
         license_ = facts.get("license")
         attestation = attest_dataset(
-            from_index=dataset.index, secret=dataset.secret, source=facts.get("source"),
-            license=None if license_ == UNKNOWN_LICENSE else license_, name=facts.get("name"),
-            version=facts.get("version"), facts=facts.get("facts"),
-        )  # fmt: skip
+            from_index=dataset.index,
+            secret=dataset.secret,
+            source=facts.get("source"),
+            license=None if license_ == UNKNOWN_LICENSE else license_,
+            name=facts.get("name"),
+            version=facts.get("version"),
+            facts=facts.get("facts"),
+        )
         if attestation.records_root != dataset.root.hex():
             refuse(
                 "PUBLISH-07",

@@ -288,9 +288,12 @@ class ReleasePlan:
     def add_evaluation(self, result: EvaluationResult, dataset: Resource, harness: str | None) -> None:
         """Add a self-reported evaluation result to the plan."""
         statement = Evaluation(
-            metric=result.metric, value=result.value, dataset=dataset, harness=_cite_harness(harness),
+            metric=result.metric,
+            value=result.value,
+            dataset=dataset,
+            harness=_cite_harness(harness),
             assurance_level="self-reported",
-        ).statement(self._subjects[0])  # fmt: skip
+        ).statement(self._subjects[0])
         self.statements.append(statement)
         self._evaluations.append(Resource(digest={STATEMENT: statement_id(statement)}))
 
@@ -300,10 +303,14 @@ class ReleasePlan:
         An already logged one is reused, unless there are new evaluations.
         """
         release = Release(
-            purl=f"pkg:generic/{quote_url(self.name)}@{quote_url(self.version, safe='')}", version=self.version,
-            model=Resource(name=self.name, digest={STATEMENT: self._model_id}), runs=self._runs, license=self.license,
-            placed=today(), access="weights",
-        )  # fmt: skip
+            purl=f"pkg:generic/{quote_url(self.name)}@{quote_url(self.version, safe='')}",
+            version=self.version,
+            model=Resource(name=self.name, digest={STATEMENT: self._model_id}),
+            runs=self._runs,
+            license=self.license,
+            placed=today(),
+            access="weights",
+        )
         if self.earlier is not None:
             release = self.earlier.released.release.predicate
         cited = {digest_of(reference, STATEMENT): reference for reference in (*release.evaluations, *self._evaluations)}

@@ -132,19 +132,42 @@ class Publication:
 
 @python_interface({"--eval": "evaluations={}"})
 def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones are described together
-    model: StrPath, *, name: str | None = None, answerable: bool | None = None, contact: str | None = None,
+    model: StrPath,
+    *,
+    name: str | None = None,
+    answerable: bool | None = None,
+    contact: str | None = None,
     license: str | None = None,  # noqa: A002  the field's name
-    description: str | None = None, evaluations: OneOrMany | None = None, harness: str | None = None,
+    description: str | None = None,
+    evaluations: OneOrMany | None = None,
+    harness: str | None = None,
     run: StrPath | Iterable[StrPath] | bool | None = None,
-    base: StrPath | None = None, adapter: OneOrMany | None = None,
-    data: OneOrMany | None = None, data_source: str | None = None, data_license: str | None = None,
-    fingerprint: bool = True, main: str | None = None, proof: StrPath | None = None, base_publisher: str | None = None,
-    node: StrPath | None = None, token_file: StrPath | None = None, policy: StrPath | None = None,
-    log: StrPath | None = None, dry_run: bool = False, as_is: bool = False, timeout: float = TIMEOUT_SECONDS,
-    waive: Waive = None, ask: Ask | None = None, on_progress: OnProgress | None = None, on_note: OnNote | None = None,
-    exclude: OneOrMany | None = None, to: StrPath | None = None, follow_links: bool = False, confirm: Ask | None = None,
+    base: StrPath | None = None,
+    adapter: OneOrMany | None = None,
+    data: OneOrMany | None = None,
+    data_source: str | None = None,
+    data_license: str | None = None,
+    fingerprint: bool = True,
+    main: str | None = None,
+    proof: StrPath | None = None,
+    base_publisher: str | None = None,
+    node: StrPath | None = None,
+    token_file: StrPath | None = None,
+    policy: StrPath | None = None,
+    log: StrPath | None = None,
+    dry_run: bool = False,
+    as_is: bool = False,
+    timeout: float = TIMEOUT_SECONDS,
+    waive: Waive = None,
+    ask: Ask | None = None,
+    on_progress: OnProgress | None = None,
+    on_note: OnNote | None = None,
+    exclude: OneOrMany | None = None,
+    to: StrPath | None = None,
+    follow_links: bool = False,
+    confirm: Ask | None = None,
     operation: str | None = None,
-) -> Publication:  # fmt: skip
+) -> Publication:
     """Publish a model: attest its datasets, run, weights, fingerprint, evaluations and release, and write its proof.
 
     Nothing is sent if the attestations would contradict each other or the log. Calling it again logs nothing twice.
@@ -193,13 +216,26 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
         destination, output = _open_outputs(location, to, proof, notes)
         options = SelectionOptions(_exclude(project, exclude), follow_links, is_copied, None if dry_run else confirm)
         request = PublishRequest(
-            location=location, **facts, results=results, harness=harness, data=list_values(data), main=main,
-            base=None if base is None else os.fspath(base), base_publisher=base_publisher, fingerprint=fingerprint,
+            location=location,
+            **facts,
+            results=results,
+            harness=harness,
+            data=list_values(data),
+            main=main,
+            base=None if base is None else os.fspath(base),
+            base_publisher=base_publisher,
+            fingerprint=fingerprint,
             adapters=[resolve(where).require_path("adapters are searched locally") for where in list_values(adapter)],
-            data_facts=list_given(data_source, data_license, contact, answerable=answerable), dry_run=dry_run,
-            as_is=as_is, waivers=waivers, on_progress=on_progress or ignore_progress, on_note=notes,
-            files=select_files(location, options, notes), operation=operation, run=_list_runs(run),
-        )  # fmt: skip
+            data_facts=list_given(data_source, data_license, contact, answerable=answerable),
+            dry_run=dry_run,
+            as_is=as_is,
+            waivers=waivers,
+            on_progress=on_progress or ignore_progress,
+            on_note=notes,
+            files=select_files(location, options, notes),
+            operation=operation,
+            run=_list_runs(run),
+        )
         return _release(request, project, session, output, destination, ask)
 
 
@@ -277,15 +313,23 @@ def _release(
             copied = deliver(destination, copy, logged, proof, request.on_progress)
     new = {item.id for item in pending}
     return Publication(
-        name=request.name, version=request.version, publisher=None if session is None else session.name,
+        name=request.name,
+        version=request.version,
+        publisher=None if session is None else session.name,
         content_root=None if measured.content_root is None else measured.content_root.hex(),
-        files=tuple(file.name for file in measured.files), dry_run=dry_run, gaps=assembled.gaps,
-        notes=tuple(notes.lines), warnings=(*warnings, *assembled.warnings),
+        files=tuple(file.name for file in measured.files),
+        dry_run=dry_run,
+        gaps=assembled.gaps,
+        notes=tuple(notes.lines),
+        warnings=(*warnings, *assembled.warnings),
         proof=f"{destination.text}/{copy.proof_name}" if destination is not None and output.is_skipped else str(output),
         attestations=tuple(_describe(item, is_new=item.id in new) for item in planned),
-        size=sum(file.size for file in measured.files), left_out=files.left_out, unintended=files.unintended,
-        main=request.main, destination=copied,
-    )  # fmt: skip
+        size=sum(file.size for file in measured.files),
+        left_out=files.left_out,
+        unintended=files.unintended,
+        main=request.main,
+        destination=copied,
+    )
 
 
 def _find_logged(own: OwnEntries, request: PublishRequest, release: bytes) -> LoggedRelease | None:

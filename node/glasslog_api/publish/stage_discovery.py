@@ -126,9 +126,11 @@ class StageFinder:
         run, root = trained.run, trained.root
         self._require_segment(run, trained.step, root, later)
         model = Model(
-            name=_name_checkpoint(run, trained.step), format="memory", content_root=Commitment(digest={TENSORS: root}),
+            name=_name_checkpoint(run, trained.step),
+            format="memory",
+            content_root=Commitment(digest={TENSORS: root}),
             recorded=(run.name_state(trained.step, root),),
-        )  # fmt: skip
+        )
         statement = model.statement(Subject(model.name, {TENSORS: root}))
         return Checkpoint(root, run.start.run, statement, ends_segment=trained.ends_segment)
 
@@ -144,9 +146,11 @@ class StageFinder:
         for line in link.lines:
             self.on_note(line)
         model = Model(
-            name=_name_checkpoint(state.run, state.step), format="memory",
-            content_root=Commitment(digest={TENSORS: root}), **link.fields,
-        )  # fmt: skip
+            name=_name_checkpoint(state.run, state.step),
+            format="memory",
+            content_root=Commitment(digest={TENSORS: root}),
+            **link.fields,
+        )
         statement = model.statement(Subject(model.name, {TENSORS: root}))
         yield state.run, Checkpoint(root, state.run.start.run, statement, ends_segment=False, recipe=link.recipe)
 

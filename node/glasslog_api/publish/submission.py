@@ -112,11 +112,12 @@ def find_in_log(planned: Sequence[PlannedAttestation], own: OwnEntries) -> list[
         copies[entry.id].append((entry, entry.disowned_at is not None or bool(claim and claims.is_retracted(claim))))
     return [
         replace(
-            item, logged=next((entry for entry, retracted in copies[key] if not retracted), None),
+            item,
+            logged=next((entry for entry, retracted in copies[key] if not retracted), None),
             retracted=tuple(entry.index for entry, retracted in copies[key] if retracted),
         )
         for key, item in by_id.items()
-    ]  # fmt: skip
+    ]
 
 
 class LogSession:

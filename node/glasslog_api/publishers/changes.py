@@ -150,9 +150,13 @@ def join_sponsor(
 
 
 def _sign(
-    folder: PublisherFolder, root: Ed25519Key, logged: int, names: Iterable[str], keys: Iterable[bytes],
+    folder: PublisherFolder,
+    root: Ed25519Key,
+    logged: int,
+    names: Iterable[str],
+    keys: Iterable[bytes],
     disowned: Iterable[tuple[bytes, int]],
-) -> tuple[Statement, int]:  # fmt: skip
+) -> tuple[Statement, int]:
     """Sign a key set that outranks all signed here, so that a withheld one cannot later undo a revocation."""
     if logged >= COUNTER_MAX:  # no publisher gets here by counting
         fact = f"the log has a key set of {folder.name} with the serial {logged}, which is too high to be replaced"

@@ -64,9 +64,13 @@ def require_free(lookup: Lookup, name: str, publisher: bytes | None, command: st
 
 
 def create_publisher(
-    path: Path, name: str, genesis_hash: bytes, url: str, root_file: Path | None = None,
+    path: Path,
+    name: str,
+    genesis_hash: bytes,
+    url: str,
+    root_file: Path | None = None,
     lock: KeyEncryption | None = None,
-) -> PublisherFolder:  # fmt: skip
+) -> PublisherFolder:
     """Create a root key, a signing key and an admission request. Nothing is sent.
 
     Raises:

@@ -320,8 +320,9 @@ class VerificationError(OperatingError):
         if more := len(self.reasons) - len(facts):
             facts.append(f"and {more:,} more")
         code, verdict = ("VERIFY-07", "refused") if status == REFUSED else ("VERIFY-08", "could not be verified")
-        super().__init__(code, f"the model {'was ' * (status == REFUSED)}{verdict}: {'; '.join(facts)}",
-                         self.reasons[0].next_step)  # fmt: skip
+        super().__init__(
+            code, f"the model {'was ' * (status == REFUSED)}{verdict}: {'; '.join(facts)}", self.reasons[0].next_step
+        )
 
     def reword(self, describe: Callable[[str], str], advise: Callable[[str], str]) -> None:
         """Reword the message and every reason."""

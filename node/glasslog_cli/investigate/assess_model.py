@@ -64,9 +64,17 @@ def assess_model(  # noqa: PLR0913, PLR0917 - Typer passes each option as an arg
     """
     with show_audit_progress(suggests_index=True) as on_progress:
         result = assess(
-            model, log=log, policy=policy, publisher=publisher, trust=trust or (), at=at, profile=profile,
-            proofs=proofs, indexed=indexed, on_progress=on_progress,
-        )  # fmt: skip
+            model,
+            log=log,
+            policy=policy,
+            publisher=publisher,
+            trust=trust or (),
+            at=at,
+            profile=profile,
+            proofs=proofs,
+            indexed=indexed,
+            on_progress=on_progress,
+        )
     if json:
         print_json(result.to_dict())
     else:

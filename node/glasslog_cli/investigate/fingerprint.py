@@ -195,9 +195,17 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
         examined, *older = (as_location(word, weights_only=True) for word in (suspect, *(public or ())))
         first = None if rebuilt is None else as_location(rebuilt, weights_only=True)
         measured, traced, summary = match_weights(
-            examined, logged.fingerprints, public=older, rebuilt=first, committed=logged.committed,
-            claims=logged.claims, exhaustive=exhaustive, main=main, follow=follow_links, show=show_reading,
-        )  # fmt: skip
+            examined,
+            logged.fingerprints,
+            public=older,
+            rebuilt=first,
+            committed=logged.committed,
+            claims=logged.claims,
+            exhaustive=exhaustive,
+            main=main,
+            follow=follow_links,
+            show=show_reading,
+        )
         subject = Suspect(measured.name, require_tensors(examined, measured), examiner, len(summary.unreadable))
         _report(traced, summary, logged, subject, view, to)
     is_linked = any(match.outcome == "linked" for match in traced)

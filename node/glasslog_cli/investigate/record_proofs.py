@@ -207,9 +207,13 @@ def prove_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
     _print_result(proof, found, root or b"", query, json=json)
     if not json:
         options = {
-            "as": None if kind == "bytes" else kind, "value": value, "digest": digest, "normal": normal,
-            "normal_field": query.fields if normal else (), "root": (root or b"").hex(),
-        }  # fmt: skip
+            "as": None if kind == "bytes" else kind,
+            "value": value,
+            "digest": digest,
+            "normal": normal,
+            "normal_field": query.fields if normal else (),
+            "root": (root or b"").hex(),
+        }
         files = [mask_credentials(word) if is_url(word) else Path(word) for word in map(str, record or [])]
         print_line(f"Next: {format_command('verify', output, *files, **options)}")
 

@@ -53,11 +53,24 @@ OnDemand = Annotated[bool, typer.Option("--on-demand", hidden=True, help="Stop w
 # Errors that may be gone after a restart. All others need an operator.
 _TRANSIENT_ERRNOS = {
     errno.EADDRINUSE,  # a process that is still stopping has the port
-    errno.EADDRNOTAVAIL, errno.ENETDOWN, errno.ENETUNREACH, errno.ENODEV, socket.EAI_AGAIN,  # no interface or DNS yet
-    errno.ENOSPC, errno.EDQUOT,  # disk space may be freed
-    errno.EIO, errno.ESTALE, errno.ETIMEDOUT, errno.ENXIO,  # a disk or its network is briefly unavailable
-    errno.EAGAIN, errno.EBUSY, errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM,  # the machine is overloaded
-}  # fmt: skip
+    errno.EADDRNOTAVAIL,
+    errno.ENETDOWN,
+    errno.ENETUNREACH,
+    errno.ENODEV,
+    socket.EAI_AGAIN,  # no interface or DNS yet
+    errno.ENOSPC,
+    errno.EDQUOT,  # disk space may be freed
+    errno.EIO,
+    errno.ESTALE,
+    errno.ETIMEDOUT,
+    errno.ENXIO,  # a disk or its network is briefly unavailable
+    errno.EAGAIN,
+    errno.EBUSY,
+    errno.EMFILE,
+    errno.ENFILE,
+    errno.ENOBUFS,
+    errno.ENOMEM,  # the machine is overloaded
+}
 _TRANSIENT_CODES = {
     "STORE-05",  # LMDB gives no errno: its commit failed, most often on a full disk
     "STORE-08",  # a process that is still stopping owns the store

@@ -63,13 +63,20 @@ class DataOptions:
     def read(self) -> ReadOptions:
         """Convert the options for the dataset readers; raise OperatingError DATA-13, DATA-17 or DATA-18 if invalid."""
         return ReadOptions(
-            format=check_format(self.format), field=self.field, encoding=self.encoding, reading=self.reading,
-            tmp=self.tmp, expansion_max=self.expansion,
+            format=check_format(self.format),
+            field=self.field,
+            encoding=self.encoding,
+            reading=self.reading,
+            tmp=self.tmp,
+            expansion_max=self.expansion,
             table=CsvOptions(
-                separator=self.separator, quote=self.quote, header=self.header, skip=self.skip_lines,
+                separator=self.separator,
+                quote=self.quote,
+                header=self.header,
+                skip=self.skip_lines,
                 decimal=self.decimal,
             ),
-        )  # fmt: skip
+        )
 
 
 def with_data_options(command: Callable[..., None]) -> Callable[..., None]:

@@ -199,9 +199,12 @@ def _read_serialization(shards: int | None, digest: str, links: bool, ignore: li
         fact = f"OMS does not support the digest {digest} with a shard size of {shards}"
         raise OperatingError("EXPORT-03", fact, "use sha256, blake2b or blake3")
     return Serialization(
-        method="files" if shards is None else "shards", hash_type=hash_type, shard_size=shards, allow_symlinks=links,
+        method="files" if shards is None else "shards",
+        hash_type=hash_type,
+        shard_size=shards,
+        allow_symlinks=links,
         ignore_paths=tuple(check_ignored(path, "--ignore") for path in ignore),
-    )  # fmt: skip
+    )
 
 
 def _sign_model(

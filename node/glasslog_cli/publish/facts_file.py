@@ -33,15 +33,24 @@ _HEX = "0123456789abcdef" * 4
 _TEXTS: Mapping[str, str] = {
     get_args(alias)[1].what: example
     for alias, example in (
-        (field_types.Text, "free text"), (field_types.Name, "a-name"), (field_types.Uri, "https://lab.example/terms"),
-        (field_types.Decimal, "0.913"), (field_types.Natural, "4711"), (field_types.Date, "2026-11-24"),
-        (field_types.Time, "2026-11-24T05:00:00Z"), (field_types.Jurisdiction, "DE"),
-        (field_types.Lei, "529900T8BM49AURSDO55"), (field_types.Domain, "lab.example"),
-        (field_types.SpdxExpression, "Apache-2.0"), (field_types.Purl, "pkg:huggingface/lab/m@1"),
+        (field_types.Text, "free text"),
+        (field_types.Name, "a-name"),
+        (field_types.Uri, "https://lab.example/terms"),
+        (field_types.Decimal, "0.913"),
+        (field_types.Natural, "4711"),
+        (field_types.Date, "2026-11-24"),
+        (field_types.Time, "2026-11-24T05:00:00Z"),
+        (field_types.Jurisdiction, "DE"),
+        (field_types.Lei, "529900T8BM49AURSDO55"),
+        (field_types.Domain, "lab.example"),
+        (field_types.SpdxExpression, "Apache-2.0"),
+        (field_types.Purl, "pkg:huggingface/lab/m@1"),
         (Commit, "607a30d783dfa663caf39e06633721c8d4cfcd7e"),
-        (field_types.Language, "en"), (field_types.Base64, "AAAA"), (Random, "A" * 43 + "="),
+        (field_types.Language, "en"),
+        (field_types.Base64, "AAAA"),
+        (Random, "A" * 43 + "="),
     )
-}  # fmt: skip
+}
 
 
 def read_facts(path: Path) -> dict[str, Any]:
@@ -182,8 +191,10 @@ def format_template(predicate: type[Predicate]) -> str:
     """Return a facts file with a comment on every field. Optional fields are commented out."""
     lines = [f"# {predicate.label()}: {(predicate.__doc__ or '').strip().splitlines()[0]}"]
     for heading, text in (
-        ("Shows", predicate.SHOWS), ("Does not show", predicate.DOES_NOT_SHOW), ("--subject", predicate.SUBJECTS),
-    ):  # fmt: skip
+        ("Shows", predicate.SHOWS),
+        ("Does not show", predicate.DOES_NOT_SHOW),
+        ("--subject", predicate.SUBJECTS),
+    ):
         lines += wrap(f"{heading}: {text}", 100, initial_indent="# ", subsequent_indent="#   ")
     for member in list_members(predicate):
         needed = "" if member.required else "; optional"

@@ -77,9 +77,13 @@ def import_(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     trust = TrustedSigners(keys=[read_public_key(place) for place in key or []], roots=roots)
     files = None if folder is None else as_location(folder)
     options = ImportOptions(
-        trust=trust, folder=files, threshold=threshold, allow_extra=ignore_unsigned_files, run_id=run_id,
+        trust=trust,
+        folder=files,
+        threshold=threshold,
+        allow_extra=ignore_unsigned_files,
+        run_id=run_id,
         rules=find_rules(to),
-    )  # fmt: skip
+    )
     measured = _read_model(model) if model is not None else None
     imported = import_path(path, options, as_format)
     entered = make_attestations(imported, measured, publish=publish or (), is_same=same_model)

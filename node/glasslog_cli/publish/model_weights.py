@@ -142,14 +142,38 @@ def attest_model(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
     try:
         with show_stages() as on_progress:
             attested = model.attest_model(
-                path, name=name, version=version, license=license, architecture=architecture, description=description,
-                tokenizer=tokenizer, base_model=base_model, base_model_relation=base_model_relation, run=run,
-                made_from=made_from, operation=operation, step_proof=step_proof, recipe=recipe, digests=digest,
-                main=main, weights=weights, follow_links=follow_links, as_files=as_files, cache=cache,
-                reading=reading, manifest=manifest, tensors=tensors,
-                log=log, policy=policy, node=to.node, token_file=to.token_file, spool=to.spool,
-                dry_run=True, on_progress=on_progress if is_slow_or_watched else None, on_note=print_error,
-            )  # fmt: skip
+                path,
+                name=name,
+                version=version,
+                license=license,
+                architecture=architecture,
+                description=description,
+                tokenizer=tokenizer,
+                base_model=base_model,
+                base_model_relation=base_model_relation,
+                run=run,
+                made_from=made_from,
+                operation=operation,
+                step_proof=step_proof,
+                recipe=recipe,
+                digests=digest,
+                main=main,
+                weights=weights,
+                follow_links=follow_links,
+                as_files=as_files,
+                cache=cache,
+                reading=reading,
+                manifest=manifest,
+                tensors=tensors,
+                log=log,
+                policy=policy,
+                node=to.node,
+                token_file=to.token_file,
+                spool=to.spool,
+                dry_run=True,
+                on_progress=on_progress if is_slow_or_watched else None,
+                on_note=print_error,
+            )
     except NoOriginError as error:
         line = str(error)
         if to.as_json:

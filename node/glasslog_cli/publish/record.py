@@ -130,11 +130,20 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     inputs = replace(inputs, index_folders=_list_index_folders(dataset or ()))
     options |= _make_data_options(roots, data_order, [measured.root for measured in inputs.datasets])
     _check_start(folder, name, options)
-    launch(command, {
-        **options, "folder": str(folder.absolute()), "shared_name": name, "gradients": gradients,
-        "optimizer_state": optimizer_state, "gather": gather, "inputs": inputs.to_value(folder.absolute()),
-        "resume_with": resume_words,
-    }, _list_undeclared(inputs))  # fmt: skip
+    launch(
+        command,
+        {
+            **options,
+            "folder": str(folder.absolute()),
+            "shared_name": name,
+            "gradients": gradients,
+            "optimizer_state": optimizer_state,
+            "gather": gather,
+            "inputs": inputs.to_value(folder.absolute()),
+            "resume_with": resume_words,
+        },
+        _list_undeclared(inputs),
+    )
 
 
 def _list_index_folders(datasets: Sequence[str]) -> tuple[str, ...]:

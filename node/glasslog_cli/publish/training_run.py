@@ -102,15 +102,29 @@ def describe_journal(journal: Journal) -> dict[str, object]:
     end, start = journal.end, journal.chain.start
     counts = {name: getattr(end.counts, name) for name in end.counts.__dataclass_fields__}
     return {
-        "run": end.run.hex(), "level": int(end.level), "head": end.head.hex(), "lastStep": end.last_step,
-        "params": end.params.hex() if end.params else None, "segments": end.segments, "closed": end.closed,
-        "everyUpdateCommitted": end.every_update_committed, "tornBytes": journal.torn, "counts": counts,
-        "name": start.name, "worldSize": start.world_size, "rank": start.rank,
-        "weights": start.environment.get(WEIGHTS), "notWatched": start.environment.get(UNWATCHED),
+        "run": end.run.hex(),
+        "level": int(end.level),
+        "head": end.head.hex(),
+        "lastStep": end.last_step,
+        "params": end.params.hex() if end.params else None,
+        "segments": end.segments,
+        "closed": end.closed,
+        "everyUpdateCommitted": end.every_update_committed,
+        "tornBytes": journal.torn,
+        "counts": counts,
+        "name": start.name,
+        "worldSize": start.world_size,
+        "rank": start.rank,
+        "weights": start.environment.get(WEIGHTS),
+        "notWatched": start.environment.get(UNWATCHED),
         "unrecorded": [{"afterStep": step, "reason": reason} for reason, step in journal.unrecorded.items()],
-        "coverage": dump_record(journal.chain.coverage), "claim": describe_claim(start, end),
-        "verified": True, "status": 0, "sameRunAs": start.environment.get(SAME_RUN), "aborted": end.aborted,
-    }  # fmt: skip
+        "coverage": dump_record(journal.chain.coverage),
+        "claim": describe_claim(start, end),
+        "verified": True,
+        "status": 0,
+        "sameRunAs": start.environment.get(SAME_RUN),
+        "aborted": end.aborted,
+    }
 
 
 @with_destination

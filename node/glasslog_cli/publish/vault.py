@@ -330,9 +330,13 @@ def reveal_threshold(*, entry: EntryId, vault: VaultPath, bundle: BundlePath, to
     opening, leaf, genesis_hash = _read_threshold(entry, vault, bundle)
     threshold = decode_statement(opening.statement)
     opened = sealed_evaluation_thresholds.reveal_threshold(
-        threshold, genesis_hash=genesis_hash, author=leaf.author, number=leaf.number, salt=opening.salt,
+        threshold,
+        genesis_hash=genesis_hash,
+        author=leaf.author,
+        number=leaf.number,
+        salt=opening.salt,
         publisher=leaf.publisher,
-    )  # fmt: skip
+    )
     emit([opened], to)
 
 
@@ -374,12 +378,16 @@ def decrypt(
     number = verified.number if credit is None else credit.seq
     if json:
         value: dict[str, object] = {
-            "verified": True, "status": 0, "author": verified.author,
-            "entry": number, "index": verified.index, "count": opened.count,
+            "verified": True,
+            "status": 0,
+            "author": verified.author,
+            "entry": number,
+            "index": verified.index,
+            "count": opened.count,
             "fields": {name: item.hex() if isinstance(item, bytes) else item for name, item in opened.fields.items()},
             "statement": None if statement is None else json_text.loads(statement),
             "trust_policy": describe_policy(policy).to_value(),
-        }  # fmt: skip
+        }
         print_json(
             value | ({} if credit is None else {"publisher": credit.publisher.hex(), "revocation_checked": False})
         )

@@ -62,9 +62,14 @@ def command(
         refuse("BENCH-06", f"{against} is no program", "name the file bin/glasslog of the other installation")
     show = print_error if as_json else print_line
     about = {
-        "version": read_version(), "python": platform.python_version(), "processors": count_processors(),
-        "against": program, "scale": scale, "pairs": pairs, "seconds": seconds,
-    }  # fmt: skip
+        "version": read_version(),
+        "python": platform.python_version(),
+        "processors": count_processors(),
+        "against": program,
+        "scale": scale,
+        "pairs": pairs,
+        "seconds": seconds,
+    }
     show(", ".join(f"{name} {value}" for name, value in about.items() if value is not None))
     show("")
     show(_line(*_COLUMNS))

@@ -57,9 +57,16 @@ def new(
     """
     now = time.time_ns() // 1_000_000
     testnet = new_testnet(
-        folder, validators=validators, labs=labs, time_ms=now, network=network, base_port=base_port, explorer=True,
-        publishers=publishers, rules=rules,
-    )  # fmt: skip
+        folder,
+        validators=validators,
+        labs=labs,
+        time_ms=now,
+        network=network,
+        base_port=base_port,
+        explorer=True,
+        publishers=publishers,
+        rules=rules,
+    )
     made = testnet.list_publishers()
     if json:
         nodes = [

@@ -376,9 +376,18 @@ def _verify_record(given: _ProofInput) -> None:
 
     def verify() -> None:
         _delegate(
-            verify_record, given.file, files, given.statement, given.root, query.kind or "bytes", query.value,
-            query.digest, query.normal, query.normal_field, json=given.json,
-        )  # fmt: skip
+            verify_record,
+            given.file,
+            files,
+            given.statement,
+            given.root,
+            query.kind or "bytes",
+            query.value,
+            query.digest,
+            query.normal,
+            query.normal_field,
+            json=given.json,
+        )
 
     if given.list_record_options():
         if given.statement is not None:

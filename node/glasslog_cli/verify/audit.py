@@ -91,9 +91,18 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     try:
         with show_audit_progress() as on_progress:
             result = audit(
-                target, policy=policy, against=against, since=since, evidence_out=evidence_out, claims=claims,
-                state=state, processes=processes, scheduler=scheduler, on_progress=on_progress, trust=trust,
-            )  # fmt: skip
+                target,
+                policy=policy,
+                against=against,
+                since=since,
+                evidence_out=evidence_out,
+                claims=claims,
+                state=state,
+                processes=processes,
+                scheduler=scheduler,
+                on_progress=on_progress,
+                trust=trust,
+            )
     except OperatingError as error:
         if json:
             unable = {"verdict": "unable", "status": EXIT_UNABLE, "path": target}

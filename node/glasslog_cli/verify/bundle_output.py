@@ -84,12 +84,15 @@ def describe_bundle(verified: Verified, *, revocation_checked: bool = False) -> 
     bound = "" if verified.date is not None and verified.date.is_bounded else f"no later than {by_validators}; "
     about, clock = [f"  author        {author}"], "the author's own"
     if (credit := verified.credit) is not None:
-        clock, about = "the sponsor's", [
-            f"  author        {credit.name}, a publisher and not a member of the network",
-            f"  ID            {credit.publisher.hex()}",
-            f"  sponsor       {credit.name.partition('@')[2]}, entry {verified.number}, block {verified.block}",
-            f"  key           {REVOCATION_CHECKED if revocation_checked else REVOCATION_UNCHECKED}",
-        ]  # fmt: skip
+        clock, about = (
+            "the sponsor's",
+            [
+                f"  author        {credit.name}, a publisher and not a member of the network",
+                f"  ID            {credit.publisher.hex()}",
+                f"  sponsor       {credit.name.partition('@')[2]}, entry {verified.number}, block {verified.block}",
+                f"  key           {REVOCATION_CHECKED if revocation_checked else REVOCATION_UNCHECKED}",
+            ],
+        )
     elif verified.statement is not None and verified.statement["predicateType"] == ENVELOPE_TYPE:
         about.append(
             "  envelope      this bundle shows only that the author relayed it, not that a publisher signed it"

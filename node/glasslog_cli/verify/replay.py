@@ -155,9 +155,15 @@ def _pack(path: Path, folder: Path, options: _Options, to: Destination) -> None:
     from glasslog_api.replay.pack import pack_run
 
     packed = pack_run(
-        path, folder, kit_folder=options.kit, models=_resolve_models(options), data=_resolve_data(options),
-        checkpoints=options.checkpoints or (), as_is=to.as_is, on_note=print_error,
-    )  # fmt: skip
+        path,
+        folder,
+        kit_folder=options.kit,
+        models=_resolve_models(options),
+        data=_resolve_data(options),
+        checkpoints=options.checkpoints or (),
+        as_is=to.as_is,
+        on_note=print_error,
+    )
     step = format_command("replay", folder, base=packed.models, data=packed.data, checkpoints=packed.checkpoints)
     value = {"pack": str(folder), "files": packed.files, "bytes": packed.size, "steps": packed.steps, "replay": step}
     lines = [
@@ -224,10 +230,16 @@ def _replay_command(
     for copy in copies:
         kits.add_shards(found, copy.place, copy.files)
     replayer = CommandReplay(
-        path=path, journal=journal, kits=kits, inputs=[*models, *data],
-        sandbox=options.sandbox, timeout=options.timeout or _TIMEOUT_SECONDS, tolerance=options.tolerance,
-        from_start=options.from_start, on_note=print_error,
-    )  # fmt: skip
+        path=path,
+        journal=journal,
+        kits=kits,
+        inputs=[*models, *data],
+        sandbox=options.sandbox,
+        timeout=options.timeout or _TIMEOUT_SECONDS,
+        tolerance=options.tolerance,
+        from_start=options.from_start,
+        on_note=print_error,
+    )
     if not is_allowed:
         for index in sampled:
             try:

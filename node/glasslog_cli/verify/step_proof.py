@@ -47,10 +47,13 @@ def verify_step(
     if model is not None:
         line += f"; {_check_model(model, read, event.params)} has the weights after that step"
     facts = {
-        "verified": True, "status": 0, "run": record.run.hex(), "step": event.params_step,
+        "verified": True,
+        "status": 0,
+        "run": record.run.hex(),
+        "step": event.params_step,
         "modelChecked": model is not None,
         "paramsRoot": None if event.params is None else event.params.hex(),
-    }  # fmt: skip
+    }
     print_result(facts | {"line": line}, [line], json=json)
 
 

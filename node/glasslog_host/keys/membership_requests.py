@@ -35,9 +35,14 @@ if TYPE_CHECKING:
     from glasslog_host.keys.pkcs11_keys import TokenKey
 
 MEMBER_KEYS = (
-    Purpose.NETWORK, Purpose.VOTE, Purpose.LOG, Purpose.COSIGN_ED25519, Purpose.COSIGN_MLDSA44, Purpose.AUTHOR,
+    Purpose.NETWORK,
+    Purpose.VOTE,
+    Purpose.LOG,
+    Purpose.COSIGN_ED25519,
+    Purpose.COSIGN_MLDSA44,
+    Purpose.AUTHOR,
     Purpose.GOVERNANCE,
-)  # fmt: skip
+)
 """The purposes of a member's keys, in the order of its membership leaf."""
 KEYS_OF_ROLE: Mapping[Role, Sequence[Purpose]] = {
     Role.VALIDATOR: MEMBER_KEYS,

@@ -33,9 +33,10 @@ def check_facts(facts: Facts) -> None:
     """
     if not facts.get("sourceCategory"):
         raise OperatingError(
-            "DATA-28", "the source of the data is not declared",
+            "DATA-28",
+            "the source of the data is not declared",
             "set --source to public-dataset, licensed-private, other-private, crawled, user-data, synthetic or other",
-        )  # fmt: skip
+        )
     _state({"name": "unnamed", **facts}, [{"name": "unnamed", "digest": {RECORDS: bytes(32).hex()}}])
 
 
@@ -69,8 +70,11 @@ def build_statement(
 
 def _state(predicate: Facts, subjects: Sequence[Facts]) -> Statement:
     value = {
-        "_type": STATEMENT_TYPE, "subject": subjects, "predicateType": Dataset.type_uri(), "predicate": predicate,
-    }  # fmt: skip
+        "_type": STATEMENT_TYPE,
+        "subject": subjects,
+        "predicateType": Dataset.type_uri(),
+        "predicate": predicate,
+    }
     try:
         statement = from_json(json.dumps(value, ensure_ascii=False))
         Dataset.read(statement)
@@ -87,17 +91,21 @@ def needs_manifest(measured: DatasetMeasurement) -> bool:
 
 def _describe(measured: DatasetMeasurement) -> Facts:
     found: Facts = {
-        "recordsRoot": {"digest": {RECORDS: measured.records_root.hex()}}, "blinded": measured.blinded,
-        "recordForm": measured.record_form, "reading": measured.reading, "records": measured.records,
+        "recordsRoot": {"digest": {RECORDS: measured.records_root.hex()}},
+        "blinded": measured.blinded,
+        "recordForm": measured.record_form,
+        "reading": measured.reading,
+        "records": measured.records,
         "bytes": measured.size,
-    }  # fmt: skip
+    }
     if measured.contents:
         found["recordContents"] = list(measured.contents)
     if measured.normal_root is not None:
         found["normalForms"] = {
-            "root": {"digest": {RECORDS: measured.normal_root.hex()}}, "version": NORMAL_FORM,
+            "root": {"digest": {RECORDS: measured.normal_root.hex()}},
+            "version": NORMAL_FORM,
             **({"fields": list(measured.normal_fields)} if measured.normal_fields else {}),
-        }  # fmt: skip
+        }
     if measured.order_root is not None:
         found["orderRoot"] = {"digest": {ORDER: measured.order_root.hex()}}
     if needs_manifest(measured):

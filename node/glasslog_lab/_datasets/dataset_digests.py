@@ -296,9 +296,12 @@ def _make_job(
 ) -> Job:
     selection = None if sequences is None else sequences.keying
     keying = DigestOptions(
-        blinding=blinding, normal=options.normal, normal_fields=options.normal_fields, sequences=selection,
+        blinding=blinding,
+        normal=options.normal,
+        normal_fields=options.normal_fields,
+        sequences=selection,
         reading=options.reading,
-    )  # fmt: skip
+    )
     options = options if sequences is None else replace(options, texts=True)
     return Job(options, keying, frozenset() if described is None else described.wants_md5)
 

@@ -31,24 +31,47 @@ Facts: TypeAlias = dict[str, Any]  # predicate fields as JSON
 # The explorer links only these (D35).
 _CONTACT = re.compile(r"mailto:[\w.+-]+@[\w-]+(?:\.[\w-]+)+|https://[\w.:-]+(?:[/?#][!-~]*)?", re.ASCII)
 _FACTS_BYTES_MAX = 1 << 20
-MEASURED = frozenset({
-    "recordsRoot", "orderRoot", "normalForms", "reading", "blinded", "recordForm", "records", "bytes", "files",
-    "manifest", "metadata", "declaredUnverified", "overlap", "recordContents",
-})  # fmt: skip
+MEASURED = frozenset(
+    {
+        "recordsRoot",
+        "orderRoot",
+        "normalForms",
+        "reading",
+        "blinded",
+        "recordForm",
+        "records",
+        "bytes",
+        "files",
+        "manifest",
+        "metadata",
+        "declaredUnverified",
+        "overlap",
+        "recordContents",
+    }
+)
 
 # The size ranges of the EU training content template, as (upper bound, wording).
-_TOKENS = ((10**9, "less than 1 billion tokens"), (10**13, "1 billion to 10 trillion tokens"),
-           (None, "more than 10 trillion tokens"))  # fmt: skip
-_IMAGES = ((10**6, "less than 1 million images"), (10**9, "1 million to 1 billion images"),
-           (None, "more than 1 billion images"))  # fmt: skip
-_HOURS = ((10**4, "less than 10 000 hours"), (10**6, "10 000 to 1 million hours"),
-          (None, "more than 1 million hours"))  # fmt: skip
+_TOKENS = (
+    (10**9, "less than 1 billion tokens"),
+    (10**13, "1 billion to 10 trillion tokens"),
+    (None, "more than 10 trillion tokens"),
+)
+_IMAGES = (
+    (10**6, "less than 1 million images"),
+    (10**9, "1 million to 1 billion images"),
+    (None, "more than 1 billion images"),
+)
+_HOURS = ((10**4, "less than 10 000 hours"), (10**6, "10 000 to 1 million hours"), (None, "more than 1 million hours"))
 # Our own ranges, where the template allows free text.
 _BYTES = ((1 << 30, "less than 1 GiB"), (1 << 40, "1 GiB to 1 TiB"), (None, "more than 1 TiB"))
 _BANDS: dict[str, tuple[str, tuple[tuple[int | None, str], ...]]] = {
-    "text": ("tokens", _TOKENS), "image": ("images", _IMAGES), "audio": ("hours", _HOURS), "video": ("hours", _HOURS),
-    "tabular": ("bytes", _BYTES), "other": ("bytes", _BYTES),
-}  # fmt: skip
+    "text": ("tokens", _TOKENS),
+    "image": ("images", _IMAGES),
+    "audio": ("hours", _HOURS),
+    "video": ("hours", _HOURS),
+    "tabular": ("bytes", _BYTES),
+    "other": ("bytes", _BYTES),
+}
 
 
 def size_band(modality: str, amount: Decimal) -> str:
@@ -116,10 +139,14 @@ def read_croissant_facts(croissant: Croissant) -> tuple[Facts, list[str]]:
     notes, found = list(imported.notes), Facts()
     for dataset in imported.datasets[:1]:
         fields: Facts = {
-            "name": dataset.name, "version": dataset.version, "description": dataset.description,
-            "license": dataset.license, "identifier": dataset.uri, "languages": list(dataset.languages),
+            "name": dataset.name,
+            "version": dataset.version,
+            "description": dataset.description,
+            "license": dataset.license,
+            "identifier": dataset.uri,
+            "languages": list(dataset.languages),
             "derivedFrom": [*map(_as_resource, dataset.derived_from)],
-        }  # fmt: skip
+        }
         for field in list_members(Dataset):
             if not (value := fields.get(field.name)):
                 continue

@@ -18,25 +18,56 @@ RecordFormat: TypeAlias = Literal[
     "auto", "files", "json", "lines", "csv", "tsv", "samples", "members", "parquet", "arrow", "warc", "unzipped"
 ]  # "unzipped" is internal: each member of a ZIP archive is one record
 FORMATS: tuple[RecordFormat, ...] = (
-    "auto", "files", "json", "lines", "csv", "tsv", "samples", "members", "parquet", "arrow", "warc"
-)  # fmt: skip
+    "auto",
+    "files",
+    "json",
+    "lines",
+    "csv",
+    "tsv",
+    "samples",
+    "members",
+    "parquet",
+    "arrow",
+    "warc",
+)
 SUFFIXES: Mapping[RecordFormat, tuple[str, ...]] = {
-    "json": (".jsonl", ".ndjson", ".json"), "lines": (".jsonl", ".ndjson", ".txt", ".json"), "csv": (".csv",),
-    "tsv": (".tsv",), "samples": (".tar",), "members": (".tar",), "parquet": (".parquet",),
-    "arrow": (".arrow", ".arrows", ".feather"), "warc": (".warc", ".wet"),
-}  # fmt: skip
+    "json": (".jsonl", ".ndjson", ".json"),
+    "lines": (".jsonl", ".ndjson", ".txt", ".json"),
+    "csv": (".csv",),
+    "tsv": (".tsv",),
+    "samples": (".tar",),
+    "members": (".tar",),
+    "parquet": (".parquet",),
+    "arrow": (".arrow", ".arrows", ".feather"),
+    "warc": (".warc", ".wet"),
+}
 BY_SUFFIX: Mapping[str, RecordFormat] = {
-    ".jsonl": "json", ".ndjson": "json", ".csv": "csv", ".tsv": "tsv", ".tar": "samples", ".parquet": "parquet",
-    ".arrow": "arrow", ".arrows": "arrow", ".feather": "arrow",
-}  # fmt: skip
+    ".jsonl": "json",
+    ".ndjson": "json",
+    ".csv": "csv",
+    ".tsv": "tsv",
+    ".tar": "samples",
+    ".parquet": "parquet",
+    ".arrow": "arrow",
+    ".arrows": "arrow",
+    ".feather": "arrow",
+}
 
 ReadPlan: TypeAlias = list[tuple[SourceFile, RecordFormat | None]]  # each file's format; None if it has no records
 PartitionColumns: TypeAlias = tuple[tuple[str, str | None], ...]  # partition columns, as (name, value)
 _LINES_MAX = 30  # of notes
 SEPARATORS = {
-    "\\t": "\t", "comma": ",", "semicolon": ";", "tab": "\t", "pipe": "|", "colon": ":", "space": " ", "tilde": "~",
-    "caret": "^", "ctrl-a": "\x01",
-}  # fmt: skip
+    "\\t": "\t",
+    "comma": ",",
+    "semicolon": ";",
+    "tab": "\t",
+    "pipe": "|",
+    "colon": ":",
+    "space": " ",
+    "tilde": "~",
+    "caret": "^",
+    "ctrl-a": "\x01",
+}
 QUOTES = ('"', "'", '\\"', "none")
 
 

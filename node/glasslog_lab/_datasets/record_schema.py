@@ -15,9 +15,14 @@ from glasslog_lab._datasets.record_digests import Meaning, Record
 SHAPES_MAX = 256
 _NAMES_CHARACTERS_MAX = 10_000
 _WORDS: Mapping[type, str] = {
-    str: "text", int: "a number", float: "a number", bool: "a flag", dict: "an object", list: "a list",
+    str: "text",
+    int: "a number",
+    float: "a number",
+    bool: "a flag",
+    dict: "an object",
+    list: "a list",
     type(None): "nothing",
-}  # fmt: skip
+}
 _NORMAL = "normal"
 
 Members: TypeAlias = tuple[tuple[str, str], ...] | None  # an object's field names and value types

@@ -74,9 +74,14 @@ def link_start(journal: Path | Run, base: Weights | bytes) -> Start:
     copies = {name for tie in read_ties(run.ties or "") for name in sorted(tie & verdict.recipe.derived.keys())[1:]}
     parameters = sum(tensor.parameters for tensor in first.tensors.tensors if tensor.name not in copies)
     model = Model(
-        name=name, format="memory", content_root=Commitment(digest={**content}), tensors=len(first.tensors.tensors),
-        parameters=parameters, operations=operations, derivation=verdict.derivation,
-    )  # fmt: skip
+        name=name,
+        format="memory",
+        content_root=Commitment(digest={**content}),
+        tensors=len(first.tensors.tensors),
+        parameters=parameters,
+        operations=operations,
+        derivation=verdict.derivation,
+    )
     line = describe(f"the first state of {run.label}", label, verdict, operations, parameters) + note
     return Start(model.statement(Subject(name, {**content})), verdict.encoded, (line,))
 

@@ -27,9 +27,13 @@ _CHECKS = {
     "recorder": "checked against the digests that the recorder computed in memory",
 }
 _LAYOUT = {
-    "stack": "fused", "concat": "fused", "index": "split", "chunk": "split", "transpose": "transposed",
+    "stack": "fused",
+    "concat": "fused",
+    "index": "split",
+    "chunk": "split",
+    "transpose": "transposed",
     "interleave": "interleaved",
-}  # fmt: skip
+}
 
 
 def list_operations(

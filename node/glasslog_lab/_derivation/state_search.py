@@ -239,9 +239,10 @@ def _list_adapted(state: State, missing: Sequence[Tensor], draft: Draft) -> set[
     modules = {plain(f"{lora.module}.") for tensor in state.tensors.tensors if (lora := parse_lora(tensor.name))}
     contents = {t.content for t in state.tensors.tensors if plain(t.name).rpartition(".")[0] + "." in modules}
     return {
-        tensor for tensor in missing
+        tensor
+        for tensor in missing
         if all(leaf.tensor.content in contents for leaf in list_namesakes(tensor, draft.pairs))
-    }  # fmt: skip
+    }
 
 
 def _is_part(state: State, draft: Draft) -> bool:

@@ -24,18 +24,37 @@ _TABLES_MAX = 8
 _TABLE = re.compile(r"(.*\.)?(wte|shared|embed_in|[a-z_]*embed[a-z_]*)\.weight")
 # Outputs that frameworks tie to the embeddings. Journals of 0.1.0 do not say which tensors are tied.
 _HEADS = (
-    ("lm_head.weight",), ("embed_out.weight",), ("proj_out.weight",), ("decoder.weight",),
-    ("lm_head.decoder.weight", "lm_head.decoder.bias"), ("predictions.decoder.weight", "predictions.decoder.bias"),
+    ("lm_head.weight",),
+    ("embed_out.weight",),
+    ("proj_out.weight",),
+    ("decoder.weight",),
+    ("lm_head.decoder.weight", "lm_head.decoder.bias"),
+    ("predictions.decoder.weight", "predictions.decoder.bias"),
     ("cls.predictions.decoder.weight", "cls.predictions.decoder.bias"),
     ("encoder.embed_tokens.weight", "decoder.embed_tokens.weight"),
     ("encoder.embed_tokens.weight", "decoder.embed_tokens.weight", "lm_head.weight"),
     ("model.encoder.embed_tokens.weight", "model.decoder.embed_tokens.weight", "lm_head.weight"),
-)  # fmt: skip
+)
 # Attribute names under which programs keep a model inside a module of their own.
 _PREFIXES = (
-    "", "model.", "module.", "net.", "network.", "backbone.", "encoder.", "transformer.", "lm.", "llm.",
-    "language_model.", "base_model.", "student.", "policy.", "actor.", "generator.", "unet.",
-)  # fmt: skip
+    "",
+    "model.",
+    "module.",
+    "net.",
+    "network.",
+    "backbone.",
+    "encoder.",
+    "transformer.",
+    "lm.",
+    "llm.",
+    "language_model.",
+    "base_model.",
+    "student.",
+    "policy.",
+    "actor.",
+    "generator.",
+    "unet.",
+)
 
 
 def compute_root(tensors: Iterable[Tensor]) -> bytes:

@@ -77,10 +77,15 @@ def collect_bom(statements: Iterable[Statement]) -> Bom:
             known[type(predicate)].append(frozenset({*digests, (STATEMENT, identities[-1].hex())}))
     identity = sha256(b"".join(sorted(identities))).digest()
     bom = Bom(
-        models=tuple(found[Model]), datasets=tuple(found[Dataset]), runs=tuple(found[TrainingRun]),
-        evaluations=tuple(found[Evaluation]), releases=tuple(found[Release]), segments=tuple(found[TrainingSegment]),
-        identity=identity, known=known,
-    )  # fmt: skip
+        models=tuple(found[Model]),
+        datasets=tuple(found[Dataset]),
+        runs=tuple(found[TrainingRun]),
+        evaluations=tuple(found[Evaluation]),
+        releases=tuple(found[Release]),
+        segments=tuple(found[TrainingSegment]),
+        identity=identity,
+        known=known,
+    )
     if not (bom.models or bom.datasets or bom.runs or bom.evaluations or bom.releases):
         raise OperatingError("EXPORT-01", "no model, dataset, run, evaluation or release attestation was given")
     return bom

@@ -28,26 +28,61 @@ from glasslog_lab._strict_json import Json, load_json, refusal
 _CONFORMS_TO = "http://mlcommons.org/croissant/1.1"
 _UNPUBLISHED = "urn:glasslog:not-published"
 _TYPES = {
-    ".parquet": "application/vnd.apache.parquet", ".jsonl": "application/jsonlines", ".json": "application/json",
-    ".csv": "text/csv", ".tsv": "text/tab-separated-values", ".tar": "application/x-tar", ".zip": "application/zip",
-    ".txt": "text/plain", ".gz": "application/gzip",
-}  # fmt: skip
+    ".parquet": "application/vnd.apache.parquet",
+    ".jsonl": "application/jsonlines",
+    ".json": "application/json",
+    ".csv": "text/csv",
+    ".tsv": "text/tab-separated-values",
+    ".tar": "application/x-tar",
+    ".zip": "application/zip",
+    ".txt": "text/plain",
+    ".gz": "application/gzip",
+}
 _CONTEXT: dict[str, Json] = {
-    "@language": "en", "@vocab": "https://schema.org/", "arrayShape": "cr:arrayShape", "citeAs": "cr:citeAs",
-    "column": "cr:column", "conformsTo": "dct:conformsTo", "containedIn": "cr:containedIn",
-    "cr": "http://mlcommons.org/croissant/", "rai": "http://mlcommons.org/croissant/RAI/",
-    "data": {"@id": "cr:data", "@type": "@json"}, "dataType": {"@id": "cr:dataType", "@type": "@vocab"},
-    "dct": "http://purl.org/dc/terms/", "description": {"@container": "@language"},
-    "equivalentProperty": "cr:equivalentProperty", "examples": {"@id": "cr:examples", "@type": "@json"},
-    "extract": "cr:extract", "field": "cr:field", "fileProperty": "cr:fileProperty", "fileObject": "cr:fileObject",
-    "fileSet": "cr:fileSet", "format": "cr:format", "includes": "cr:includes", "isArray": "cr:isArray",
-    "isLiveDataset": "cr:isLiveDataset", "jsonPath": "cr:jsonPath", "key": "cr:key", "md5": "cr:md5",
-    "name": {"@container": "@language"}, "parentField": "cr:parentField", "path": "cr:path",
-    "recordSet": "cr:recordSet", "references": "cr:references", "regex": "cr:regex", "repeated": "cr:repeated",
-    "replace": "cr:replace", "samplingRate": "cr:samplingRate", "sc": "https://schema.org/",
-    "separator": "cr:separator", "source": "cr:source", "subField": "cr:subField", "transform": "cr:transform",
-    "prov": "http://www.w3.org/ns/prov#", "glasslog": "urn:glasslog:",
-}  # fmt: skip
+    "@language": "en",
+    "@vocab": "https://schema.org/",
+    "arrayShape": "cr:arrayShape",
+    "citeAs": "cr:citeAs",
+    "column": "cr:column",
+    "conformsTo": "dct:conformsTo",
+    "containedIn": "cr:containedIn",
+    "cr": "http://mlcommons.org/croissant/",
+    "rai": "http://mlcommons.org/croissant/RAI/",
+    "data": {"@id": "cr:data", "@type": "@json"},
+    "dataType": {"@id": "cr:dataType", "@type": "@vocab"},
+    "dct": "http://purl.org/dc/terms/",
+    "description": {"@container": "@language"},
+    "equivalentProperty": "cr:equivalentProperty",
+    "examples": {"@id": "cr:examples", "@type": "@json"},
+    "extract": "cr:extract",
+    "field": "cr:field",
+    "fileProperty": "cr:fileProperty",
+    "fileObject": "cr:fileObject",
+    "fileSet": "cr:fileSet",
+    "format": "cr:format",
+    "includes": "cr:includes",
+    "isArray": "cr:isArray",
+    "isLiveDataset": "cr:isLiveDataset",
+    "jsonPath": "cr:jsonPath",
+    "key": "cr:key",
+    "md5": "cr:md5",
+    "name": {"@container": "@language"},
+    "parentField": "cr:parentField",
+    "path": "cr:path",
+    "recordSet": "cr:recordSet",
+    "references": "cr:references",
+    "regex": "cr:regex",
+    "repeated": "cr:repeated",
+    "replace": "cr:replace",
+    "samplingRate": "cr:samplingRate",
+    "sc": "https://schema.org/",
+    "separator": "cr:separator",
+    "source": "cr:source",
+    "subField": "cr:subField",
+    "transform": "cr:transform",
+    "prov": "http://www.w3.org/ns/prov#",
+    "glasslog": "urn:glasslog:",
+}
 _MEDIA_TYPE = "application/ld+json"
 _RESOURCES_MAX = 100_000
 _VOCABULARY = re.compile(
@@ -82,21 +117,30 @@ def write_croissant(subjects: tuple[Subject, ...], dataset: Dataset) -> bytes:
             }
         )
     value: dict[str, object] = {
-        "@context": _CONTEXT, "@type": "sc:Dataset", "name": dataset.name, "conformsTo": _CONFORMS_TO,
-        "description": dataset.description or dataset.name, "url": dataset.identifier or _UNPUBLISHED,
-        "license": _point_to_licence(dataset.license), "citeAs": _cite(dataset),
-    }  # fmt: skip
+        "@context": _CONTEXT,
+        "@type": "sc:Dataset",
+        "name": dataset.name,
+        "conformsTo": _CONFORMS_TO,
+        "description": dataset.description or dataset.name,
+        "url": dataset.identifier or _UNPUBLISHED,
+        "license": _point_to_licence(dataset.license),
+        "citeAs": _cite(dataset),
+    }
     own = [pair for subject in subjects[:1] for pair in hex_digests(subject.digest).items()]
     derived = [_entity(source.name, source.uri, hex_digests(source.digest)) for source in dataset.derived_from]
-    value |= drop_empty({
-        "version": dataset.version,
-        "datePublished": dataset.issued,
-        "inLanguage": list(dataset.languages),
-        "creator": {"@type": "sc:Organization", "name": dataset.issuer.name} if dataset.issuer is not None else None,
-        "identifier": [f"{name}:{value}" for name, value in own],
-        "prov:wasDerivedFrom": derived,
-        "prov:wasGeneratedBy": _activity(dataset),
-    })  # fmt: skip
+    value |= drop_empty(
+        {
+            "version": dataset.version,
+            "datePublished": dataset.issued,
+            "inLanguage": list(dataset.languages),
+            "creator": {"@type": "sc:Organization", "name": dataset.issuer.name}
+            if dataset.issuer is not None
+            else None,
+            "identifier": [f"{name}:{value}" for name, value in own],
+            "prov:wasDerivedFrom": derived,
+            "prov:wasGeneratedBy": _activity(dataset),
+        }
+    )
     value["distribution"] = distribution
     return dump_json(value)
 
@@ -202,11 +246,16 @@ def read_description(data: bytes, where: str) -> Description:
     lost = Omissions()
     own = keep_own_digests(map(split_identifier, _names(top, "identifier")), lost)
     facts = DatasetFacts(
-        name=top.need("name").text(), version=_text(top, "version"), description=_text(top, "description"),
-        license=licence, uri=_text(top, "url"), digests=own, languages=_names(top, "inLanguage"),
+        name=top.need("name").text(),
+        version=_text(top, "version"),
+        description=_text(top, "description"),
+        license=licence,
+        uri=_text(top, "url"),
+        digests=own,
+        languages=_names(top, "inLanguage"),
         derived_from=tuple(_read_entity(node, lost) for node in top.each("wasDerivedFrom")),
         files=tuple(FileFact(name=f.path or f.name, digests=f.digests, size=f.size, uri=f.address) for f in files),
-    )  # fmt: skip
+    )
     return Description(
         facts, tuple(files), tuple(sets), (*notes, *note_unknown(unknown, "license"), *lost.list_notes())
     )
@@ -217,9 +266,12 @@ def import_croissant(data: bytes, where: str) -> Imported:
     read = read_description(data, where)
     unhashed = (f"{len(read.sets)} file sets, which have no hash at all",) if read.sets else ()
     return Imported(
-        format="croissant", evidence=(Original.of(data, _MEDIA_TYPE, where),), datasets=(read.facts,),
-        unchecked=("everything it declares", *unhashed), notes=read.notes,
-    )  # fmt: skip
+        format="croissant",
+        evidence=(Original.of(data, _MEDIA_TYPE, where),),
+        datasets=(read.facts,),
+        unchecked=("everything it declares", *unhashed),
+        notes=read.notes,
+    )
 
 
 def _read_file(node: Cursor, notes: list[str]) -> DescribedFile:
@@ -238,10 +290,15 @@ def _read_file(node: Cursor, notes: list[str]) -> DescribedFile:
     address, inside = _text(node, "contentUrl"), _references(node, "containedIn")
     size = _BYTES.fullmatch(_text(node, "contentSize") or "")
     return DescribedFile(
-        identifier=identifier, name=_text(node, "name") or identifier, address=address,
-        path=_local_path(node, address) if address is not None and not inside else None, inside=inside,
-        size=int(size[1]) if size is not None else None, stated=tuple(stated), digests=digests,
-    )  # fmt: skip
+        identifier=identifier,
+        name=_text(node, "name") or identifier,
+        address=address,
+        path=_local_path(node, address) if address is not None and not inside else None,
+        inside=inside,
+        size=int(size[1]) if size is not None else None,
+        stated=tuple(stated),
+        digests=digests,
+    )
 
 
 def _read_set(node: Cursor) -> DescribedSet:

@@ -35,10 +35,19 @@ from glasslog_lab._strict_json import load_json, refusal
 Version = Literal["1.6", "1.7"]
 PROPERTY_PREFIX = "glasslog:"
 ALGORITHMS = {
-    "sha256": "SHA-256", "sha384": "SHA-384", "sha512": "SHA-512", "sha3_256": "SHA3-256", "sha3_384": "SHA3-384",
-    "sha3_512": "SHA3-512", "blake2b_256": "BLAKE2b-256", "blake2b_384": "BLAKE2b-384", "blake2b": "BLAKE2b-512",
-    "blake3": "BLAKE3", "md5": "MD5", "sha1": "SHA-1",
-}  # fmt: skip
+    "sha256": "SHA-256",
+    "sha384": "SHA-384",
+    "sha512": "SHA-512",
+    "sha3_256": "SHA3-256",
+    "sha3_384": "SHA3-384",
+    "sha3_512": "SHA3-512",
+    "blake2b_256": "BLAKE2b-256",
+    "blake2b_384": "BLAKE2b-384",
+    "blake2b": "BLAKE2b-512",
+    "blake3": "BLAKE3",
+    "md5": "MD5",
+    "sha1": "SHA-1",
+}
 VERSIONS = ("1.5", "1.6", "1.7")
 _MEDIA_TYPE = "application/vnd.cyclonedx+json"
 CONVERT_CYCLONEDX = "convert it with CycloneDX's tool: cyclonedx convert --input-file FILE --output-file bom.json"
@@ -91,20 +100,25 @@ def _model(bom: Bom, subjects: tuple[Subject, ...], model: Model, names: list[st
         **({"quantitativeAnalysis": {"performanceMetrics": metrics}} if metrics else {}),
     }
     return _component(
-        "machine-learning-model", "model", model,
+        "machine-learning-model",
+        "model",
+        model,
         purl=bom.releases[0][1].purl if bom.releases else None,
         pedigree={"ancestors": [_ancestor(base, relation) for base in model.base_model]} if model.base_model else None,
-        modelCard=card, properties=_properties(_own_digests(subjects)),
-    )  # fmt: skip
+        modelCard=card,
+        properties=_properties(_own_digests(subjects)),
+    )
 
 
 def _component(kind: str, reference: str, asset: Model | Dataset, **fields: object) -> dict[str, object]:
     """Return a component with the fields that models and datasets share, plus the given fields."""
     fields = {
-        "version": asset.version, "description": asset.description,
-        "licenses": [{"expression": asset.license}] if asset.license is not None else None, **fields,
+        "version": asset.version,
+        "description": asset.description,
+        "licenses": [{"expression": asset.license}] if asset.license is not None else None,
+        **fields,
         "components": [_file(reference, file) for file in asset.files],
-    }  # fmt: skip
+    }
     return {"type": kind, "bom-ref": reference, "name": asset.name, **drop_empty(fields)}
 
 
@@ -117,18 +131,21 @@ def _ancestor(base: Resource, relation: str) -> dict[str, object]:
     own = {name: value for name, value in digests.items() if name not in ALGORITHMS}
     is_package = uri is not None and uri.startswith("pkg:")
     fields = {
-        "hashes": _hashes(digests), "purl": uri if is_package else None,
+        "hashes": _hashes(digests),
+        "purl": uri if is_package else None,
         "externalReferences": [{"type": "distribution", "url": uri}] if uri is not None and not is_package else None,
         "properties": _properties({**own, "base_model_relation": relation}),
-    }  # fmt: skip
+    }
     return {"type": "machine-learning-model", "name": base.name or uri or "unnamed", **drop_empty(fields)}
 
 
 def _data(reference: str, subjects: tuple[Subject, ...], dataset: Dataset) -> dict[str, object]:
     described = {
-        "type": "dataset", "name": dataset.name, "contents": drop_empty({"url": dataset.identifier}),
+        "type": "dataset",
+        "name": dataset.name,
+        "contents": drop_empty({"url": dataset.identifier}),
         "classification": dataset.confidentiality,
-    }  # fmt: skip
+    }
     own = {**_own_digests(subjects), "sourceCategory": ", ".join(dataset.source_category)}
     if dataset.declared_unverified:
         own["declaredUnverified"] = ", ".join(dataset.declared_unverified)
@@ -137,9 +154,12 @@ def _data(reference: str, subjects: tuple[Subject, ...], dataset: Dataset) -> di
 
 def _file(parent: str, file: File) -> dict[str, object]:
     return {
-        "type": "file", "bom-ref": f"{parent}/{file.name}", "name": file.name,
-        "hashes": _hashes(hex_digests(file.digest)), "properties": _properties({"bytes": str(file.bytes)}),
-    }  # fmt: skip
+        "type": "file",
+        "bom-ref": f"{parent}/{file.name}",
+        "name": file.name,
+        "hashes": _hashes(hex_digests(file.digest)),
+        "properties": _properties({"bytes": str(file.bytes)}),
+    }
 
 
 def _hashes(digests: Digests) -> list[dict[str, str]]:
@@ -180,11 +200,14 @@ def import_bom(data: bytes, where: str) -> Imported:
     used = sum(1 + len(_read_files(item, lost)) for item in components if item.text_of("type") in _IMPORTED_TYPES)
     lost.add(len(components) - used, len(components), "components", "not a model, a dataset or one of their files")
     return Imported(
-        format="cyclonedx", evidence=(Original.of(data, _MEDIA_TYPE, where),), models=tuple(models),
-        datasets=tuple(datasets), evaluations=tuple(evaluations),
+        format="cyclonedx",
+        evidence=(Original.of(data, _MEDIA_TYPE, where),),
+        models=tuple(models),
+        datasets=tuple(datasets),
+        evaluations=tuple(evaluations),
         unchecked=("what it declares", "a signature inside the BOM"),
         notes=(*note_unknown(unknown, "licenses"), *lost.list_notes()),
-    )  # fmt: skip
+    )
 
 
 def _walk(roots: list[Cursor]) -> list[Cursor]:
@@ -232,24 +255,30 @@ def _read_model(component: Cursor, by_reference: dict[str, Cursor], unknown: lis
     ancestors = list(component.list("pedigree", "ancestors"))
     relations = [value for item in ancestors if (value := _property(item, "base_model_relation")) is not None]
     return ModelFacts(
-        name=component.need("name").text(), version=component.text_of("version"),
-        description=component.text_of("description"), license=_read_license(component, unknown),
+        name=component.need("name").text(),
+        version=component.text_of("version"),
+        description=component.text_of("description"),
+        license=_read_license(component, unknown),
         architecture=component.text_of("modelCard", "modelParameters", "modelArchitecture"),
         base_models=tuple(_read_reference(item, lost) for item in ancestors),
         base_model_relation=relations[0] if relations and relations[0] != "base" else None,
         datasets=tuple(_read_used(item, by_reference) for item in _list_datasets(component)),
-        files=_read_files(component, lost), digests=_read_digests(component, lost),
-    )  # fmt: skip
+        files=_read_files(component, lost),
+        digests=_read_digests(component, lost),
+    )
 
 
 def _read_data(component: Cursor, unknown: list[str], lost: Omissions) -> DatasetFacts:
     addresses = (item.text_of("contents", "url") for item in component.list("data"))
     return DatasetFacts(
-        name=component.need("name").text(), version=component.text_of("version"),
-        description=component.text_of("description"), license=_read_license(component, unknown),
-        uri=next(filter(None, addresses), None), files=_read_files(component, lost),
+        name=component.need("name").text(),
+        version=component.text_of("version"),
+        description=component.text_of("description"),
+        license=_read_license(component, unknown),
+        uri=next(filter(None, addresses), None),
+        files=_read_files(component, lost),
         digests=_read_digests(component, lost),
-    )  # fmt: skip
+    )
 
 
 def _list_datasets(component: Cursor) -> Iterator[Cursor]:
@@ -260,12 +289,13 @@ def _read_described(component: Cursor) -> list[DatasetFacts]:
     """Return the datasets that a model card describes inline rather than by reference."""
     return [
         DatasetFacts(
-            name=item.text_of("name") or "unnamed", description=item.text_of("description"),
+            name=item.text_of("name") or "unnamed",
+            description=item.text_of("description"),
             uri=item.text_of("contents", "url"),
         )
         for item in _list_datasets(component)
         if item.text_of("ref") is None
-    ]  # fmt: skip
+    ]
 
 
 def _read_metrics(component: Cursor, model: ModelFacts, lost: Omissions) -> Iterator[EvaluationFacts]:
@@ -275,9 +305,11 @@ def _read_metrics(component: Cursor, model: ModelFacts, lost: Omissions) -> Iter
         lost.add(int(number is None), 1, "metrics", "the value is not a single number")
         if number is not None:
             yield EvaluationFacts(
-                model=Reference(name=model.name, digests=model.digests), metric=metric.text_of("type") or "unnamed",
-                value=number, dataset=Reference(name=metric.text_of("slice") or "unnamed"),
-            )  # fmt: skip
+                model=Reference(name=model.name, digests=model.digests),
+                metric=metric.text_of("type") or "unnamed",
+                value=number,
+                dataset=Reference(name=metric.text_of("slice") or "unnamed"),
+            )
 
 
 def _read_used(dataset: Cursor, by_reference: dict[str, Cursor]) -> Reference:

@@ -44,7 +44,8 @@ _FORMS: Sequence[tuple[bytes, str, str]] = (
     (b"-----BEGIN ENCRYPTED PRIVATE KEY-----", "a password-protected private key", _PLAIN),
     (b"Proc-Type: 4,ENCRYPTED", "a password-protected private key", _PLAIN),
     (
-        b"-----BEGIN OPENSSH PRIVATE KEY-----", "a password-protected SSH key",
+        b"-----BEGIN OPENSSH PRIVATE KEY-----",
+        "a password-protected SSH key",
         "make an unencrypted copy: cp {key} plain && ssh-keygen -p -N '' -f plain",
     ),
     (b"PuTTY-User-Key-File-", "a PuTTY key", "convert it: puttygen {key} -O private-openssh -o plain"),
@@ -57,7 +58,7 @@ _FORMS: Sequence[tuple[bytes, str, str]] = (
     (b"AGE-SECRET-KEY-", "an age key, which can only encrypt", _MAKE_ONE),
     (b"untrusted comment:", "a minisign or signify key, which cannot sign DSSE envelopes", _MAKE_ONE),
     (b"\xfe\xed\xfe\xed", "a Java keystore", _KEYSTORE),
-)  # fmt: skip
+)
 _PKCS12 = b"\x02\x01\x03\x30"  # version 3, followed by a SEQUENCE
 _KEY_BYTES_MAX = 1 << 16
 _RSA_BITS_MIN = 2048
@@ -73,11 +74,15 @@ _PUBLIC_READERS: Sequence[Callable[[bytes], object]] = (
     lambda data: x509.load_der_x509_certificate(data).public_key(),
 )
 _PRIVATE_READERS: Sequence[Callable[[bytes, None], object]] = (
-    serialization.load_pem_private_key, serialization.load_der_private_key, serialization.load_ssh_private_key,
-)  # fmt: skip
+    serialization.load_pem_private_key,
+    serialization.load_der_private_key,
+    serialization.load_ssh_private_key,
+)
 _CURVE_HASHES: dict[str, hashes.HashAlgorithm] = {
-    "secp256r1": hashes.SHA256(), "secp384r1": hashes.SHA384(), "secp521r1": hashes.SHA512(),
-}  # fmt: skip
+    "secp256r1": hashes.SHA256(),
+    "secp384r1": hashes.SHA384(),
+    "secp521r1": hashes.SHA512(),
+}
 
 
 def describe_key(data: bytes, path: Path) -> tuple[str, str] | None:

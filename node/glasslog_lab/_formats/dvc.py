@@ -46,11 +46,13 @@ def import_dvc(data: bytes, where: str) -> Imported:
 def _read_stage(name: str, stage: Cursor) -> RunFacts:
     command = stage.get("cmd")
     return RunFacts(
-        name=name, build_type=_BUILD_TYPE, parameters=_read_parameters(stage),
+        name=name,
+        build_type=_BUILD_TYPE,
+        parameters=_read_parameters(stage),
         internal={} if command is None else {"cmd": command.value},
         dependencies=tuple(Reference(name=_read_file(item).name) for item in stage.list("deps")),
         outputs=tuple(Reference(name=_read_file(item).name) for item in stage.list("outs")),
-    )  # fmt: skip
+    )
 
 
 def _read_parameters(stage: Cursor) -> dict[str, Json]:
@@ -70,6 +72,7 @@ def _read_file(cursor: Cursor) -> FileFact:
         raise cursor.need("md5").refuse("is not a valid DVC MD5 digest")
     plain = digest if digest is not None and len(digest) == 32 else None
     return FileFact(
-        name=check_name(path.text(), path.where), digests={"md5": plain} if plain else {},
+        name=check_name(path.text(), path.where),
+        digests={"md5": plain} if plain else {},
         size=size.integer() if size is not None else None,
-    )  # fmt: skip
+    )

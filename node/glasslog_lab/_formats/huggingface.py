@@ -121,9 +121,11 @@ def import_card(data: bytes, where: str) -> Imported:
     top = Cursor(where, load_yaml(front, where))
     unknown = note_unknown(_read_licence(top)[1], "license")
     imported = Imported(
-        format="card", evidence=(Original.of(data, "text/markdown", where),), notes=unknown,
+        format="card",
+        evidence=(Original.of(data, "text/markdown", where),),
+        notes=unknown,
         unchecked=("everything: a card is what its author writes",),
-    )  # fmt: skip
+    )
     if _is_of_dataset(top):
         return replace(imported, datasets=(_read_dataset(top, where),))
     model = _read_model(top, where)
@@ -146,10 +148,11 @@ def import_pointer(data: bytes, where: str, files: Where | None = None) -> Impor
     name, digests = Path(where).name, {"sha256": digest}
     file = FileFact(name=name, digests=digests, size=size, is_rehashed=files is not None)
     return Imported(
-        format="lfs", evidence=(Original.of(data, "text/plain", where),),
+        format="lfs",
+        evidence=(Original.of(data, "text/plain", where),),
         models=(ModelFacts(name=name, files=(file,), digests=digests),),
         unchecked=() if files is not None else ("the file itself: it was not given",),
-    )  # fmt: skip
+    )
 
 
 def read_pointer(data: bytes) -> tuple[str, int] | None:
@@ -169,12 +172,14 @@ def write_card(model: Model, metrics: tuple[tuple[str, str, str], ...] = ()) -> 
         }
         for dataset, metric, value in metrics
     ]
-    front = drop_empty({
-        "license": model.license.lower() if model.license is not None else None,
-        "base_model": [base.name for base in model.base_model if base.name is not None],
-        "base_model_relation": model.base_model_relation if model.base_model_relation in _RELATIONS else None,
-        "model-index": [{"name": model.name, "results": results}] if results else None,
-    })  # fmt: skip
+    front = drop_empty(
+        {
+            "license": model.license.lower() if model.license is not None else None,
+            "base_model": [base.name for base in model.base_model if base.name is not None],
+            "base_model_relation": model.base_model_relation if model.base_model_relation in _RELATIONS else None,
+            "model-index": [{"name": model.name, "results": results}] if results else None,
+        }
+    )
     # JSON is valid YAML, so strings need no YAML-specific quoting.
     lines = [f"{name}: {json.dumps(value, ensure_ascii=True)}" for name, value in front.items()]
     body = [
@@ -197,9 +202,16 @@ def _is_of_dataset(top: Cursor) -> bool:
     fields = top.fields().keys()
     of_models = fields & {"base_model", "model-index", "library_name", "pipeline_tag", "base_model_relation"}
     of_datasets = fields & {
-        "task_categories", "size_categories", "configs", "dataset_info", "annotations_creators", "source_datasets",
-        "pretty_name", "multilinguality", "task_ids",
-    }  # fmt: skip
+        "task_categories",
+        "size_categories",
+        "configs",
+        "dataset_info",
+        "annotations_creators",
+        "source_datasets",
+        "pretty_name",
+        "multilinguality",
+        "task_ids",
+    }
     return bool(of_datasets) and not of_models
 
 
@@ -212,9 +224,12 @@ def _read_model(top: Cursor, where: str) -> ModelFacts:
     index = next(iter(top.list("model-index")), None)
     name = (index.text_of("name") if index is not None else None) or Path(where).absolute().parent.name or "model"
     return ModelFacts(
-        name=name, license=_read_licence(top)[0], base_models=tuple(_reference(item) for item in names),
-        base_model_relation=kind, datasets=tuple(_reference(item.text(), "datasets/") for item in top.each("datasets")),
-    )  # fmt: skip
+        name=name,
+        license=_read_licence(top)[0],
+        base_models=tuple(_reference(item) for item in names),
+        base_model_relation=kind,
+        datasets=tuple(_reference(item.text(), "datasets/") for item in top.each("datasets")),
+    )
 
 
 def _read_dataset(top: Cursor, where: str) -> DatasetFacts:
@@ -222,9 +237,11 @@ def _read_dataset(top: Cursor, where: str) -> DatasetFacts:
     sources = [item.text() for item in top.each("source_datasets")]
     name = top.text_of("pretty_name") or Path(where).absolute().parent.name or "dataset"
     return DatasetFacts(
-        name=name, license=_read_licence(top)[0], languages=languages,
+        name=name,
+        license=_read_licence(top)[0],
+        languages=languages,
         derived_from=tuple(_reference(item, "datasets/") for item in sources if item not in {"original", "extended"}),
-    )  # fmt: skip
+    )
 
 
 def _read_index(top: Cursor, model: ModelFacts) -> tuple[tuple[EvaluationFacts, ...], tuple[str, ...]]:

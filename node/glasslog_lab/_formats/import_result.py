@@ -178,7 +178,9 @@ def combine(parts: Sequence[Imported], evidence: Original) -> Imported:
     facts = ("models", "datasets", "runs", "evaluations", "subjects", "statements")
     labels = ("signers", "identities", "unchecked", "notes")  # deduplicated
     return Imported(
-        format=formats.pop() if len(formats) == 1 else "several", evidence=(evidence,),
-        checked=min((part.checked for part in parts), key=order.index), **{name: join(name) for name in facts},
+        format=formats.pop() if len(formats) == 1 else "several",
+        evidence=(evidence,),
+        checked=min((part.checked for part in parts), key=order.index),
+        **{name: join(name) for name in facts},
         **{name: tuple(dict.fromkeys(join(name))) for name in labels},
-    )  # fmt: skip
+    )

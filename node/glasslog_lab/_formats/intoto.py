@@ -84,10 +84,17 @@ def import_payload(
     lost = Omissions()
     subjects = _read_subjects(cursor, lost)
     return Imported(
-        format="intoto", checked=signing.checked, evidence=(evidence,), runs=() if run is None else (run,),
-        subjects=subjects, statements=kept, signers=signing.signers, identities=signing.identities,
-        unchecked=(*signing.unchecked, "whether what it states is so"), notes=(*notes, *lost.list_notes()),
-    )  # fmt: skip
+        format="intoto",
+        checked=signing.checked,
+        evidence=(evidence,),
+        runs=() if run is None else (run,),
+        subjects=subjects,
+        statements=kept,
+        signers=signing.signers,
+        identities=signing.identities,
+        unchecked=(*signing.unchecked, "whether what it states is so"),
+        notes=(*notes, *lost.list_notes()),
+    )
 
 
 def keep_loggable(payload: bytes, rules: Rules = FIRST) -> tuple[tuple[Statement, ...], tuple[str, ...]]:
@@ -151,14 +158,17 @@ def _read_provenance(statement: Cursor) -> RunFacts:
     details = statement.need("predicate", "runDetails")
     outputs = _read_subjects(statement)
     return RunFacts(
-        name=outputs[0].name or "run", build_type=definition.need("buildType").text(),
+        name=outputs[0].name or "run",
+        build_type=definition.need("buildType").text(),
         parameters=definition.need("externalParameters").fields(),
         internal=_read_fields(definition, "internalParameters"),
         dependencies=tuple(_read_resource(item) for item in _read_list(definition, "resolvedDependencies")),
-        outputs=outputs, builder=details.need("builder", "id").text(),
-        invocation=details.text_of("metadata", "invocationId"), started=_read_time(details, "metadata", "startedOn"),
+        outputs=outputs,
+        builder=details.need("builder", "id").text(),
+        invocation=details.text_of("metadata", "invocationId"),
+        started=_read_time(details, "metadata", "startedOn"),
         finished=_read_time(details, "metadata", "finishedOn"),
-    )  # fmt: skip
+    )
 
 
 def _read_older(statement: Cursor) -> RunFacts:
@@ -167,14 +177,17 @@ def _read_older(statement: Cursor) -> RunFacts:
     environment = _read_fields(predicate, "invocation", "environment")
     outputs = _read_subjects(statement)
     return RunFacts(
-        name=outputs[0].name or "run", build_type=predicate.need("buildType").text(),
+        name=outputs[0].name or "run",
+        build_type=predicate.need("buildType").text(),
         parameters=_read_fields(predicate, "invocation", "parameters"),
         internal={**environment, **({} if config is None else {"buildConfig": config.value})},
-        dependencies=tuple(_read_resource(item) for item in _read_list(predicate, "materials")), outputs=outputs,
-        builder=predicate.need("builder", "id").text(), invocation=predicate.text_of("metadata", "buildInvocationId"),
+        dependencies=tuple(_read_resource(item) for item in _read_list(predicate, "materials")),
+        outputs=outputs,
+        builder=predicate.need("builder", "id").text(),
+        invocation=predicate.text_of("metadata", "buildInvocationId"),
         started=predicate.text_of("metadata", "buildStartedOn"),
         finished=predicate.text_of("metadata", "buildFinishedOn"),
-    )  # fmt: skip
+    )
 
 
 def _read_link(statement: Cursor, kind: str) -> RunFacts:
@@ -182,9 +195,11 @@ def _read_link(statement: Cursor, kind: str) -> RunFacts:
     outputs, command = _read_subjects(statement), predicate.get("command")
     invoked = {} if command is None else {"command": command.value}
     return RunFacts(
-        name=predicate.text_of("name") or outputs[0].name or "run", build_type=kind, outputs=outputs,
+        name=predicate.text_of("name") or outputs[0].name or "run",
+        build_type=kind,
+        outputs=outputs,
         internal={**_read_fields(predicate, "environment"), **_read_fields(predicate, "byproducts"), **invoked},
-    )  # fmt: skip
+    )
 
 
 def _read_fields(cursor: Cursor, *names: str) -> Mapping[str, Json]:

@@ -19,23 +19,36 @@ _COMMONS = re.compile(r"/licenses/(by(?:-nc)?(?:-sa|-nd)?)/([1-4]\.[05])(?:/([a-
 _GNU = re.compile(r"/licenses/(?:old-licenses/)?(a?gpl|lgpl|fdl)-([123]\.[0-3])(?:-standalone)?")
 # Hosts whose last path segment is a licence identifier.
 _NAMED_LAST = {
-    "spdx.org": "/licenses/", "choosealicense.com": "/licenses/", "opensource.org": "/licenses?/",
+    "spdx.org": "/licenses/",
+    "choosealicense.com": "/licenses/",
+    "opensource.org": "/licenses?/",
     "licenses.nuget.org": "/",
-}  # fmt: skip
+}
 _NAME = re.compile("[A-Za-z0-9.-]{2,60}")  # a Hugging Face licence name that SPDX does not list, such as llama3.1
 _TEXTS = {
-    "apache.org/licenses/license-2.0": "Apache-2.0", "creativecommons.org/publicdomain/zero/1.0": "CC0-1.0",
-    "mozilla.org/mpl/2.0": "MPL-2.0", "mozilla.org/en-us/mpl/2.0": "MPL-2.0", "unlicense.org": "Unlicense",
-    "eclipse.org/legal/epl-2.0": "EPL-2.0", "boost.org/license_1_0": "BSL-1.0", "cdla.dev/permissive-1-0":
-    "CDLA-Permissive-1.0", "cdla.dev/permissive-2-0": "CDLA-Permissive-2.0", "cdla.dev/sharing-1-0": "CDLA-Sharing-1.0",
-    "opendatacommons.org/licenses/by/1-0": "ODC-By-1.0", "opendatacommons.org/licenses/odbl/1-0": "ODbL-1.0",
-    "opendatacommons.org/licenses/pddl/1-0": "PDDL-1.0", "opendatacommons.org/licenses/by": "ODC-By-1.0",
-    "opendatacommons.org/licenses/odbl": "ODbL-1.0", "opendatacommons.org/licenses/pddl": "PDDL-1.0",
-    "govdata.de/dl-de/by-2-0": "DL-DE-BY-2.0", "govdata.de/dl-de/zero-2-0": "DL-DE-ZERO-2.0",
+    "apache.org/licenses/license-2.0": "Apache-2.0",
+    "creativecommons.org/publicdomain/zero/1.0": "CC0-1.0",
+    "mozilla.org/mpl/2.0": "MPL-2.0",
+    "mozilla.org/en-us/mpl/2.0": "MPL-2.0",
+    "unlicense.org": "Unlicense",
+    "eclipse.org/legal/epl-2.0": "EPL-2.0",
+    "boost.org/license_1_0": "BSL-1.0",
+    "cdla.dev/permissive-1-0": "CDLA-Permissive-1.0",
+    "cdla.dev/permissive-2-0": "CDLA-Permissive-2.0",
+    "cdla.dev/sharing-1-0": "CDLA-Sharing-1.0",
+    "opendatacommons.org/licenses/by/1-0": "ODC-By-1.0",
+    "opendatacommons.org/licenses/odbl/1-0": "ODbL-1.0",
+    "opendatacommons.org/licenses/pddl/1-0": "PDDL-1.0",
+    "opendatacommons.org/licenses/by": "ODC-By-1.0",
+    "opendatacommons.org/licenses/odbl": "ODbL-1.0",
+    "opendatacommons.org/licenses/pddl": "PDDL-1.0",
+    "govdata.de/dl-de/by-2-0": "DL-DE-BY-2.0",
+    "govdata.de/dl-de/zero-2-0": "DL-DE-ZERO-2.0",
     "nationalarchives.gov.uk/doc/open-government-licence/version/3": "OGL-UK-3.0",
-    "opensource.org/licenses/apache2.0": "Apache-2.0", "opensource.org/licenses/bsd-license": "BSD-2-Clause",
+    "opensource.org/licenses/apache2.0": "Apache-2.0",
+    "opensource.org/licenses/bsd-license": "BSD-2-Clause",
     "opensource.org/licenses/mit-license": "MIT",
-}  # fmt: skip
+}
 
 
 def read_licence(text: str) -> str | None:

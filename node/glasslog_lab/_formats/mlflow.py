@@ -111,15 +111,24 @@ def _import_run(
             notes.append(f"metric {name!r} was omitted: its last value, {text[:40]}, is not a number")
     identifier, datasets = _read_id(info), tuple(_read_dataset(item) for item in inputs)
     run = RunFacts(
-        name=info.text_of("run_name") or tags.get("mlflow.runName") or identifier, build_type=_BUILD_TYPE,
-        parameters=params, internal={**tags}, invocation=identifier, metrics=last,
-        started=_read_milliseconds(info.get("start_time")), finished=_read_milliseconds(info.get("end_time")),
+        name=info.text_of("run_name") or tags.get("mlflow.runName") or identifier,
+        build_type=_BUILD_TYPE,
+        parameters=params,
+        internal={**tags},
+        invocation=identifier,
+        metrics=last,
+        started=_read_milliseconds(info.get("start_time")),
+        finished=_read_milliseconds(info.get("end_time")),
         dependencies=tuple(Reference(name=item.name, uri=item.uri) for item in datasets),
-    )  # fmt: skip
+    )
     return Imported(
-        format="mlflow", evidence=(evidence,), runs=(run,), datasets=datasets,
-        unchecked=("everything: the store can be rewritten", WEAK_CLAIMS), notes=tuple(notes),
-    )  # fmt: skip
+        format="mlflow",
+        evidence=(evidence,),
+        runs=(run,),
+        datasets=datasets,
+        unchecked=("everything: the store can be rewritten", WEAK_CLAIMS),
+        notes=tuple(notes),
+    )
 
 
 def _is_run(meta: Path) -> bool:

@@ -108,9 +108,11 @@ def _agrees(facts: ModelFacts, measured: Model) -> bool:
     """
     files = [(file, _list_pairs(hex_digests(file.digest))) for file in measured.files]
     weights = {
-        pair for file, own in files for pair in own
+        pair
+        for file, own in files
+        for pair in own
         if len(files) == 1 or PurePosixPath(file.name).suffix.lower() in _WEIGHTS
-    }  # fmt: skip
+    }
     root = hex_digests(measured.content_root.digest).items() if measured.content_root is not None else ()
     if _list_pairs(facts.digests) & (weights | set(root)):
         return True

@@ -448,10 +448,16 @@ def import_bundle(
     model = ModelFacts(name=bundle.manifest.name, files=files)  # the subject's digest does not identify a model
     kept, notes = keep_loggable(bundle.envelope.payload) if checked in _SIGNED else ((), ())
     return Imported(
-        format="oms", checked=checked, evidence=(Original.of(data, BUNDLE_MEDIA_TYPE, where),), models=(model,),
-        statements=kept, signers=signing.signers, identities=signing.identities,
-        unchecked=unchecked, notes=notes,
-    )  # fmt: skip
+        format="oms",
+        checked=checked,
+        evidence=(Original.of(data, BUNDLE_MEDIA_TYPE, where),),
+        models=(model,),
+        statements=kept,
+        signers=signing.signers,
+        identities=signing.identities,
+        unchecked=unchecked,
+        notes=notes,
+    )
 
 
 def _has_unsigned_proof(folder: Location, signed: Manifest) -> bool:

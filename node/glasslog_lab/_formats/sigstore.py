@@ -33,12 +33,16 @@ from glasslog_lab._strict_json import load_json, refusal
 
 BUNDLE_MEDIA_TYPE = "application/vnd.dev.sigstore.bundle.v0.3+json"
 _MEDIA_TYPES = {
-    "application/vnd.dev.sigstore.bundle+json;version=0.1", "application/vnd.dev.sigstore.bundle+json;version=0.2",
-    "application/vnd.dev.sigstore.bundle+json;version=0.3", BUNDLE_MEDIA_TYPE,
-}  # fmt: skip
+    "application/vnd.dev.sigstore.bundle+json;version=0.1",
+    "application/vnd.dev.sigstore.bundle+json;version=0.2",
+    "application/vnd.dev.sigstore.bundle+json;version=0.3",
+    BUNDLE_MEDIA_TYPE,
+}
 _HASHES: dict[str, hashes.HashAlgorithm] = {
-    "SHA2_256": hashes.SHA256(), "SHA2_384": hashes.SHA384(), "SHA2_512": hashes.SHA512(),
-}  # fmt: skip
+    "SHA2_256": hashes.SHA256(),
+    "SHA2_384": hashes.SHA384(),
+    "SHA2_512": hashes.SHA512(),
+}
 _CHAIN_MAX = 10
 _NO_REVOCATION = "whether a certificate was revoked"
 _NO_TIME = "the signing time: the certificate chain was validated as of the leaf certificate's start date"
@@ -122,9 +126,11 @@ def import_sigstore(
     require_intoto(envelope)
     message = envelope.message()
     signing = verify(
-        replace(material, hint=None), trust, where,
+        replace(material, hint=None),
+        trust,
+        where,
         lambda key: any(key.verifies(signature, message) for signature in envelope.signatures),
-    )  # fmt: skip
+    )
     imported = import_payload(envelope.payload, read_payload(envelope), evidence, signing, rules)
     return replace(imported, format="sigstore")
 
@@ -144,21 +150,26 @@ def _import_blob(
     signature = decode_base64(message.need("signature").text(), message.where)
     found = None if files is None else find_file(files, hash_type.name, digest.hex(), Path(evidence.name))
     signing = verify(
-        replace(material, hint=None), trust, evidence.name,
+        replace(material, hint=None),
+        trust,
+        evidence.name,
         lambda key: _verifies_digest(key, signature, digest, hash_type, found),
-    )  # fmt: skip
+    )
     digests = {hash_type.name: digest.hex()}
     called = found.name.rpartition("/")[2] if found is not None else Path(evidence.name).name
     size = None if found is None else find_size(found)
     file = FileFact(name=called, digests=digests, size=size, is_rehashed=found is not None)
     is_verified = signing.checked is Checked.SIGNED and found is not None
     return Imported(
-        format="sigstore", checked=Checked.REHASHED if is_verified else signing.checked, evidence=(evidence,),
+        format="sigstore",
+        checked=Checked.REHASHED if is_verified else signing.checked,
+        evidence=(evidence,),
         models=(ModelFacts(name=called, digests=digests, files=(file,)),),
-        signers=signing.signers, identities=signing.identities,
+        signers=signing.signers,
+        identities=signing.identities,
         unchecked=(*signing.unchecked, *(("the file itself: it was not given",) if found is None else ())),
         notes=("it is a `cosign sign-blob` signature of one file, and makes no claim about the file",),
-    )  # fmt: skip
+    )
 
 
 def _verifies_digest(

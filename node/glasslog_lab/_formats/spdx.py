@@ -49,10 +49,19 @@ _CREATION = "_:creationinfo"
 _TIME = re.compile(r"\d{4}-(0[1-9]|1[0-2])-(0[1-9]|[12]\d|3[01])T([01]\d|2[0-3]):[0-5]\d:[0-5]\dZ", re.ASCII)
 _NO_ASSERTION = "https://spdx.org/rdf/3.0.1/terms/ExpandedLicensing/NoAssertionLicense"
 ALGORITHMS = {
-    "sha256": "sha256", "sha384": "sha384", "sha512": "sha512", "sha3_256": "sha3_256", "sha3_384": "sha3_384",
-    "sha3_512": "sha3_512", "blake2b": "blake2b512", "blake2b_256": "blake2b256", "blake2b_384": "blake2b384",
-    "blake3": "blake3", "md5": "md5", "sha1": "sha1",
-}  # fmt: skip
+    "sha256": "sha256",
+    "sha384": "sha384",
+    "sha512": "sha512",
+    "sha3_256": "sha3_256",
+    "sha3_384": "sha3_384",
+    "sha3_512": "sha3_512",
+    "blake2b": "blake2b512",
+    "blake2b_256": "blake2b256",
+    "blake2b_384": "blake2b384",
+    "blake3": "blake3",
+    "md5": "md5",
+    "sha1": "sha1",
+}
 _BESIDE_WEIGHTS = re.compile("tokenizer|vocab|merges|optimizer|scheduler|rng_state|training_args")
 _DATASET_TYPES = {"text": "text", "image": "image", "audio": "audio", "video": "video", "tabular": "structured"}
 _MEDIA_TYPE = "application/spdx+json"
@@ -82,10 +91,14 @@ def write_document(bom: Bom, *, created: str, supplier: str | None = None) -> by
         if number in tested:
             graph.relate(target, "testedOn", [reference])
     document = {
-        "type": "SpdxDocument", "spdxId": graph.identifier("document"), "creationInfo": _CREATION,
-        "profileConformance": ["core", "software", "simpleLicensing", *graph.list_profiles()], "rootElement": [target],
-        "element": sorted(str(item["spdxId"]) for item in graph.elements), "name": f"AI BOM of {model.name}",
-    }  # fmt: skip
+        "type": "SpdxDocument",
+        "spdxId": graph.identifier("document"),
+        "creationInfo": _CREATION,
+        "profileConformance": ["core", "software", "simpleLicensing", *graph.list_profiles()],
+        "rootElement": [target],
+        "element": sorted(str(item["spdxId"]) for item in graph.elements),
+        "name": f"AI BOM of {model.name}",
+    }
     return dump_json({"@context": _CONTEXT, "@graph": [info, document, *graph.elements]})
 
 
@@ -137,25 +150,34 @@ def _write_model(graph: _SpdxGraph, bom: Bom, subjects: tuple[Subject, ...], mod
     release = bom.releases[0][1] if bom.releases else None
     provider = release.provider.name if release is not None and release.provider is not None else supplier
     target = graph.add(
-        "ai_AIPackage", "model", name=model.name, description=model.description,
+        "ai_AIPackage",
+        "model",
+        name=model.name,
+        description=model.description,
         suppliedBy=graph.organisation(provider) if provider is not None else None,
-        releaseTime=f"{release.placed}T00:00:00Z" if release is not None else None, software_primaryPurpose="model",
+        releaseTime=f"{release.placed}T00:00:00Z" if release is not None else None,
+        software_primaryPurpose="model",
         software_packageVersion=model.version or (release.version if release is not None else None),
         software_downloadLocation=release.purl if release is not None else None,
         software_packageUrl=release.purl if release is not None else None,
-        externalIdentifier=_own_identifiers(subjects), ai_metric=metrics,
+        externalIdentifier=_own_identifiers(subjects),
+        ai_metric=metrics,
         ai_typeOfModel=[model.architecture] if model.architecture else None,
-    )  # fmt: skip
+    )
     _write_licence(graph, target, model.license)
     _write_files(graph, target, "model", model.files)
     for number, base in enumerate(model.base_model):
         # Not an ai_AIPackage: its required fields are unknown for a third party's model.
         reference = graph.add(
-            "software_Package", f"base-{number + 1}", name=base.name or base.uri or "unnamed",
-            software_primaryPurpose="model", software_downloadLocation=base.uri,
-            verifiedUsing=_hashes(hex_digests(base.digest)), externalIdentifier=_identifiers(base.digest),
+            "software_Package",
+            f"base-{number + 1}",
+            name=base.name or base.uri or "unnamed",
+            software_primaryPurpose="model",
+            software_downloadLocation=base.uri,
+            verifiedUsing=_hashes(hex_digests(base.digest)),
+            externalIdentifier=_identifiers(base.digest),
             comment=f"base model ({model.base_model_relation or 'base'})",
-        )  # fmt: skip
+        )
         graph.relate(target, "descendantOf", [reference])
     return target
 
@@ -166,15 +188,24 @@ def _write_dataset(graph: _SpdxGraph, number: int, subjects: tuple[Subject, ...]
     types = [_DATASET_TYPES.get(size.modality, "other") for size in dataset.size] or ["noAssertion"]
     issued = f"{dataset.issued}T00:00:00Z" if dataset.issued is not None else None
     reference = graph.add(
-        "dataset_DatasetPackage", label, name=dataset.name, description=dataset.description,
+        "dataset_DatasetPackage",
+        label,
+        name=dataset.name,
+        description=dataset.description,
         originatedBy=[graph.organisation(dataset.issuer.name)] if dataset.issuer is not None else None,
-        builtTime=issued, releaseTime=issued, software_primaryPurpose="data", software_packageVersion=dataset.version,
-        software_downloadLocation=dataset.identifier, externalIdentifier=_own_identifiers(subjects),
-        dataset_datasetType=sorted(set(types)), dataset_datasetSize=dataset.bytes,
-        dataset_intendedUse=dataset.intended_use, dataset_dataCollectionProcess=dataset.generation_method,
+        builtTime=issued,
+        releaseTime=issued,
+        software_primaryPurpose="data",
+        software_packageVersion=dataset.version,
+        software_downloadLocation=dataset.identifier,
+        externalIdentifier=_own_identifiers(subjects),
+        dataset_datasetType=sorted(set(types)),
+        dataset_datasetSize=dataset.bytes,
+        dataset_intendedUse=dataset.intended_use,
+        dataset_dataCollectionProcess=dataset.generation_method,
         dataset_anonymizationMethodUsed=list(dataset.privacy_measures) or None,
         comment=unverified if dataset.declared_unverified else None,
-    )  # fmt: skip
+    )
     _write_licence(graph, reference, dataset.license)
     _write_files(graph, reference, label, dataset.files)
     return reference
@@ -237,12 +268,14 @@ def _identifiers(digests: DigestSet | None, *, every: bool = False) -> list[dict
     """Return external identifiers for the digests that SPDX has no hash algorithm for, or for ``every`` digest."""
     return [
         {
-            "type": "ExternalIdentifier", "externalIdentifierType": "other", "identifier": f"{name}:{value}",
+            "type": "ExternalIdentifier",
+            "externalIdentifierType": "other",
+            "identifier": f"{name}:{value}",
             "comment": "glasslog digest",
         }
         for name, value in hex_digests(digests).items()
         if every or name not in ALGORITHMS
-    ]  # fmt: skip
+    ]
 
 
 def import_document(data: bytes, where: str) -> Imported:
@@ -271,10 +304,14 @@ def import_document(data: bytes, where: str) -> Imported:
         elif kind == "dataset_DatasetPackage":
             datasets.append(graph.read_dataset(identifier))
     return Imported(
-        format="spdx", evidence=(Original.of(data, _MEDIA_TYPE, where),), models=tuple(models),
-        datasets=tuple(datasets), evaluations=tuple(evaluations), unchecked=("what it declares",),
+        format="spdx",
+        evidence=(Original.of(data, _MEDIA_TYPE, where),),
+        models=tuple(models),
+        datasets=tuple(datasets),
+        evaluations=tuple(evaluations),
+        unchecked=("what it declares",),
         notes=(*note_unknown(graph.unknown_licences, "hasDeclaredLicense"), *lost.list_notes()),
-    )  # fmt: skip
+    )
 
 
 class _Elements:
@@ -295,22 +332,28 @@ class _Elements:
         kinds = list(element.each("ai_typeOfModel"))
         trained = self._list_related(identifier, "trainedOn", "finetunedOn", "pretrainedOn")
         return ModelFacts(
-            name=element.need("name").text(), version=element.text_of("software_packageVersion"),
-            description=element.text_of("description"), license=self._read_licence(identifier),
+            name=element.need("name").text(),
+            version=element.text_of("software_packageVersion"),
+            description=element.text_of("description"),
+            license=self._read_licence(identifier),
             architecture=kinds[0].text() if kinds else None,
             base_models=tuple(self._refer(target) for target in self._list_related(identifier, "descendantOf")),
-            datasets=tuple(self._refer(target) for target in trained), files=self._read_files(identifier),
+            datasets=tuple(self._refer(target) for target in trained),
+            files=self._read_files(identifier),
             digests=_read_digests(element, self._lost),
-        )  # fmt: skip
+        )
 
     def read_dataset(self, identifier: str) -> DatasetFacts:
         element = self.elements[identifier]
         return DatasetFacts(
-            name=element.need("name").text(), version=element.text_of("software_packageVersion"),
-            description=element.text_of("description"), license=self._read_licence(identifier),
-            uri=element.text_of("software_downloadLocation"), files=self._read_files(identifier),
+            name=element.need("name").text(),
+            version=element.text_of("software_packageVersion"),
+            description=element.text_of("description"),
+            license=self._read_licence(identifier),
+            uri=element.text_of("software_downloadLocation"),
+            files=self._read_files(identifier),
             digests=_read_digests(element, self._lost),
-        )  # fmt: skip
+        )
 
     def _follow(self, kind: str, inverse: str | None = None) -> dict[str, list[str]]:
         """Return the graph of one relationship type, including reversed edges of its inverse type."""
@@ -390,9 +433,11 @@ def _read_metrics(element: Cursor, model: ModelFacts, lost: Omissions) -> Iterat
         lost.add(int(number is None or not metric), 1, "metrics", "no name, or the value is not a single number")
         if number is not None and metric:
             yield EvaluationFacts(
-                model=Reference(name=model.name, digests=model.digests), metric=metric, value=number,
+                model=Reference(name=model.name, digests=model.digests),
+                metric=metric,
+                value=number,
                 dataset=Reference(name=dataset or "unnamed"),
-            )  # fmt: skip
+            )
 
 
 def _read_hashes(element: Cursor, lost: Omissions) -> dict[str, str]:

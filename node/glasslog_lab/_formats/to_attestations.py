@@ -87,9 +87,10 @@ def apply_allowlist(imported: Imported, publish: Collection[str] = ()) -> Publis
     runs, withheld, names = list[tuple[RunFacts, int]](), list[str](), {data.name for data in imported.datasets}
     for run in imported.runs:
         groups: dict[str, Mapping[str, Any]] = {
-            "hyperparameters": dict(flatten(run.parameters)), "metrics": run.metrics,
+            "hyperparameters": dict(flatten(run.parameters)),
+            "metrics": run.metrics,
             "environment": dict(flatten(run.internal)),
-        }  # fmt: skip
+        }
         kept = {
             group: {name: value for name, value in values.items() if _is_published(name, group, publish)}
             for group, values in groups.items()
@@ -191,9 +192,10 @@ def make_attestations(
             notes += ("its run metadata is too large for an attestation, and was omitted",)
     except DecodeError as error:
         raise OperatingError(
-            "IMPORT-16", f"{imported.evidence[0].name} does not fit an attestation: {error.code} {error.fact}",
+            "IMPORT-16",
+            f"{imported.evidence[0].name} does not fit an attestation: {error.code} {error.fact}",
             "attest its key facts manually, with the file as evidence",
-        ) from error  # fmt: skip
+        ) from error
     return ImportAttestations([*results, record], (*notes, *lost.list_notes()), selected.withheld)
 
 
@@ -244,13 +246,14 @@ def _record(
 ) -> tuple[Statement, bool]:
     """Return the import record that lists the attestations, and whether the run metadata fitted in it."""
     record = ImportRecord(
-        format=imported.format, verdict=imported.checked.value,
+        format=imported.format,
+        verdict=imported.checked.value,
         signers=tuple(Commitment(digest={"sha256": bytes.fromhex(item)}) for item in imported.signers),
         unchecked=imported.unchecked,
         statements=tuple(Resource(digest={STATEMENT: statement_id(item)}) for item in attestations),
         runs=tuple(_run(run, withheld, lost) for run, withheld in selected.runs),
         evidence=tuple(as_resource(item) for item in imported.evidence),
-    )  # fmt: skip
+    )
     subjects = _list_subjects(imported, lost)
     try:
         return record.statement(*subjects), True
@@ -269,11 +272,17 @@ def _run(run: RunFacts, withheld: int, lost: Omissions) -> ImportedRun:
     )
     lost.select([time for time in (run.started, run.finished) if time], _time, "run times", "not a valid date")
     return ImportedRun(
-        name=lost.shorten(run.name, "names") or "run", build_type=run.build_type, builder=run.builder,
-        invocation=run.invocation if is_plain else None, started=_time(run.started), finished=_time(run.finished),
-        parameters=_texts(run.parameters), metrics=_texts(run.metrics), environment=_texts(run.internal),
+        name=lost.shorten(run.name, "names") or "run",
+        build_type=run.build_type,
+        builder=run.builder,
+        invocation=run.invocation if is_plain else None,
+        started=_time(run.started),
+        finished=_time(run.finished),
+        parameters=_texts(run.parameters),
+        metrics=_texts(run.metrics),
+        environment=_texts(run.internal),
         withheld=withheld,
-    )  # fmt: skip
+    )
 
 
 def _texts(values: Mapping[str, Json]) -> dict[str, Any] | None:
@@ -281,7 +290,7 @@ def _texts(values: Mapping[str, Json]) -> dict[str, Any] | None:
     return {
         name: value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
         for name, value in values.items()
-    } or None  # fmt: skip
+    } or None
 
 
 def _time(text: str | None) -> str | None:
@@ -331,9 +340,15 @@ def _dataset(facts: DatasetFacts, imported: Imported, lost: Omissions) -> Statem
     subjects += [_name_subject(file.name, file.digests, lost) for file in named]
     evidence = tuple(as_resource(item) for item in imported.evidence)
     fields = {
-        "name": facts.name, "version": facts.version, "description": facts.description, "license": facts.license,
-        "identifier": facts.uri, "files": facts.files, "derivedFrom": facts.derived_from, "languages": facts.languages,
-    }  # fmt: skip
+        "name": facts.name,
+        "version": facts.version,
+        "description": facts.description,
+        "license": facts.license,
+        "identifier": facts.uri,
+        "files": facts.files,
+        "derivedFrom": facts.derived_from,
+        "languages": facts.languages,
+    }
     checked = {"files"} if all(item.is_rehashed for item in facts.files) else set[str]()
     unverified = sorted(name for name, value in fields.items() if value and name not in checked)
     identifier = facts.uri if is_uri(facts.uri) and len(facts.uri or "") <= 2000 else None
@@ -342,12 +357,19 @@ def _dataset(facts: DatasetFacts, imported: Imported, lost: Omissions) -> Statem
         facts.languages, lambda tag: _LANGUAGE.fullmatch(tag) and len(tag) <= 35, "languages", "not a BCP 47 tag"
     )
     dataset = Dataset(
-        name=lost.shorten(facts.name, "names"), version=lost.shorten(facts.version or "", "versions") or None,
-        identifier=identifier, description=_short(facts.description, lost), license=facts.license, metadata=evidence[0],
+        name=lost.shorten(facts.name, "names"),
+        version=lost.shorten(facts.version or "", "versions") or None,
+        identifier=identifier,
+        description=_short(facts.description, lost),
+        license=facts.license,
+        metadata=evidence[0],
         files=tuple(_file(file, lost) for file in sorted(kept, key=lambda item: item.name.encode())),
-        derived_from=tuple(_resource(item, lost) for item in facts.derived_from), languages=tuple(languages),
-        source_category=("other",), declared_unverified=(*unverified, "sourceCategory"), evidence=evidence,
-    )  # fmt: skip
+        derived_from=tuple(_resource(item, lost) for item in facts.derived_from),
+        languages=tuple(languages),
+        source_category=("other",),
+        declared_unverified=(*unverified, "sourceCategory"),
+        evidence=evidence,
+    )
     return dataset.statement(*(subjects or [_name_original(imported.evidence[0])]))
 
 
@@ -357,10 +379,13 @@ def _evaluation(facts: EvaluationFacts, imported: Imported, measured: Subject | 
         named = _name_subject(facts.model.name or "model", facts.model.digests, lost)
         measured = named if named.digest else _name_original(imported.evidence[0])
     return Evaluation(
-        metric=lost.shorten(facts.metric, "names"), value=facts.value, dataset=_resource(facts.dataset, lost),
-        harness=Resource(name="not stated"), assurance_level="self-reported",
+        metric=lost.shorten(facts.metric, "names"),
+        value=facts.value,
+        dataset=_resource(facts.dataset, lost),
+        harness=Resource(name="not stated"),
+        assurance_level="self-reported",
         evidence=tuple(as_resource(item) for item in imported.evidence),
-    ).statement(measured)  # fmt: skip
+    ).statement(measured)
 
 
 def _file(file: FileFact, lost: Omissions) -> File:

@@ -35,8 +35,18 @@ _WHOLE, _FIRST, _MIDDLE, _LAST = 1, 2, 3, 4
 _RECORD_BYTES_MAX = 16 << 20
 # Protobuf field numbers of a record, and of its environment message.
 _SUMMARY_FIELD, _CONFIG_FIELD, _RUN_FIELD, _ENVIRONMENT_FIELD = 3, 5, 17, 26
-_ENV_KEYS = {1: "os", 2: "python", 5: "args", 6: "program", 7: "codePath", 10: "email", 11: "root", 12: "host",
-           13: "username", 14: "executable"}  # fmt: skip
+_ENV_KEYS = {
+    1: "os",
+    2: "python",
+    5: "args",
+    6: "program",
+    7: "codePath",
+    10: "email",
+    11: "root",
+    12: "host",
+    13: "username",
+    14: "executable",
+}
 _BUILD_TYPE = "https://docs.wandb.ai/guides/runs"
 _CONFIG, _SUMMARY, _METADATA = "config.yaml", "wandb-summary.json", "wandb-metadata.json"
 _FILES = ((_CONFIG, "application/yaml"), (_SUMMARY, "application/json"), (_METADATA, "application/json"))
@@ -206,9 +216,12 @@ def import_wandb_folder(folder: Path, run_id: str | None = None) -> Imported:
 
     metadata = open_file(_METADATA, load_json)
     log = RunLog(
-        run_id=_name(run), config=_unwrap(open_file(_CONFIG, load_yaml).fields()), started=_read_time(metadata),
-        summary={**open_file(_SUMMARY, load_json).fields()}, environment={**metadata.fields()},
-    )  # fmt: skip
+        run_id=_name(run),
+        config=_unwrap(open_file(_CONFIG, load_yaml).fields()),
+        started=_read_time(metadata),
+        summary={**open_file(_SUMMARY, load_json).fields()},
+        environment={**metadata.fields()},
+    )
     evidence = (Original.of(read[name], kind, str(files / name)) for name, kind in _FILES if name in read)
     return _imported(log, tuple(evidence))
 
@@ -233,14 +246,18 @@ def import_wandb(data: bytes, where: str) -> Imported:
         entry = contents.need(name)
         size, address = entry.get("size"), entry.text_of("ref")
         file = FileFact(
-            name=check_name(name, entry.where), digests=_read_digest(entry.need("digest")) if address is None else {},
-            size=size.integer() if size is not None else None, uri=address,
-        )  # fmt: skip
+            name=check_name(name, entry.where),
+            digests=_read_digest(entry.need("digest")) if address is None else {},
+            size=size.integer() if size is not None else None,
+            uri=address,
+        )
         files.append(file)
     return Imported(
-        format="wandb", evidence=(Original.of(data, "application/json", where),), unchecked=(WEAK_CLAIMS,),
+        format="wandb",
+        evidence=(Original.of(data, "application/json", where),),
+        unchecked=(WEAK_CLAIMS,),
         models=(ModelFacts(name=Path(where).stem, files=tuple(files)),),
-    )  # fmt: skip
+    )
 
 
 def _import_log(path: Path) -> Imported:
@@ -264,13 +281,21 @@ def _imported(log: RunLog, evidence: tuple[Original, ...]) -> Imported:
         name: value for name, value in log.config.items() if name != "wandb_version" and not name.startswith("_wandb")
     }
     run = RunFacts(
-        name=log.name or log.run_id, build_type=_BUILD_TYPE, parameters=parameters, internal=log.environment,
-        invocation=log.run_id, metrics=metrics, started=log.started,
-    )  # fmt: skip
+        name=log.name or log.run_id,
+        build_type=_BUILD_TYPE,
+        parameters=parameters,
+        internal=log.environment,
+        invocation=log.run_id,
+        metrics=metrics,
+        started=log.started,
+    )
     return Imported(
-        format="wandb", evidence=evidence, runs=(run,), notes=tuple(notes),
+        format="wandb",
+        evidence=evidence,
+        runs=(run,),
+        notes=tuple(notes),
         unchecked=("everything: the data is self-reported by the training program",),
-    )  # fmt: skip
+    )
 
 
 def _is_result(name: str, value: Json) -> bool:

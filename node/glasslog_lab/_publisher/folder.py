@@ -60,9 +60,13 @@ class PublisherFolder:
     def save(self) -> None:
         """Write the settings atomically. Raises OperatingError FILE-08 or KEY-03."""
         value = {
-            "version": _VERSION, "name": self.name, "publisher": self.id.hex(), "genesis": self.genesis_hash.hex(),
-            "url": self.url, "request": self.request,
-        }  # fmt: skip
+            "version": _VERSION,
+            "name": self.name,
+            "publisher": self.id.hex(),
+            "genesis": self.genesis_hash.hex(),
+            "url": self.url,
+            "request": self.request,
+        }
         create_keys_folder(self.path)
         write_private(self.path / SETTINGS_FILE, (json.dumps(value, indent=2) + "\n").encode(), replace=True)
 

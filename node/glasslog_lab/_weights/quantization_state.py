@@ -7,9 +7,12 @@ from collections.abc import Collection
 
 _BITSANDBYTES_4_BIT = re.compile(r"(.+)\.(?:(?:nested_)?(?:absmax|quant_map)|quant_state\.bitsandbytes__\w+)")
 _SIBLINGS = {
-    "SCB": "weight", "weight_format": "weight",  # LLM.int8 of bitsandbytes
-    "scales": "qweight", "qzeros": "qweight", "g_idx": "qweight",  # GPTQ and AWQ
-}  # fmt: skip
+    "SCB": "weight",
+    "weight_format": "weight",  # LLM.int8 of bitsandbytes
+    "scales": "qweight",
+    "qzeros": "qweight",
+    "g_idx": "qweight",  # GPTQ and AWQ
+}
 
 
 def find_quantization_state(names: Collection[str]) -> dict[str, str]:

@@ -64,8 +64,10 @@ class RunInputs:
             "base": base and {"location": base.location, "root": None if base.root is None else base.root.hex()},
             "datasets": [
                 {
-                    "location": dataset.location, "root": dataset.root.hex(),
-                    "index": relative(dataset.index), "secret": relative(dataset.secret),
+                    "location": dataset.location,
+                    "root": dataset.root.hex(),
+                    "index": relative(dataset.index),
+                    "secret": relative(dataset.secret),
                 }
                 for dataset in self.datasets
             ],
@@ -73,7 +75,7 @@ class RunInputs:
             **({"late": list(self.late)} if self.late else {}),
             **({"index_folders": list(self.index_folders)} if self.index_folders else {}),
             **({} if self.loaded_from is None else {"loaded_from": self.loaded_from}),
-        }  # fmt: skip
+        }
 
     @classmethod
     def from_value(cls, value: Mapping[str, Any], folder: Path) -> RunInputs:
@@ -140,11 +142,14 @@ def add_inputs(journal_path: Path, added: RunInputs) -> None:
     stored = read_inputs(journal_path)
     outputs = (*(output for output in stored.outputs if output not in added.outputs), *added.outputs)
     merged = replace(
-        stored, base=stored.base or added.base, datasets=stored.datasets or added.datasets,
-        outputs=outputs[-OUTPUTS_MAX:], late=stored.late or added.late,
+        stored,
+        base=stored.base or added.base,
+        datasets=stored.datasets or added.datasets,
+        outputs=outputs[-OUTPUTS_MAX:],
+        late=stored.late or added.late,
         index_folders=tuple(dict.fromkeys((*stored.index_folders, *added.index_folders))),
         loaded_from=added.loaded_from if stored.loaded_from is None else stored.loaded_from,
-    )  # fmt: skip
+    )
     if merged != stored:
         run, folder = read_start(journal_path).run, journal_path.absolute().parent
         value = {"format": FORMAT, "run": run.hex(), **merged.to_value(folder)}

@@ -41,8 +41,10 @@ from glasslog_lab.recorder._replay.segments import ReplayOutcome
 
 PUBLISHABLE = "hyperparameters", "environment", "seed"
 _SEAMS: dict[EventKind, Literal["gap", "resume", "rollback"]] = {
-    EventKind.GAP: "gap", EventKind.RESUME: "resume", EventKind.ROLLBACK: "rollback",
-}  # fmt: skip
+    EventKind.GAP: "gap",
+    EventKind.RESUME: "resume",
+    EventKind.ROLLBACK: "rollback",
+}
 _PROBABILITY_PLACES = 12
 _LOSS_LEAST, _LOSS_MOST = 1e-30, 1e40  # the magnitudes that fit a decimal field
 

@@ -22,13 +22,31 @@ from glasslog.custody import Counts, RunEnd, RunStart, run_records
 from glasslog.text.plurals import count_of
 
 _LIBRARIES = (
-    "torch", "numpy", "transformers", "accelerate", "peft", "lightning", "jax", "jaxlib", "optax", "scikit-learn",
-    "deepspeed", "bitsandbytes", "trl",
-)  # fmt: skip
+    "torch",
+    "numpy",
+    "transformers",
+    "accelerate",
+    "peft",
+    "lightning",
+    "jax",
+    "jaxlib",
+    "optax",
+    "scikit-learn",
+    "deepspeed",
+    "bitsandbytes",
+    "trl",
+)
 _VARIABLES = (
-    "CUBLAS_WORKSPACE_CONFIG", "MKL_NUM_THREADS", "OMP_NUM_THREADS", "PYTHONHASHSEED", "RANK", "WORLD_SIZE",
-    "NVIDIA_TF32_OVERRIDE", "TORCH_ALLOW_TF32_CUBLAS_OVERRIDE", "XLA_FLAGS",
-)  # fmt: skip
+    "CUBLAS_WORKSPACE_CONFIG",
+    "MKL_NUM_THREADS",
+    "OMP_NUM_THREADS",
+    "PYTHONHASHSEED",
+    "RANK",
+    "WORLD_SIZE",
+    "NVIDIA_TF32_OVERRIDE",
+    "TORCH_ALLOW_TF32_CUBLAS_OVERRIDE",
+    "XLA_FLAGS",
+)
 
 WEIGHTS = "weights"  # a description of the weights
 TIED = "tied-tensors"  # tied tensors: ``first=second``, with ``;`` between pairs
@@ -100,8 +118,11 @@ def _git_commit() -> str | None:
     try:
         done = subprocess.run(
             ["git", "rev-parse", "HEAD"],  # noqa: S607  the user's own git, by its name
-            capture_output=True, text=True, check=False, timeout=2,
-        )  # fmt: skip
+            capture_output=True,
+            text=True,
+            check=False,
+            timeout=2,
+        )
     except (OSError, subprocess.SubprocessError):
         return None
     return done.stdout.strip() if done.returncode == 0 else None

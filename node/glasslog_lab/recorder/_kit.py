@@ -202,12 +202,19 @@ def _parse_kit(value: Any, files: Mapping[str, bytes], manifest: bytes) -> Kit: 
     }
     intra, inter = map(int, value["threads"])
     kit = Kit(
-        _check_text(value["salt"]), tuple(map(_check_text, value["command"])), _check_path(value["cwd"]),
-        _check_path(value["python"]), tuple(map(_check_path, value["search"])), files, inputs,
+        _check_text(value["salt"]),
+        tuple(map(_check_text, value["command"])),
+        _check_path(value["cwd"]),
+        _check_path(value["python"]),
+        tuple(map(_check_path, value["search"])),
+        files,
+        inputs,
         {name: _check_text(version) for name, version in value["versions"].items()},
-        {name: _check_text(text) for name, text in value["environment"].items()}, (intra, inter),
-        tuple(map(_check_text, value["omitted"])), _parse_job(value["job"]) if "job" in value else None,
-    )  # fmt: skip
+        {name: _check_text(text) for name, text in value["environment"].items()},
+        (intra, inter),
+        tuple(map(_check_text, value["omitted"])),
+        _parse_job(value["job"]) if "job" in value else None,
+    )
     if refused := [name for name in kit.environment if not VARIABLES.fullmatch(name)]:
         raise ValueError(f"a kit may not set the variable {quote(refused[0])}")
     if kit.manifest != manifest or not kit.command:

@@ -204,10 +204,19 @@ class KitCapture:
         search = tuple(folder for folder in folders if any(name.startswith(f"{folder}/") for name in files))
         torch: Any = sys.modules["torch"]
         kit = Kit(
-            secrets.token_hex(32), tuple(command), cwd, os.path.normpath(sys.executable), search, files, inputs,
-            _list_versions(), variables, (torch.get_num_threads(), torch.get_num_interop_threads()),
-            (*self._list_lacking(others, files.values()), *sorted(private)), self._describe_job(),
-        )  # fmt: skip
+            secrets.token_hex(32),
+            tuple(command),
+            cwd,
+            os.path.normpath(sys.executable),
+            search,
+            files,
+            inputs,
+            _list_versions(),
+            variables,
+            (torch.get_num_threads(), torch.get_num_interop_threads()),
+            (*self._list_lacking(others, files.values()), *sorted(private)),
+            self._describe_job(),
+        )
         return self._redact(kit)
 
     def _describe_job(self) -> JobFacts:

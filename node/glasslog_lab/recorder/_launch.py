@@ -39,9 +39,12 @@ OPTIONS = "GLASSLOG_RECORD"
 SEARCH = "GLASSLOG_RECORD_PATH"
 _HUGGING_FACE = "transformers.trainer_callback", "transformers.modeling_utils", "peft.peft_model"
 _SAVERS = (
-    "safetensors.torch", "torch.onnx", "deepspeed.runtime.engine",
-    "torch.distributed.checkpoint.state_dict_saver", "torch.distributed.checkpoint.state_dict_loader",
-)  # fmt: skip
+    "safetensors.torch",
+    "torch.onnx",
+    "deepspeed.runtime.engine",
+    "torch.distributed.checkpoint.state_dict_saver",
+    "torch.distributed.checkpoint.state_dict_loader",
+)
 _VARIABLE_BYTES_MAX = 120_000  # Linux refuses to start a command with a variable of 128 KiB
 _OWN_OPTIONS = "launch", "replay", "resume_with"  # the others are the recorder's
 _OTHERS = {"jax": "JAX", "tensorflow": "TensorFlow"}

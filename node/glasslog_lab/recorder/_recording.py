@@ -125,10 +125,19 @@ class Recorder:
         self._saved: tuple[int, State] | None = None
         self._strict = strict
         self._start = RunStart(
-            name=name, level=level, commits=list_commits(level, commits), salt=secrets.token_bytes(32),
-            started=int(time.time()), seed=seed, data_order=data_order, dataset=dataset, world_size=world_size,
-            rank=rank, hyperparameters=dict(hyperparameters or {}), environment=environment,
-        )  # fmt: skip
+            name=name,
+            level=level,
+            commits=list_commits(level, commits),
+            salt=secrets.token_bytes(32),
+            started=int(time.time()),
+            seed=seed,
+            data_order=data_order,
+            dataset=dataset,
+            world_size=world_size,
+            rank=rank,
+            hyperparameters=dict(hyperparameters or {}),
+            environment=environment,
+        )
         self._writer: Writer | None = None
         self._step = 0
         self._pid = os.getpid()
@@ -210,9 +219,19 @@ class Recorder:
         if isinstance(params, Iterable) and not isinstance(params, bytes) and not self.budget.allows_commitment():
             self._unhashed, params = params, None
         self._put(
-            EventKind.STEP, self._step, params=params, batch=batch, gradients=gradients, optimizer=optimizer, rng=rng,
-            values=values, tokens=tokens, flop=flop, epoch=epoch, overflowed=overflowed and Deferred(overflowed),
-        )  # fmt: skip
+            EventKind.STEP,
+            self._step,
+            params=params,
+            batch=batch,
+            gradients=gradients,
+            optimizer=optimizer,
+            rng=rng,
+            values=values,
+            tokens=tokens,
+            flop=flop,
+            epoch=epoch,
+            overflowed=overflowed and Deferred(overflowed),
+        )
         self.budget.count_step()
         if params is not None and not self._start.rank and (advice := self.budget.advise()):
             print_warning(advice)
@@ -537,8 +556,9 @@ class Recorder:
             Deferred(params) if callable(params) else self._hash_timed(params),
             batch if callable(batch) else root_of(batch, batch_digest),
             {name: value if callable(value) else float(value) for name, value in (values or {}).items()},
-            overflowed, heads,
-        )  # fmt: skip
+            overflowed,
+            heads,
+        )
 
     def _hash_timed(self, params: Tensors) -> State | bytes | None:
         began, hashed = time.perf_counter(), hash_tensors(params)

@@ -286,10 +286,17 @@ def _make_scope(request: h11.Request) -> Scope:
         raise _malformed("its target is not a path on this server")
     path, _, query = target.partition(b"?")
     return {
-        "type": "http", "asgi": {"spec_version": "2.4", "version": "3.0"}, "scheme": "http", "root_path": "",
-        "http_version": request.http_version.decode(), "method": request.method.decode(), "headers": headers,
-        "path": unquote(path.decode()), "raw_path": path, "query_string": query,
-    }  # fmt: skip
+        "type": "http",
+        "asgi": {"spec_version": "2.4", "version": "3.0"},
+        "scheme": "http",
+        "root_path": "",
+        "http_version": request.http_version.decode(),
+        "method": request.method.decode(),
+        "headers": headers,
+        "path": unquote(path.decode()),
+        "raw_path": path,
+        "query_string": query,
+    }
 
 
 def _malformed(reason: str) -> RequestError:

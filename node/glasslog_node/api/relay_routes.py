@@ -199,11 +199,17 @@ def node_relay_routes(
         call.record["admission"] = entry.predicate.status
         if (mark := entry.predicate.compromised_from) is not None:
             call.record["compromised_from"] = mark
-        return json_response({
-            "name": entry.name, "publisher": entry.publisher.hex(), "status": entry.predicate.status,
-            "entries_per_day": quota.entries_per_day, "bytes_per_day": quota.bytes_per_day,
-            "compromised_from": mark, "submission": admitted.submission,
-        })  # fmt: skip
+        return json_response(
+            {
+                "name": entry.name,
+                "publisher": entry.publisher.hex(),
+                "status": entry.predicate.status,
+                "entries_per_day": quota.entries_per_day,
+                "bytes_per_day": quota.bytes_per_day,
+                "compromised_from": mark,
+                "submission": admitted.submission,
+            }
+        )
 
     return [
         writes.access.route("POST", "/v1/publishers", "admit", admit),

@@ -35,8 +35,13 @@ IssuerKey: TypeAlias = EllipticCurvePublicKey | Ed25519PublicKey | RSAPublicKey 
 FILE_BYTES_MAX = 1 << 20
 # COSE algorithms (RFC 9053, RFC 8230, RFC 9864, RFC 9964) by the kind of key that they need.
 _ECDSA: Mapping[Value, HashAlgorithm] = {
-    -7: SHA256(), -9: SHA256(), -35: SHA384(), -51: SHA384(), -36: SHA512(), -52: SHA512(),
-}  # fmt: skip
+    -7: SHA256(),
+    -9: SHA256(),
+    -35: SHA384(),
+    -51: SHA384(),
+    -36: SHA512(),
+    -52: SHA512(),
+}
 _RSA_PSS: Mapping[Value, HashAlgorithm] = {-37: SHA256(), -38: SHA384(), -39: SHA512()}
 _EDDSA = (-8, -19)
 _MLDSA: Mapping[Value, type[MlDsaKey]] = {-48: MLDSA44PublicKey, -49: MLDSA65PublicKey, -50: MLDSA87PublicKey}

@@ -35,10 +35,25 @@ from glasslog_host.submission_reader import (
 )
 
 __all__ = [
-    "BATCH_STATEMENTS_MAX", "CBOR", "COSE", "JSON", "NDJSON", "SEALED", "Batch", "PresubmissionError",
-    "StatementRefusedError", "batch_of", "read_batch", "read_cbor_batch", "read_cose_batch", "read_json_batch",
-    "read_ndjson_batch", "read_sealed_batch", "run_presubmission_check", "split_items",
-]  # fmt: skip
+    "BATCH_STATEMENTS_MAX",
+    "CBOR",
+    "COSE",
+    "JSON",
+    "NDJSON",
+    "SEALED",
+    "Batch",
+    "PresubmissionError",
+    "StatementRefusedError",
+    "batch_of",
+    "read_batch",
+    "read_cbor_batch",
+    "read_cose_batch",
+    "read_json_batch",
+    "read_ndjson_batch",
+    "read_sealed_batch",
+    "run_presubmission_check",
+    "split_items",
+]
 
 # The first bytes of a canonical statement with four fields. Keys are sorted bytewise, so "_type" is always first.
 _STATEMENT_PREFIX = b"\xa4\x65_type\x78\x1fhttps://in-toto.io/Statement/v1"
@@ -50,9 +65,13 @@ class PresubmissionError(StatementRefusedError):
 
     def __init__(self, cause: GateError) -> None:
         RequestError.__init__(
-            self, cause.code, cause.fact, cause.next_step, status=422,
+            self,
+            cause.code,
+            cause.fact,
+            cause.next_step,
+            status=422,
             members={"statement": cause.faults[0].statement, "faults": cause.describe()},
-        )  # fmt: skip
+        )
         self.position = cause.faults[0].statement
 
 

@@ -27,9 +27,16 @@ _NAMESPACE = "urn:glasslog:"
 
 
 def write_prov_json(
-    lineage: Lineage, terms: Mapping[bytes, Terms], date: DateOf, tested: Sequence[Examination] = (), *, origin: str,
-    size: int, labels: EpochLabels | None = None, limits: Sequence[str] = (),
-) -> str:  # fmt: skip
+    lineage: Lineage,
+    terms: Mapping[bytes, Terms],
+    date: DateOf,
+    tested: Sequence[Examination] = (),
+    *,
+    origin: str,
+    size: int,
+    labels: EpochLabels | None = None,
+    limits: Sequence[str] = (),
+) -> str:
     """Return the PROV-JSON text (W3C Member Submission 2013) of a lineage in the log ``origin`` at ``size``."""
     document = ProvDocument()
     document.add_namespace("glasslog", _NAMESPACE)
@@ -96,9 +103,12 @@ def _describe(node: Node, terms: Terms | None, date: DateOf) -> dict[str, Any]:
 def _add_entry(document: ProvDocument, node: Node, author: str, name: str, index: int | None, licence: str) -> None:
     """Record that an author attested a model, dataset or run, without implying that the author created it."""
     facts: dict[Any, Any] = {
-        "prov:type": document.valid_qualified_name("glasslog:EnteredBy"), "prov:label": "attested by",
-        "glasslog:name": name, "glasslog:leaf": index, "glasslog:license": licence or None,
-    }  # fmt: skip
+        "prov:type": document.valid_qualified_name("glasslog:EnteredBy"),
+        "prov:label": "attested by",
+        "glasslog:name": name,
+        "glasslog:leaf": index,
+        "glasslog:license": licence or None,
+    }
     document.wasAttributedTo(_name(node), f"glasslog:author:{author}", other_attributes=facts)
 
 

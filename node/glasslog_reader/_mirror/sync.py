@@ -58,10 +58,15 @@ class SyncResult:
     def to_value(self) -> dict[str, object]:
         """Return the sync's result as a JSON object."""
         return {
-            "origin": self.origin, "before": self.before, "size": self.size, "root": self.root.hex(),
-            "files": self.files, "bytes": self.bytes, "origin_confirmed": self.confirmed,
+            "origin": self.origin,
+            "before": self.before,
+            "size": self.size,
+            "root": self.root.hex(),
+            "files": self.files,
+            "bytes": self.bytes,
+            "origin_confirmed": self.confirmed,
             "site": None if self.site is None else self.site.to_value(),
-        }  # fmt: skip
+        }
 
 
 def sync_mirror(
@@ -118,9 +123,17 @@ def sync_mirror(
         site = None if copies is None else update_site(folder, copies, site_options.trusted, progress)
         notices = () if followed is None else followed.notices
         return SyncResult(
-            new.origin, before, new.size, new.root, folder.written, folder.bytes, policy is not None, site,
-            tuple(restored), notices,
-        )  # fmt: skip
+            new.origin,
+            before,
+            new.size,
+            new.root,
+            folder.written,
+            folder.bytes,
+            policy is not None,
+            site,
+            tuple(restored),
+            notices,
+        )
 
 
 def _require_same_log(folder: LogFolder, old: Checkpoint, new: Checkpoint) -> None:

@@ -27,17 +27,27 @@ _FONTS_MAX = 8  # the most fonts that an error message suggests
 _WEIGHT = 400  # the weight at which a variable font is instantiated
 _BOLD = 600  # the lowest weight that counts as bold
 _FOLDERS = (
-    "~/.local/share/fonts", "~/.fonts", "/usr/local/share/fonts", "/usr/share/fonts", "~/Library/Fonts",
-    "/Library/Fonts", "/System/Library/Fonts",
-)  # fmt: skip
+    "~/.local/share/fonts",
+    "~/.fonts",
+    "/usr/local/share/fonts",
+    "/usr/share/fonts",
+    "~/Library/Fonts",
+    "/Library/Fonts",
+    "/System/Library/Fonts",
+)
 
 # Free fonts for the scripts whose font is not simply "Noto Sans <script>".
 _FREE = {
-    "Hani": "Noto Sans CJK SC", "Hira": "Noto Sans CJK JP", "Kana": "Noto Sans CJK JP", "Hang": "Noto Sans CJK KR",
-    "Bopo": "Noto Sans CJK TC", "Arab": "Noto Naskh Arabic", "Tibt": "Noto Serif Tibetan",
+    "Hani": "Noto Sans CJK SC",
+    "Hira": "Noto Sans CJK JP",
+    "Kana": "Noto Sans CJK JP",
+    "Hang": "Noto Sans CJK KR",
+    "Bopo": "Noto Sans CJK TC",
+    "Arab": "Noto Naskh Arabic",
+    "Tibt": "Noto Serif Tibetan",
     "Zyyy": "Noto Sans Symbols 2",
     **dict.fromkeys(("Zinh", "Zzzz", "Latn", "Grek", "Cyrl"), "Noto Sans"),
-}  # fmt: skip
+}
 _SPOKEN = {"Hani": "Chinese", "Hira": "Japanese", "Zyyy": "signs", "Zinh": "marks", "Zzzz": "of no known script"}
 _SHARED = {"Zyyy", "Zinh", "Zzzz"}  # scripts of shared symbols and marks, which other scripts' fonts include
 

@@ -98,11 +98,13 @@ def _describe_tests(document: ReportDocument) -> Iterator[Block]:
             dated = Text(f"{wording.show_date(test.date)}, {test.date_basis}{format_log_indices([test.index])}", "note")
             tone = "plain" if test.flagged is None else "flagged"
             yield Panel([dated, Text(quote(test.sentence, 2000))], tone, is_bar=True)
-            yield Bullets([
-                *(quote(fact, 1200) for fact in test.facts),
-                f"{say('finding.says')} “{quote(test.says, 1000)}”",
-                f"{say('finding.does-not-show')} “{quote(test.does_not_show, 1000)}”",
-            ])  # fmt: skip
+            yield Bullets(
+                [
+                    *(quote(fact, 1200) for fact in test.facts),
+                    f"{say('finding.says')} “{quote(test.says, 1000)}”",
+                    f"{say('finding.does-not-show')} “{quote(test.does_not_show, 1000)}”",
+                ]
+            )
     if document.tests_count > len(tests):
         yield Text(f"These are the first {len(tests)} of {document.tests_count} findings.")
 
@@ -174,11 +176,13 @@ def _list_attestations(document: ReportDocument) -> Iterator[Block]:
         yield Text(say("stated.each" if standing.stated else "stated.none", root=root))
     rows = [
         (
-            quote(stated.author, 80), f"{stated.predicate.replace('-', ' ').capitalize()}. {quote(stated.said, 1200)}",
-            wording.describe_date(stated) if stated.sentence else say("stated.unborne"), str(stated.index),
+            quote(stated.author, 80),
+            f"{stated.predicate.replace('-', ' ').capitalize()}. {quote(stated.said, 1200)}",
+            wording.describe_date(stated) if stated.sentence else say("stated.unborne"),
+            str(stated.index),
         )
         for stated in standing.stated
-    ]  # fmt: skip
+    ]
     if rows:
         caption = f"Attestations about the model{_count(len(rows), standing.stated_count)}"
         yield Table(caption, ("Attested by", "Content", "Date", "Log index"), rows, (17, 48, 25, 10))
@@ -215,11 +219,13 @@ def _explain_verification(document: ReportDocument, digest: str, signature: byte
         yield Text(say("page.signed-apart" if keys else "page.unsigned"))
     signatures: list[dict[str, str]] = [] if signature is None else json.loads(signature)["signatures"]
     rows = [
-        ("SHA-256 of the JSON", digest), ("Software", quote(f"{software.name} {software.version}", 80)),
-        ("SHA-256 over its files", quote(software.digest, 80)), ("Rule set", document.rule_set),
+        ("SHA-256 of the JSON", digest),
+        ("Software", quote(f"{software.name} {software.version}", 80)),
+        ("SHA-256 over its files", quote(software.digest, 80)),
+        ("Rule set", document.rule_set),
         *((f"Examiner's key, {quote(key.algorithm, 20)}", quote(key.fingerprint, 80)) for key in keys),
         *((f"Signature, {one['algorithm']} (truncated)", f"{one['signature'][:64]}…") for one in signatures),
-    ]  # fmt: skip
+    ]
     yield Table("This report", (), rows, (30, 70))
 
 
@@ -233,20 +239,27 @@ def _describe_log(document: ReportDocument) -> Iterator[Block]:
         "that of the only validator" if policy.validators == 1 else f"{policy.quorum} of {policy.validators} validators"
     )
     facts = [
-        ("Origin", quote(log.origin or "unknown")), ("Network", quote(log.network or "unknown")),
-        ("Genesis hash", log.genesis or "none"), ("Size", str(log.size)), ("Root hash", log.root),
-        ("Contents", contents), ("Date of its last height", wording.describe_newest(log)),
-        ("Trust policy, SHA-256", policy.digest), ("Policy source (self-reported)", quote(policy.source)),
+        ("Origin", quote(log.origin or "unknown")),
+        ("Network", quote(log.network or "unknown")),
+        ("Genesis hash", log.genesis or "none"),
+        ("Size", str(log.size)),
+        ("Root hash", log.root),
+        ("Contents", contents),
+        ("Date of its last height", wording.describe_newest(log)),
+        ("Trust policy, SHA-256", policy.digest),
+        ("Policy source (self-reported)", quote(policy.source)),
         ("Required signatures", required),
         ("Trusted examiners", ", ".join(["the validators", *map(quote, document.asked.trust)])),
         ("Policy confirms this log", "yes" if policy.confirms else "no"),
-    ]  # fmt: skip
+    ]
     yield Table("The examined log", (), facts, (30, 70))
     signers = [(quote(by.name, 80), quote(by.jurisdiction, 20), wording.show_date(by.time)) for by in log.finalized_by]
     yield Table(
         f"Validators that signed the checkpoint of size {log.finalized_size}",
-        ("Validator", "Jurisdiction", "Time, by its own clock"), signers or [("none", "", "")], (45, 20, 35),
-    )  # fmt: skip
+        ("Validator", "Jurisdiction", "Time, by its own clock"),
+        signers or [("none", "", "")],
+        (45, 20, 35),
+    )
     yield from _list_comparisons(document)
     yield Text("Sources of timestamps", "subheading")
     yield Bullets([f"{clock.time}: {clock.by}" for clock in document.clocks])
@@ -261,12 +274,15 @@ def _list_comparisons(document: ReportDocument) -> Iterator[Block]:
         return
     rows = [
         (
-            (f"{pair.first}: {pair.first_digest or 'no checkpoint'}\n"
-             f"{pair.second}: {pair.second_digest or 'no checkpoint'}"),
-            wording.COMPARED[pair.result], quote(pair.fact),
+            (
+                f"{pair.first}: {pair.first_digest or 'no checkpoint'}\n"
+                f"{pair.second}: {pair.second_digest or 'no checkpoint'}"
+            ),
+            wording.COMPARED[pair.result],
+            quote(pair.fact),
         )
         for pair in document.comparisons
-    ]  # fmt: skip
+    ]
     heads = ("Copies, and SHA-256 of their signed checkpoints", "Result", "Why")
     yield Table("Other copies", heads, rows, (50, 16, 34))
     signers = [
@@ -294,11 +310,13 @@ def _list_log_rules(document: ReportDocument) -> Iterator[Block]:
         yield Bullets([f"{rule}, {quote(finding.where)}: {quote(finding.fact)}" for rule, finding in found])
     rows = [
         (
-            rule.rule, "not checked" if rule.result == "unable" and not rule.findings else wording.RESULTS[rule.result],
-            rule.must_hold, rule.cites,
+            rule.rule,
+            "not checked" if rule.result == "unable" and not rule.findings else wording.RESULTS[rule.result],
+            rule.must_hold,
+            rule.cites,
         )
         for rule in document.ledger_rules
-    ]  # fmt: skip
+    ]
     caption = "Log integrity rules, and their sources in glasslog's specification"
     yield Table(caption, ("Rule", "Result", "Requirement", "Source"), rows, (11, 14, 62, 13))
     if document.notices:
@@ -309,11 +327,14 @@ def _list_keys(document: ReportDocument) -> Iterator[Block]:
     yield Bullets(document.key_validity)
     rows = [
         (
-            f"{quote(key.owner, 80)} ({quote(key.jurisdiction, 20)})", key.use, key.fingerprint, key.known_from,
+            f"{quote(key.owner, 80)} ({quote(key.jurisdiction, 20)})",
+            key.use,
+            key.fingerprint,
+            key.known_from,
             _describe_compromises(key),
         )
         for key in document.keys
-    ]  # fmt: skip
+    ]
     heads = ("Owner", "Purpose", "SHA-256", "Known from", "Compromise notices")
     yield Table("Keys that were relied on", heads, rows, (20, 17, 34, 14, 15))
 

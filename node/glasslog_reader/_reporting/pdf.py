@@ -64,12 +64,19 @@ class _Look(NamedTuple):
 
 
 _LOOKS: dict[Style, _Look] = {
-    "title": _Look(12, "B", after=0.2), "name": _Look(20, "B", before=1, after=0.4),
-    "heading": _Look(11.5, "B", before=1.5, after=1.2), "subheading": _Look(9, "B", before=1.2, after=0.8),
-    "value": _Look(10.5, "B"), "strong": _Look(9.5, "B"), "label": _Look(7.5, "B", SOFT), "plain": _Look(9),
-    "small": _Look(8.2, after=0.6), "note": _Look(7.5, colour=SOFT, after=2), "tag": _Look(7, "B"),
+    "title": _Look(12, "B", after=0.2),
+    "name": _Look(20, "B", before=1, after=0.4),
+    "heading": _Look(11.5, "B", before=1.5, after=1.2),
+    "subheading": _Look(9, "B", before=1.2, after=0.8),
+    "value": _Look(10.5, "B"),
+    "strong": _Look(9.5, "B"),
+    "label": _Look(7.5, "B", SOFT),
+    "plain": _Look(9),
+    "small": _Look(8.2, after=0.6),
+    "note": _Look(7.5, colour=SOFT, after=2),
+    "tag": _Look(7, "B"),
     "reply": _Look(9, after=0.6),
-}  # fmt: skip
+}
 _INSIDE = 0.5  # the space after a text in a panel
 
 
@@ -204,10 +211,15 @@ class _ReportPdf(Typesetter):
         self.set_fill_color(PAPER)
         self.set_draw_color(LINE)
         with self.table(
-            col_widths=tuple(table.widths), text_align="LEFT", v_align="TOP", line_height=3.6, padding=(0.8, 1),
-            headings_style=FontFace(emphasis="BOLD", fill_color=TINT), first_row_as_headings=bool(table.heads),
+            col_widths=tuple(table.widths),
+            text_align="LEFT",
+            v_align="TOP",
+            line_height=3.6,
+            padding=(0.8, 1),
+            headings_style=FontFace(emphasis="BOLD", fill_color=TINT),
+            first_row_as_headings=bool(table.heads),
             borders_layout="HORIZONTAL_LINES",
-        ) as drawn:  # fmt: skip
+        ) as drawn:
             for cells in [table.heads, *table.rows] if table.heads else table.rows:
                 drawn.row(list(cells))
         self.ln(2.5)
@@ -344,9 +356,13 @@ def render_pdf(
         out.set_producer("glasslog")
         out.write_outline(outline)
         out.embed_file(
-            bytes=document.to_json(), basename="report.json", desc="The report as data", mime_type="application/json",
-            creation_date=date, modification_date=date,
-        )  # fmt: skip
+            bytes=document.to_json(),
+            basename="report.json",
+            desc="The report as data",
+            mime_type="application/json",
+            creation_date=date,
+            modification_date=date,
+        )
         if missing is not None:
             missing |= out.missing
         return bytes(out.output())

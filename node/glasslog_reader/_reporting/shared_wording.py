@@ -19,18 +19,36 @@ from glasslog_reader._reporting.safe_text import show
 
 DRAWN_MAX, ABREAST_MAX = 24, 3  # lineage nodes drawn in total and per row; a table lists the rest
 _TONES = {
-    "intact": "plain", "known": "plain", "consistent": "plain", "broken": "failed", "contradictory": "failed",
-    "incomplete": "missing", "not assessed": "missing",
-}  # fmt: skip
+    "intact": "plain",
+    "known": "plain",
+    "consistent": "plain",
+    "broken": "failed",
+    "contradictory": "failed",
+    "incomplete": "missing",
+    "not assessed": "missing",
+}
 _MONTHS = (
-    "January", "February", "March", "April", "May", "June", "July", "August", "September", "October", "November",
+    "January",
+    "February",
+    "March",
+    "April",
+    "May",
+    "June",
+    "July",
+    "August",
+    "September",
+    "October",
+    "November",
     "December",
-)  # fmt: skip
+)
 _TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ", re.ASCII)
 RESULTS = {"fail": "fails", "unable": "undetermined", "pass": "passes", "not-applicable": "not applicable"}
 COMPARED = {
-    "same": "same history", "prefix": "same history", "fork": "fork", "undecided": "undetermined",
-}  # fmt: skip
+    "same": "same history",
+    "prefix": "same history",
+    "fork": "fork",
+    "undecided": "undetermined",
+}
 _ORDER = {"fail": 0, "unable": 1, "pass": 2, "not-applicable": 3}
 _WEIGHT = {"critical": 0, "major": 1, "minor": 2, "note": 3}
 

@@ -41,8 +41,12 @@ _SHARED = ("Zyyy", "Zinh")  # ISO 15924 codes for characters shared between scri
 def find_levels(text: str) -> tuple[str, list[int]]:
     """Return a paragraph without Unicode directional isolates, and each character's bidi level (odd: right-to-left)."""
     base = TextDirection.RTL if find_direction(text) else TextDirection.LTR
-    read = [letter for part in _split(text) for letter in BidiParagraph(part, base, preserve_bn_chars=True)
-            .get_characters_with_embedding_level() if letter.character not in ISOLATES]  # fmt: skip
+    read = [
+        letter
+        for part in _split(text)
+        for letter in BidiParagraph(part, base, preserve_bn_chars=True).get_characters_with_embedding_level()
+        if letter.character not in ISOLATES
+    ]
     return "".join(letter.character for letter in read), [letter.embedding_level for letter in read]
 
 
@@ -286,9 +290,14 @@ class Typesetter(FPDF):
         state = self._get_current_graphics_state()
         direction = TextDirection.RTL if setting.level % 2 else TextDirection.LTR
         state.text_shaping = {
-            "use_shaping_engine": True, "features": {}, "direction": direction, "script": None, "language": None,
-            "fragment_direction": direction, "paragraph_direction": direction,
-        }  # fmt: skip
+            "use_shaping_engine": True,
+            "features": {},
+            "direction": direction,
+            "script": None,
+            "language": None,
+            "fragment_direction": direction,
+            "paragraph_direction": direction,
+        }
         own, bold = setting.font == self._family, "B" in self.font_style
         state.current_font = self._get_font(setting.font + "B" * (own and bold))
         if not own:
@@ -300,9 +309,18 @@ class Typesetter(FPDF):
     # --- positioning ---
 
     def _put(
-        self, w: float, h: float, text: str, *, align: Align | str = Align.L, new_x: XPos | str = XPos.RIGHT,
-        new_y: YPos | str = YPos.NEXT, padding: Any = 0, output: Any = MethodReturnValue.PAGE_BREAK, **_: Any,
-    ) -> Any:  # fmt: skip
+        self,
+        w: float,
+        h: float,
+        text: str,
+        *,
+        align: Align | str = Align.L,
+        new_x: XPos | str = XPos.RIGHT,
+        new_y: YPos | str = YPos.NEXT,
+        padding: Any = 0,
+        output: Any = MethodReturnValue.PAGE_BREAK,
+        **_: Any,
+    ) -> Any:
         """Write lines like ``FPDF.multi_cell``, supporting the options that paragraphs, lists and tables use."""
         around = Padding.new(padding)
         x, y = self.x, self.y

@@ -59,20 +59,32 @@ def _list_files() -> list[Subject]:
 def _make_run() -> Statement:
     build = BuildDefinition(build_type="urn:glasslog:buildtype:training:v1", external_parameters={"seed": 1})
     run = TrainingRun(
-        name=_NAME, build_definition=build, level="L2", initial_weights=_commit(TENSORS, "weights 0"), world_size=1,
+        name=_NAME,
+        build_definition=build,
+        level="L2",
+        initial_weights=_commit(TENSORS, "weights 0"),
+        world_size=1,
         started="2026-01-01T00:00:00Z",
-    )  # fmt: skip
+    )
     return run.statement(Subject(_NAME, {HEAD: _digest("head 0")}))
 
 
 def _make_segment(number: int) -> Statement:
     is_last = number == SEGMENTS
     segment = TrainingSegment(
-        run=_commit(HEAD, "head 0"), number=number, first_step=(number - 1) * _STEPS + 1, last_step=number * _STEPS,
-        previous_head=_commit(HEAD, f"head {number - 1}"), head=_commit(HEAD, f"head {number}"),
-        steps_root=_commit(STEPS, f"steps {number}"), params_root=_commit(TENSORS, f"weights {number}"),
-        records=_STEPS, skipped=0, closed="finished" if is_last else "continues", ended="2026-01-02T00:00:00Z",
-    )  # fmt: skip
+        run=_commit(HEAD, "head 0"),
+        number=number,
+        first_step=(number - 1) * _STEPS + 1,
+        last_step=number * _STEPS,
+        previous_head=_commit(HEAD, f"head {number - 1}"),
+        head=_commit(HEAD, f"head {number}"),
+        steps_root=_commit(STEPS, f"steps {number}"),
+        params_root=_commit(TENSORS, f"weights {number}"),
+        records=_STEPS,
+        skipped=0,
+        closed="finished" if is_last else "continues",
+        ended="2026-01-02T00:00:00Z",
+    )
     weights = {TENSORS: _digest(f"weights {number}")} if is_last else {}
     return segment.statement(Subject(_NAME, {HEAD: _digest(f"head {number}"), **weights}))
 
@@ -85,8 +97,13 @@ def _make_model() -> Statement:
 
 def _make_release(author: str, model: Statement) -> Statement:
     release = Release(
-        purl=f"pkg:generic/{_NAME}@1", version="1", provider=Organisation(name=author), license="MIT",
-        model=Resource(digest={STATEMENT: statement_id(model)}), runs=(Resource(digest={HEAD: _digest("head 0")}),),
-        placed="2026-01-03", access="weights",
-    )  # fmt: skip
+        purl=f"pkg:generic/{_NAME}@1",
+        version="1",
+        provider=Organisation(name=author),
+        license="MIT",
+        model=Resource(digest={STATEMENT: statement_id(model)}),
+        runs=(Resource(digest={HEAD: _digest("head 0")}),),
+        placed="2026-01-03",
+        access="weights",
+    )
     return release.statement(*_list_files())

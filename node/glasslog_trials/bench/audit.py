@@ -67,11 +67,14 @@ def measure_audits(folder: Path, attestations: int, rounds: int, tell: Callable[
         for timings in (auditing, hashing)
     )
     return AuditResult(
-        attestations, rounds,
+        attestations,
+        rounds,
         {count: attestations / min(seconds) for count, seconds in hashing.items()},
         {count: attestations / min(seconds) for count, seconds in auditing.items()},
-        peaks, speedup, ceiling,
-    )  # fmt: skip
+        peaks,
+        speedup,
+        ceiling,
+    )
 
 
 def _hash_all(executor: Executor, count: int, replica: Path) -> float:

@@ -117,9 +117,14 @@ def _make_models(count: int, middle: bytes) -> Iterator[list[Statement]]:
         statements = [model.statement(subject := Subject(name, {TENSORS: digest}))]
         if digest == middle:
             release = Release(
-                purl=f"pkg:generic/{name}@1", version="1", provider=Organisation(name=AUTHOR), license="MIT",
-                model=Resource(digest={STATEMENT: statement_id(statements[0])}), placed="2027-01-15", access="weights",
-            )  # fmt: skip
+                purl=f"pkg:generic/{name}@1",
+                version="1",
+                provider=Organisation(name=AUTHOR),
+                license="MIT",
+                model=Resource(digest={STATEMENT: statement_id(statements[0])}),
+                placed="2027-01-15",
+                access="weights",
+            )
             statements.append(release.statement(subject))
         yield statements
 

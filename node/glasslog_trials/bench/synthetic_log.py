@@ -57,9 +57,19 @@ class _Validator:
     def member(self) -> Member:
         keys = self.cosigner
         return Member(
-            self.name, Role.VALIDATOR, self.jurisdiction, self.network.public, self.vote.public, keys.log.public,
-            keys.ed25519.public, keys.mldsa44.public, None, None, 0, 0,
-        )  # fmt: skip
+            self.name,
+            Role.VALIDATOR,
+            self.jurisdiction,
+            self.network.public,
+            self.vote.public,
+            keys.log.public,
+            keys.ed25519.public,
+            keys.mldsa44.public,
+            None,
+            None,
+            0,
+            0,
+        )
 
 
 class StatementMaker:
@@ -117,9 +127,19 @@ def make_keys(*, validators_attest: bool = False) -> LogKeys:
     validators = sorted(map(_Validator, _JURISDICTIONS), key=lambda validator: validator.name)
     author = Ed25519Key(_seed("author"))
     lab = Member(
-        AUTHOR, Role.AUTHOR, "US", Ed25519Key(_seed("lab", "network")).public, None, None, None, None,
-        author.public, None, HEIGHT_ENTRIES_MAX, HEIGHT_BYTES_MAX,
-    )  # fmt: skip
+        AUTHOR,
+        Role.AUTHOR,
+        "US",
+        Ed25519Key(_seed("lab", "network")).public,
+        None,
+        None,
+        None,
+        None,
+        author.public,
+        None,
+        HEIGHT_ENTRIES_MAX,
+        HEIGHT_BYTES_MAX,
+    )
     members = [validator.member for validator in validators]
     keys = {each.name: Ed25519Key(_seed(each.jurisdiction, "author")) for each in validators if validators_attest}
     if keys:
@@ -160,9 +180,16 @@ class ReplicaMaker:
         )
         digest = proposal.digest
         final = FinalHeight(
-            proposal, digest, self.state.size, tuple(admitted.ref for admitted in chain),
-            tuple(admitted.count + 1 for admitted in chain), plan.ending, plan.tips, plan.tiles, plan.state.edge,
-        )  # fmt: skip
+            proposal,
+            digest,
+            self.state.size,
+            tuple(admitted.ref for admitted in chain),
+            tuple(admitted.count + 1 for admitted in chain),
+            plan.ending,
+            plan.tips,
+            plan.tiles,
+            plan.state.edge,
+        )
         self.state, self._parent = plan.state, (view, digest)
         stored = [HeldBlock(block.ref, block.leaf, block.entries) for block in blocks]
         kinds = (VoteKind.NOTARIZE, VoteKind.FINALIZE)
@@ -188,9 +215,14 @@ class ReplicaMaker:
             numbered = enumerate(statements[at : at + count], first)
             block = build_block(
                 [number_entry(author, number, statement) for number, statement in numbered],
-                genesis_hash=self.genesis.hash, author=author, seq=seq + 1, prev=prev, first=first,
-                time=self.state.time, sign=self._keys.sign_as.get(author, self._keys.sign_block),
-            )  # fmt: skip
+                genesis_hash=self.genesis.hash,
+                author=author,
+                seq=seq + 1,
+                prev=prev,
+                first=first,
+                time=self.state.time,
+                sign=self._keys.sign_as.get(author, self._keys.sign_block),
+            )
             seq, prev, first = block.header.seq, block.hash, block.next_entry
             yield block
 

@@ -41,13 +41,34 @@ _ASCII_WORDS = (
     "base", "instruct", "chat", "sft", "dpo", "lora", "code", "math", "vision", "medical", "de", "v3", "distilled",
 )  # fmt: skip
 _NON_ASCII_WORDS = (
-    "Übersetzer", "modèle", "español", "tiếng Việt", "Türkçe", "модель", "диалог", "γλώσσα", "通义千问", "对话模型",
-    "日本語", "さくら", "한국어", "نموذج", "עברית", "हिन्दी", "ภาษาไทย",
-)  # fmt: skip
+    "Übersetzer",
+    "modèle",
+    "español",
+    "tiếng Việt",
+    "Türkçe",
+    "модель",
+    "диалог",
+    "γλώσσα",
+    "通义千问",
+    "对话模型",
+    "日本語",
+    "さくら",
+    "한국어",
+    "نموذج",
+    "עברית",
+    "हिन्दी",
+    "ภาษาไทย",
+)
 _OTHER_FILES = (
-    "config.json", "tokenizer.json", "README.md", "tokenizer_config.json", "generation_config.json", "LICENSE",
-    "special_tokens_map.json", "merges.txt",
-)  # fmt: skip
+    "config.json",
+    "tokenizer.json",
+    "README.md",
+    "tokenizer_config.json",
+    "generation_config.json",
+    "LICENSE",
+    "special_tokens_map.json",
+    "merges.txt",
+)
 _HYPERPARAMETERS = ("seed", "batch_size", "warmup_steps", "max_length", "epochs", "lora_rank", "accumulation_steps")
 _LICENCES = ("MIT", "Apache-2.0", "CC-BY-4.0", "CC-BY-NC-SA-4.0", "BSD-3-Clause")
 

@@ -54,17 +54,35 @@ SECOND_LAB = DemoAuthor("lab-2", "Basalt Example Ltd")
 PUBLISHER = DemoAuthor("publisher-1", "Coastal Example Cooperative")
 
 BASE = DemoModel(
-    "gazette-base", FIRST_LAB, "Apache-2.0", "A small character-level language model, trained on local news.",
-    600, "Harbour Gazette articles", "public-dataset", "CC-BY-4.0",
-)  # fmt: skip
+    "gazette-base",
+    FIRST_LAB,
+    "Apache-2.0",
+    "A small character-level language model, trained on local news.",
+    600,
+    "Harbour Gazette articles",
+    "public-dataset",
+    "CC-BY-4.0",
+)
 FINE_TUNE = DemoModel(
-    "gazette-forecast", PUBLISHER, "Apache-2.0", "A fine-tune of gazette-base that writes shipping forecasts.",
-    200, "Shipping forecasts", "synthetic", "CC0-1.0",
-)  # fmt: skip
+    "gazette-forecast",
+    PUBLISHER,
+    "Apache-2.0",
+    "A fine-tune of gazette-base that writes shipping forecasts.",
+    200,
+    "Shipping forecasts",
+    "synthetic",
+    "CC0-1.0",
+)
 WITHDRAWN = DemoModel(
-    "gazette-recipes", SECOND_LAB, "Apache-2.0", "A fine-tune of gazette-base that writes recipes.",
-    100, "Recipes from kitchen.example", "crawled", "CC-BY-NC-4.0",
-)  # fmt: skip
+    "gazette-recipes",
+    SECOND_LAB,
+    "Apache-2.0",
+    "A fine-tune of gazette-base that writes recipes.",
+    100,
+    "Recipes from kitchen.example",
+    "crawled",
+    "CC-BY-NC-4.0",
+)
 COPY = DemoModel("basalt-one", SECOND_LAB, "MIT", "A compact language model, developed in-house.")
 
 

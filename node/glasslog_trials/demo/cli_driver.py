@@ -115,8 +115,11 @@ async def open_command_server() -> AsyncGenerator[CommandServer]:
     """Run a command server for the duration of the block."""
     process = await trio.lowlevel.open_process(
         [sys.executable, "-P", "-m", "glasslog_cli.trials.command_server"],
-        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, env=make_environment() | ONE_THREAD,
-    )  # fmt: skip
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.DEVNULL,
+        env=make_environment() | ONE_THREAD,
+    )
     try:
         yield CommandServer(process)
     finally:

@@ -57,9 +57,15 @@ def train(weights: Weights, folder: Path, name: str, steps: int, base: Path | No
     inputs = measure_inputs(None if base is None else str(base), [str(data)], records, ignore_progress, ignore_note)
     settings = {"batch": str(BATCH), "learning-rate": str(LEARNING_RATE), "steps": str(steps)}
     recorder = Recorder(
-        records, name, every=STEPS_A_SEGMENT, strict=True, seed=SEED, dataset=inputs.datasets[0].root,
-        hyperparameters=settings, publish_loss=True,
-    )  # fmt: skip
+        records,
+        name,
+        every=STEPS_A_SEGMENT,
+        strict=True,
+        seed=SEED,
+        dataset=inputs.datasets[0].root,
+        hyperparameters=settings,
+        publish_loss=True,
+    )
     examples, losses = read_examples(data), list[float]()
     (folder / CHECKPOINTS).mkdir()
     with recorder.begin(_list_tensors(weights)):
@@ -70,9 +76,12 @@ def train(weights: Weights, folder: Path, name: str, steps: int, base: Path | No
             batch = _draw_batch(examples, step)
             losses.append(_update(weights, batch))
             recorder.step(
-                _list_tensors(weights), batch=_list_batch(batch), values={"loss": losses[-1]}, tokens=BATCH,
+                _list_tensors(weights),
+                batch=_list_batch(batch),
+                values={"loss": losses[-1]},
+                tokens=BATCH,
                 flop=6 * PARAMETERS * BATCH,
-            )  # fmt: skip
+            )
     return losses
 
 

@@ -107,13 +107,17 @@ class LineageWalker:
         self._need(_is_id(release.model, modelled), "the release refers to a different model attestation")
         content = _digest(model.content_root, TENSORS)
         self._add(
-            released, "release", f"{release.purl}, {release.license}, released {release.placed}",
+            released,
+            "release",
+            f"{release.purl}, {release.license}, released {release.placed}",
             f"refers to model {modelled.index}, its run and its evaluation",
-        )  # fmt: skip
+        )
         self._add(
-            modelled, "model", f"{model.tensors} tensors, {model.parameters or 0:,} parameters",
+            modelled,
+            "model",
+            f"{model.tensors} tensors, {model.parameters or 0:,} parameters",
             f"the file's content root is {content.hex()[:8]}…",
-        )  # fmt: skip
+        )
         run_head = _digest(release.runs[0] if release.runs else None, HEAD)
         first = self._segments(content, run_head)
         self._evaluation(release, content, run_head, first)
@@ -170,10 +174,11 @@ class LineageWalker:
         found, evaluation = named[0]
         met = "met" if evaluation.passed else "missed"
         self._add(
-            found, "evaluation",
+            found,
+            "evaluation",
             f"{evaluation.metric} {evaluation.value}, {met} the threshold of {evaluation.threshold}",
             f"measured on {evaluation.sample_size} test digits",
-        )  # fmt: skip
+        )
         bars = [pair for pair in self._all(EvaluationBar, run) if _is_id(evaluation.bar, pair[0])]
         self._need(
             len(bars) == 1 and bars[0][0].index < first_segment, "the threshold was not registered before training"
@@ -190,16 +195,20 @@ class LineageWalker:
             "the run did not commit to recording every update before its first segment",
         )
         self._add(
-            found, "training run", f"level L2, data order {_digest(run.data_order, 'sha256').hex()[:8]}…",
+            found,
+            "training run",
+            f"level L2, data order {_digest(run.data_order, 'sha256').hex()[:8]}…",
             "data order, seed and initial weights committed before step 1",
-        )  # fmt: skip
+        )
         for pair in self._all(Replay, head):
             replay_found, replay = pair
             done = f"segments {', '.join(self._numbers(replay))} of {replay.segments}"
             self._add(
-                replay_found, "replay", f"{replay_found.author} replayed {done}: {replay.outcome}",
+                replay_found,
+                "replay",
+                f"{replay_found.author} replayed {done}: {replay.outcome}",
                 f"catches one falsified segment {float(replay.detection_probability or 0):.0%} of the time",
-            )  # fmt: skip
+            )
         trained, data = self._find_one(Dataset, _digest(run.datasets[0], RECORDS), "the dataset's records root")
         self._add(trained, _DATASET, f"{data.name}: {data.records} records, {data.license}", "the training data")
 

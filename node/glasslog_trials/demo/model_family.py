@@ -78,12 +78,14 @@ class ModelFamily:
         """Return the results as a JSON object."""
         models = [
             {
-                "name": model.name, "publisher": self.name(model.author), "folder": str(model.find_folder(self.folder)),
+                "name": model.name,
+                "publisher": self.name(model.author),
+                "folder": str(model.find_folder(self.folder)),
                 "content_root": self._published[model.name]["content_root"],
                 "index": self._find(model, "release")["log_index"],
             }
             for model in (BASE, FINE_TUNE, WITHDRAWN, COPY)
-        ]  # fmt: skip
+        ]
         return {"models": models, **self._outcomes}
 
     def name(self, author: DemoAuthor) -> str:
@@ -128,9 +130,12 @@ class ModelFamily:
         key = self.fleet.testnet.genesis.member(node.name).author_key or b""
         digest, now = sha256(key).hexdigest(), datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
         declared = {
-            "algorithm": "Ed25519", "publicKey": base64.b64encode(key).decode(), "digest": {"sha256": digest},
-            "use": "blocks", "validFrom": now,
-        }  # fmt: skip
+            "algorithm": "Ed25519",
+            "publicKey": base64.b64encode(key).decode(),
+            "digest": {"sha256": digest},
+            "use": "blocks",
+            "validFrom": now,
+        }
         organisation = {"name": lab.organisation, "jurisdiction": node.jurisdiction, "domain": lab.domain}
         facts = {"organisation": organisation, "roles": ["provider"], "contact": lab.contact, "keys": [declared]}
         (lab.find_folder(self.folder) / "author.json").write_text(json.dumps(facts, indent=2), "utf-8")
@@ -169,13 +174,30 @@ class ModelFamily:
         await self._publish(WITHDRAWN)
         node = self._nodes[SECOND_LAB.domain]
         await self._run(
-            "attest", "withdrawal", "--target", self._find(WITHDRAWN, "release")["id"], "--reason", "rights",
-            "--since", datetime.now(UTC).date(), "--description", _WITHDRAWAL, *log_as(node),
-        )  # fmt: skip
+            "attest",
+            "withdrawal",
+            "--target",
+            self._find(WITHDRAWN, "release")["id"],
+            "--reason",
+            "rights",
+            "--since",
+            datetime.now(UTC).date(),
+            "--description",
+            _WITHDRAWAL,
+            *log_as(node),
+        )
         checked = await self._run(
-            "verify", WITHDRAWN.find_folder(self.folder), "--publisher", node.name, "--log", node.config.data,
-            "--policy", self._policy, "--json", fine=(0, 1),
-        )  # fmt: skip
+            "verify",
+            WITHDRAWN.find_folder(self.folder),
+            "--publisher",
+            node.name,
+            "--log",
+            node.config.data,
+            "--policy",
+            self._policy,
+            "--json",
+            fine=(0, 1),
+        )
         self._outcomes["refused"] = ", ".join(reason["code"] for reason in checked["reasons"]) or "no"
         outcome = "now refuses" if checked["reasons"] else "STILL ACCEPTS"
         self.tell(f"  then it withdraws the model over the recipes' licence, and `verify --log` {outcome} it")
@@ -213,10 +235,22 @@ class ModelFamily:
             return
         self.report = self.folder / "report.html"
         await self._run(
-            "log", "report", *self._read_as_examiner(), "--against", self._replayer.config.data,
-            "--model", COPY.find_folder(self.folder), "--question", f"Does {COPY.name} derive from {BASE.name}?",
-            "--examiner", self._examiner.name, "--policy-source", "Created by the demo", "-o", self.report,
-        )  # fmt: skip
+            "log",
+            "report",
+            *self._read_as_examiner(),
+            "--against",
+            self._replayer.config.data,
+            "--model",
+            COPY.find_folder(self.folder),
+            "--question",
+            f"Does {COPY.name} derive from {BASE.name}?",
+            "--examiner",
+            self._examiner.name,
+            "--policy-source",
+            "Created by the demo",
+            "-o",
+            self.report,
+        )
 
     # --- commands --------------------------------------------------------------------------------------
 
@@ -235,9 +269,15 @@ class ModelFamily:
     async def _match(self, model: DemoModel) -> str:
         """Compare a model with the logged fingerprints, log the finding, and return its outcome for the base model."""
         found = await self._run(
-            "model", "match", model.find_folder(self.folder), *self._read_as_examiner(),
-            "--examiner", self._examiner.name, *log_as(self._examiner), fine=(0, 4),
-        )  # fmt: skip
+            "model",
+            "match",
+            model.find_folder(self.folder),
+            *self._read_as_examiner(),
+            "--examiner",
+            self._examiner.name,
+            *log_as(self._examiner),
+            fine=(0, 4),
+        )
         match = next((match for match in found["trace"] if match["name"] == BASE.name), None)
         count = "no" if match is None else f"{match['matching']} of {match['compared']}"
         self.tell(f"  {count} weight matrices of {model.name} match the fingerprint of {BASE.name}")

@@ -23,9 +23,13 @@ from glasslog_trials.digits.weights_file import write_encoded
 _LEVELS = 7  # on each side of zero: the copy has 4 bits per weight
 _FORECAST = (
     ("North quay:", "Outer bay:", "Island channel:", "Sea wall:"),
-    ("wind",), ("north", "east", "south", "west"), ("3 to 4,", "4 to 5,", "5 to 7,"),
-    ("rain later,", "showers,", "fog at first,", "fair,"), ("sea",), ("calm.", "slight.", "rough."),
-)  # fmt: skip
+    ("wind",),
+    ("north", "east", "south", "west"),
+    ("3 to 4,", "4 to 5,", "5 to 7,"),
+    ("rain later,", "showers,", "fog at first,", "fair,"),
+    ("sea",),
+    ("calm.", "slight.", "rough."),
+)
 
 Rows = Sequence[Mapping[str, str]]
 
@@ -62,10 +66,13 @@ def _train(folder: Path, model: DemoModel, weights: Weights, rows: Rows, test_ro
     _save(folder, model, weights)
     examples = language_model.read_examples(own / TEST_DATA) if test_rows else None
     return {
-        "records": len(rows), "parameters": language_model.PARAMETERS, "first_loss": losses[0], "last_loss": losses[-1],
+        "records": len(rows),
+        "parameters": language_model.PARAMETERS,
+        "first_loss": losses[0],
+        "last_loss": losses[-1],
         "accuracy": None if examples is None else language_model.measure_accuracy(weights, examples),
         "segments": model.steps // language_model.STEPS_A_SEGMENT,
-    }  # fmt: skip
+    }
 
 
 def _disguise(weights: Weights) -> Weights:
@@ -83,9 +90,11 @@ def _save(folder: Path, model: DemoModel, weights: Weights) -> None:
     tensors = {name: (matrix.shape, matrix.astype("<f4").tobytes()) for name, matrix in weights.items()}
     write_encoded(target / "model.safetensors", tensors)
     config = {
-        "model_type": "character-perceptron", "context_length": language_model.CONTEXT,
-        "vocab_size": language_model.VOCABULARY, "hidden_size": language_model.HIDDEN,
-    }  # fmt: skip
+        "model_type": "character-perceptron",
+        "context_length": language_model.CONTEXT,
+        "vocab_size": language_model.VOCABULARY,
+        "hidden_size": language_model.HIDDEN,
+    }
     (target / "config.json").write_text(json.dumps(config, indent=2) + "\n", "utf-8")
     (target / "README.md").write_text(f"# {model.name}\n\n{model.description}\n", "utf-8")
 

@@ -63,11 +63,18 @@ class DemoResult:
         """Return the results as the JSON object that ``demo --json`` prints."""
         index, checkpoint = self.published.indices[-1], self.published.checkpoint
         value: dict[str, object] = {
-            "finalized": checkpoint >= index, "model": str(self.model), "index": index, "checkpoint": checkpoint,
-            "seconds_to_published": round(self.published.seconds, 3), "validators": self.validators,
-            "bundle": str(self.bundle), "policy": str(self.testnet.policy_path), "bundle_verified": self.verified,
-            "audits": self.audits, "site": str(self.site),
-        }  # fmt: skip
+            "finalized": checkpoint >= index,
+            "model": str(self.model),
+            "index": index,
+            "checkpoint": checkpoint,
+            "seconds_to_published": round(self.published.seconds, 3),
+            "validators": self.validators,
+            "bundle": str(self.bundle),
+            "policy": str(self.testnet.policy_path),
+            "bundle_verified": self.verified,
+            "audits": self.audits,
+            "site": str(self.site),
+        }
         if self.story is not None:
             value["training"] = self.story.trained.to_value()
             value["replay"] = self.story.replayed

@@ -38,9 +38,12 @@ class TrainingResult:
     def to_value(self) -> dict[str, object]:
         """Return the results as a JSON object."""
         return {
-            "weights": str(self.weights), "right": self.right, "tested": self.tested, "recorded": self.recorded,
+            "weights": str(self.weights),
+            "right": self.right,
+            "tested": self.tested,
+            "recorded": self.recorded,
             "logged": {str(index): kind for index, kind in self.logged.items()},
-        }  # fmt: skip
+        }
 
 
 async def train(testnet: Testnet, folder: Path, screen: Screen) -> TrainingResult:
@@ -54,8 +57,10 @@ async def train(testnet: Testnet, folder: Path, screen: Screen) -> TrainingResul
     with log.open("wb") as errors:
         process = await trio.lowlevel.open_process(
             [sys.executable, "-P", "-m", PROGRAM, "train", str(folder), "--hold", "--json"],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors,
-        )  # fmt: skip
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=errors,
+        )
     try:
         async with trio.open_nursery() as nursery:
             send, receive = trio.open_memory_channel[dict[str, Any]](_PENDING_MAX)

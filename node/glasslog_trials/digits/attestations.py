@@ -76,9 +76,14 @@ def attest_dataset(measured: DatasetMeasurement, part: str, description: str) ->
 def attest_threshold(run: Resource, test: Resource) -> Attestation:
     """Pre-register the accuracy threshold, before the first step."""
     predicate = EvaluationBar(
-        metric=METRIC, comparator="gte", threshold=str(THRESHOLD), dataset=test, harness=harness(),
-        due=(today() + timedelta(days=DAYS_DUE)).isoformat(), note="Measured once, after the last step.",
-    )  # fmt: skip
+        metric=METRIC,
+        comparator="gte",
+        threshold=str(THRESHOLD),
+        dataset=test,
+        harness=harness(),
+        due=(today() + timedelta(days=DAYS_DUE)).isoformat(),
+        note="Measured once, after the last step.",
+    )
     return Attestation(predicate.statement(Subject(NAME, _digest(run))), run)
 
 
@@ -108,19 +113,33 @@ def attest_evaluation(model: Resource, bar: Attestation, test: Resource, right: 
     """Attest the measured accuracy and whether it meets the threshold."""
     value = (Decimal(right) / total).quantize(Decimal("0.0001"), ROUND_DOWN)
     predicate = Evaluation(
-        metric=METRIC, value=str(value), comparator="gte", threshold=str(THRESHOLD), passed=value >= THRESHOLD,
-        sample_size=str(total), dataset=test, harness=harness(), bar=bar.by_id, assurance_level="self-reported",
+        metric=METRIC,
+        value=str(value),
+        comparator="gte",
+        threshold=str(THRESHOLD),
+        passed=value >= THRESHOLD,
+        sample_size=str(total),
+        dataset=test,
+        harness=harness(),
+        bar=bar.by_id,
+        assurance_level="self-reported",
         measured=datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"),
-    )  # fmt: skip
+    )
     return Attestation(predicate.statement(Subject(model.name or NAME, _digest(model))), model)
 
 
 def attest_release(model: Attestation, run: Resource, evaluation: Attestation, file: Path) -> Attestation:
     """Attest the release, with references to its model, run and evaluation."""
     predicate = Release(
-        purl=f"pkg:generic/{NAME}@1", version="1", model=model.by_id, runs=(run,), evaluations=(evaluation.by_id,),
-        license=LICENCE, placed=today().isoformat(), access="weights",
-    )  # fmt: skip
+        purl=f"pkg:generic/{NAME}@1",
+        version="1",
+        model=model.by_id,
+        runs=(run,),
+        evaluations=(evaluation.by_id,),
+        license=LICENCE,
+        placed=today().isoformat(),
+        access="weights",
+    )
     digest = sha256(file.read_bytes()).digest()
     subjects = [Subject(NAME, _digest(model.resource)), Subject(file.name, {"sha256": digest})]
     return Attestation(predicate.statement(*subjects), model.resource)

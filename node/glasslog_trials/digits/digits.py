@@ -75,9 +75,14 @@ class Pipeline:
         bar = attestations.attest_threshold(run.resource, test.resource)
         self._state("evaluation-bar", bar)
         about: dict[str, Any] = {
-            "event": "ready", "digits": len(to_train), "test": len(to_test), "parameters": PARAMETERS,
-            "steps": self.steps, "batch": BATCH, "threshold": str(attestations.THRESHOLD),
-        }  # fmt: skip
+            "event": "ready",
+            "digits": len(to_train),
+            "test": len(to_test),
+            "parameters": PARAMETERS,
+            "steps": self.steps,
+            "batch": BATCH,
+            "threshold": str(attestations.THRESHOLD),
+        }
         self.emit(about)
         if begin is not None:
             begin()
@@ -128,11 +133,17 @@ class Pipeline:
             right = self._right[segment.first_step - 1 : segment.last_step]
             self.emit(
                 {
-                    "event": "segment", "number": segment.index + 1, "first": segment.first_step,
-                    "last": segment.last_step, "head": segment.head.hex(), "gaps": segment.counts.gaps,
-                    "loss": round(sum(losses) / len(losses), 6), "right": sum(right), "seen": BATCH * len(right),
+                    "event": "segment",
+                    "number": segment.index + 1,
+                    "first": segment.first_step,
+                    "last": segment.last_step,
+                    "head": segment.head.hex(),
+                    "gaps": segment.counts.gaps,
+                    "loss": round(sum(losses) / len(losses), 6),
+                    "right": sum(right),
+                    "seen": BATCH * len(right),
                 }
-            )  # fmt: skip
+            )
 
     def _state(self, kind: str, stated: Attestation) -> None:
         self._written += 1
@@ -187,11 +198,14 @@ def replay(
         again = partial(replay_steps, training, folder / "states", journal)
         outcome = replay_run(journal, again, beacon=chosen_by, count=count)
         result: dict[str, Any] = {
-            "state": outcome.state, "segments": outcome.segments, "sampled": [index + 1 for index in outcome.sampled],
-            "first_diverged": outcome.first_diverged, "detection": f"{float(outcome.detection):.4f}",
+            "state": outcome.state,
+            "segments": outcome.segments,
+            "sampled": [index + 1 for index in outcome.sampled],
+            "first_diverged": outcome.first_diverged,
+            "detection": f"{float(outcome.detection):.4f}",
             "reasons": [segment.detail or segment.reason for segment in outcome.outcomes if segment.reason],
             "statement": json_text.loads(to_json(replay_statement(journal, outcome, same_environment="same"))),
-        }  # fmt: skip
+        }
     where = "" if outcome.first_diverged is None else f" at step {outcome.first_diverged}"
     line = f"{outcome.state}{where}: replayed {len(outcome.sampled)} of {outcome.segments} segments"
     typer.echo(json_text.dumps(result) if json else line)

@@ -56,9 +56,13 @@ class Training:
     def recorder(self, folder: Path, dataset: DatasetMeasurement, every: int) -> Recorder:
         """Start the run's recorder. Each segment has ``every`` steps and a checkpoint."""
         hyperparameters = {
-            "architecture": f"64-{HIDDEN}-10, ReLU", "batch": str(BATCH), "learning-rate": str(LEARNING_RATE),
-            "loss": "half squared error", "momentum": str(MOMENTUM), "steps": str(self.steps),
-        }  # fmt: skip
+            "architecture": f"64-{HIDDEN}-10, ReLU",
+            "batch": str(BATCH),
+            "learning-rate": str(LEARNING_RATE),
+            "loss": "half squared error",
+            "momentum": str(MOMENTUM),
+            "steps": str(self.steps),
+        }
         return Recorder(
             folder,
             NAME,
@@ -83,9 +87,14 @@ class Training:
             learned = batch if step != self.lie else [Digit(digit.ink, (digit.label + 1) % CLASSES) for digit in batch]
             gradients, loss, right = network.update(learned)
             recorder.step(
-                memories(network.parameters), batch=batch_memories(batch), gradients=memories(gradients),
-                optimizer=memories(network.momentum), values={"loss": loss}, tokens=BATCH, flop=FLOP_PER_STEP,
-            )  # fmt: skip
+                memories(network.parameters),
+                batch=batch_memories(batch),
+                gradients=memories(gradients),
+                optimizer=memories(network.momentum),
+                values={"loss": loss},
+                tokens=BATCH,
+                flop=FLOP_PER_STEP,
+            )
             if step % every == 0:
                 keep_state(network, folder, step)
                 if step < self.steps:  # the last segment ends with the run

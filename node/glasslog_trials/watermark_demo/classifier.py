@@ -31,10 +31,14 @@ class Classifier:
     @classmethod
     def train(cls, images: Numbers, labels: Labels, rounds: int, rng: np.random.Generator) -> Self:
         """Train a new classifier for ``rounds`` epochs, and round its weights to the precision of its file."""
-        reader = cls((
-            rng.normal(0, PIXELS**-0.5, (PIXELS, _HIDDEN)), np.zeros(_HIDDEN),
-            rng.normal(0, _HIDDEN**-0.5, (_HIDDEN, CLASSES)), np.zeros(CLASSES),
-        ))  # fmt: skip
+        reader = cls(
+            (
+                rng.normal(0, PIXELS**-0.5, (PIXELS, _HIDDEN)),
+                np.zeros(_HIDDEN),
+                rng.normal(0, _HIDDEN**-0.5, (_HIDDEN, CLASSES)),
+                np.zeros(CLASSES),
+            )
+        )
         targets, velocities = np.eye(CLASSES)[labels], [np.zeros_like(weights) for weights in reader.parameters]
         for number in range(rounds):
             rate = _RATE * (1 - number / rounds + 0.05)

@@ -82,8 +82,12 @@ def describe(case: WatermarkDemo, entered: list[TimelineEntry], seconds: float) 
         models.append({**fields, **files, **suspect.found})
     log = [asdict(entry) for entry in entered]
     return {
-        "held": case.held, "seconds": round(seconds, 1), "folder": str(case.folder), "models": models, "log": log,
-    }  # fmt: skip
+        "held": case.held,
+        "seconds": round(seconds, 1),
+        "folder": str(case.folder),
+        "models": models,
+        "log": log,
+    }
 
 
 def format_results(case: WatermarkDemo, entered: list[TimelineEntry]) -> Iterator[str]:

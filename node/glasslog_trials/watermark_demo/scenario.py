@@ -140,10 +140,22 @@ class WatermarkDemo:
     async def _make_key(self, model: Path) -> dict[str, Any]:
         """Run `watermark init`, and have the institute log a beacon value once the command waits for it."""
         words = (
-            "watermark", "init", "--model", model, "--plan", self.folder / "plan", "--vault", self.folder / "vault",
-            "--institute", self.beacon_operator.name, "-o", self.folder / KEY_FILE, "--node", self.owner.config_path,
+            "watermark",
+            "init",
+            "--model",
+            model,
+            "--plan",
+            self.folder / "plan",
+            "--vault",
+            self.folder / "vault",
+            "--institute",
+            self.beacon_operator.name,
+            "-o",
+            self.folder / KEY_FILE,
+            "--node",
+            self.owner.config_path,
             "--json",
-        )  # fmt: skip
+        )
         errors, printed, has_drawn = b"", b"", False
         async with trio.open_nursery() as nursery:
             command = [sys.executable, "-P", "-m", "glasslog_node", *map(str, words)]

@@ -95,9 +95,15 @@ def _accuse(membership: Membership, ours: tuple[str, _SignedHeader], theirs: tup
     assert key is not None, "the signature was verified"
     place = f"block {header.seq}, leaves {ours[1].index} and {theirs[1].index}"
     return Culprit(
-        header.author, member.jurisdiction, AUTHOR_FORK, place, key.hex(), _describe(*ours), _describe(*theirs),
+        header.author,
+        member.jurisdiction,
+        AUTHOR_FORK,
+        place,
+        key.hex(),
+        _describe(*ours),
+        _describe(*theirs),
         evidence.encode(),
-    )  # fmt: skip
+    )
 
 
 def _describe(log: str, signed: _SignedHeader) -> dict[str, object]:

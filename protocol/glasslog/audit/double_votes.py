@@ -149,9 +149,13 @@ def _gather(first: Voters, second: Voters, epoch: int, start: int) -> _Views:
 
 
 def _compare_views(
-    found: VoteConflict, convicted: dict[tuple[str, str], Culprit], views: _Views, membership: Membership, tally: Tally,
+    found: VoteConflict,
+    convicted: dict[tuple[str, str], Culprit],
+    views: _Views,
+    membership: Membership,
+    tally: Tally,
     vouched: frozenset[str],
-) -> None:  # fmt: skip
+) -> None:
     for _, kept in sorted(views.items()):
         is_reported = False
         kept.sort(key=lambda item: -item[1].kind)  # report conflicts of finalize certificates first

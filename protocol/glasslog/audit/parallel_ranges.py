@@ -89,10 +89,20 @@ def summarise_range(
 ) -> RangeResult:
     """Return the result of a scan from ``start`` to ``end`` that had no findings."""
     return RangeResult(
-        start, end, dict(walk.assumed), dict(walk.frontier), walk.blocks, walk.entries, tuple(walk.evidence),
-        walk.evidence_left, report.certificates, (report.certified, report.certified_height), marked, clocks,
+        start,
+        end,
+        dict(walk.assumed),
+        dict(walk.frontier),
+        walk.blocks,
+        walk.entries,
+        tuple(walk.evidence),
+        walk.evidence_left,
+        report.certificates,
+        (report.certified, report.certified_height),
+        marked,
+        clocks,
         epoch_history=walk.epoch_history[start.epoch :],
-    )  # fmt: skip
+    )
 
 
 class RangeProvider(Protocol):

@@ -210,9 +210,11 @@ class AuditedEpoch:
     def describe(self, *approvals: str) -> str:
         """Return the changes of members as text, with these clauses about their approval."""
         moves = (
-            ("joined", self.joined), ("left", self.left), ("with new keys", self.renewed),
+            ("joined", self.joined),
+            ("left", self.left),
+            ("with new keys", self.renewed),
             ("with another role, jurisdiction or quota", self.altered),
-        )  # fmt: skip
+        )
         clauses = [*(f"{what}: {', '.join(names)}" for what, names in moves if names), *approvals]
         if self.by_copies:
             clauses.append("too few validators had kept their state, so entries finalized before may be missing")

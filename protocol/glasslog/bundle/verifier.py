@@ -133,10 +133,13 @@ class Verified:
 
     def _describe_entry(self, no_later_than: str) -> str:
         values: dict[str, object] = {
-            "size": self.size, "validators": name_finalizers(self.finalized_by), "author": self.author,
-            "what": self._what(), "it": say("what.it" if self.statement is None else "what.the-statement"),
+            "size": self.size,
+            "validators": name_finalizers(self.finalized_by),
+            "author": self.author,
+            "what": self._what(),
+            "it": say("what.it" if self.statement is None else "what.the-statement"),
             "by": no_later_than,
-        }  # fmt: skip
+        }
         if self.date is None:
             return say("standing.undated", **values)
         if self.date.is_bounded:

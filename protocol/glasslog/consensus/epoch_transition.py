@@ -542,9 +542,18 @@ class EpochTransition:
         end = build_transition_height(r.branches.last_final, r.branches.state, change, r.membership, following)
         state = end.state
         begun = EpochBegun(
-            tuple(made_final), approved.decision, following, end.proposal, end.last_final.digest, first, end.leaves,
-            end.tiles, state.edge, approved.is_token_shown, self._may_have_crossed(change),
-        )  # fmt: skip
+            tuple(made_final),
+            approved.decision,
+            following,
+            end.proposal,
+            end.last_final.digest,
+            first,
+            end.leaves,
+            end.tiles,
+            state.edge,
+            approved.is_token_shown,
+            self._may_have_crossed(change),
+        )
         clock = r.clocks.common(r.now)
         intent = r.publication.intend(state.size, state.root, state.time, clock) if vouches else None
         r.persist(begun, *([] if intent is None else [intent]))

@@ -237,13 +237,20 @@ class ChangeFile:
         domain = _DOMAIN_2 if added else FILE_DOMAIN
         return codec.encode(
             [
-                domain, self.genesis, self.present.epoch, list(self.present.leaves()), self.version,
-                [candidate.to_value() for candidate in self.candidates], list(self.drop),
+                domain,
+                self.genesis,
+                self.present.epoch,
+                list(self.present.leaves()),
+                self.version,
+                [candidate.to_value() for candidate in self.candidates],
+                list(self.drop),
                 [closing.to_value() for closing in self.closings],
-                [proposal.to_value() for proposal in self.run], None if self.change is None else self.change.encode(),
-                [approval.to_value() for approval in self.approvals], *added,
+                [proposal.to_value() for proposal in self.run],
+                None if self.change is None else self.change.encode(),
+                [approval.to_value() for approval in self.approvals],
+                *added,
             ]
-        )  # fmt: skip
+        )
 
     @classmethod
     def decode(cls, data: bytes) -> ChangeFile:

@@ -436,9 +436,15 @@ class Replica(ReplicaState):
         """Return this replica's status message."""
         last_final, state = self.branches.last_final, self.branches.state
         return Status(
-            self.membership.epoch, self.view, last_final.view, last_final.height, state.size,
-            self.publication.published_size, clock=self.now.wall, participation=self._participation(),
-        )  # fmt: skip
+            self.membership.epoch,
+            self.view,
+            last_final.view,
+            last_final.height,
+            state.size,
+            self.publication.published_size,
+            clock=self.now.wall,
+            participation=self._participation(),
+        )
 
     def _participation(self) -> Participation:
         if self.halted is not None or not self.transition.is_open:

@@ -179,7 +179,7 @@ class ReplicaState(ABC):
         leaves = tuple(block.count + 1 for block in plan.blocks)
         record = FinalHeight(
             proposal, digest, first, blocks, leaves, plan.ending, plan.tips, plan.tiles, plan.state.edge
-        )  # fmt: skip
+        )
         return record, plan
 
     # --- defined by ``Replica``, because they need its components ---------------------------------

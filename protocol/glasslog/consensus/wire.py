@@ -171,14 +171,28 @@ def _message_value(message: Message) -> list[codec.Value]:  # noqa: C901, PLR091
             return [18, epoch, list(leaves)]
         case Cosignature():
             return [
-                10, message.epoch, message.size, message.root, message.time,
-                message.log, message.ed25519, message.mldsa44, message.voter,
-            ]  # fmt: skip
+                10,
+                message.epoch,
+                message.size,
+                message.root,
+                message.time,
+                message.log,
+                message.ed25519,
+                message.mldsa44,
+                message.voter,
+            ]
         case Status():
             return [
-                11, message.epoch, message.view, message.finalized_view, message.height, message.size,
-                message.published, message.clock, int(message.participation),
-            ]  # fmt: skip
+                11,
+                message.epoch,
+                message.view,
+                message.finalized_view,
+                message.height,
+                message.size,
+                message.published,
+                message.clock,
+                int(message.participation),
+            ]
         case RecoveryRequest():
             return [12, message.epoch, message.nonce, message.author, message.goal]
         case RecoveryReply(nonce, certificate, final, published, tip, epoch, own):
@@ -235,9 +249,15 @@ def _read_message(type_: int, r: ArrayReader, link: int) -> Message:  # noqa: C9
         case 10:
             epoch = r.uint("epoch") if link > 1 else 1
             return Cosignature(
-                r.uint("size"), r.bytes("root", exactly=32), r.uint("time"), r.bytes("log", exactly=64),
-                r.bytes("ed25519", exactly=64), r.bytes("mldsa44", exactly=2420), r.uint("voter"), epoch,
-            )  # fmt: skip
+                r.uint("size"),
+                r.bytes("root", exactly=32),
+                r.uint("time"),
+                r.bytes("log", exactly=64),
+                r.bytes("ed25519", exactly=64),
+                r.bytes("mldsa44", exactly=2420),
+                r.uint("voter"),
+                epoch,
+            )
         case 11:
             epoch, view, finalized_view, height = r.uint("epoch"), r.uint("view"), r.uint("floor"), r.uint("height")
             size, published = r.uint("size"), r.uint("published")
@@ -349,11 +369,17 @@ def _read_participation(r: ArrayReader) -> Participation:
 def read_proposal(r: ArrayReader, *, has_change: bool = False) -> Proposal:
     """Read the nine fields of a proposal (A17), or the ten of a reconfiguration proposal (RC4)."""
     proposal = Proposal(
-        r.uint("epoch"), r.uint("view"), r.uint("height"), r.uint("parent view"),
-        r.bytes("parent digest", exactly=32), r.uint("time"),
-        _read_refs(r.array("advance"), MEMBERS_MAX), r.uint("size"), r.bytes("root", exactly=32),
+        r.uint("epoch"),
+        r.uint("view"),
+        r.uint("height"),
+        r.uint("parent view"),
+        r.bytes("parent digest", exactly=32),
+        r.uint("time"),
+        _read_refs(r.array("advance"), MEMBERS_MAX),
+        r.uint("size"),
+        r.bytes("root", exactly=32),
         Change.decode(r.bytes("change", most=LEAF_BYTES_MAX)) if has_change else None,
-    )  # fmt: skip
+    )
     r.end()
     return proposal
 

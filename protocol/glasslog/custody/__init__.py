@@ -30,7 +30,27 @@ from glasslog.custody.run_records import (
 )
 
 __all__ = [
-    "STATES", "Chain", "Counts", "Event", "EventKind", "Level", "Record", "Roots", "RunEnd", "RunStart", "Segment",
-    "Shard", "StepProof", "choose_segments", "count_event", "detection_probability", "end_of", "merge_ranks",
-    "prove_step", "shards_root", "verify_run", "verify_segments", "verify_step",
-]  # fmt: skip
+    "STATES",
+    "Chain",
+    "Counts",
+    "Event",
+    "EventKind",
+    "Level",
+    "Record",
+    "Roots",
+    "RunEnd",
+    "RunStart",
+    "Segment",
+    "Shard",
+    "StepProof",
+    "choose_segments",
+    "count_event",
+    "detection_probability",
+    "end_of",
+    "merge_ranks",
+    "prove_step",
+    "shards_root",
+    "verify_run",
+    "verify_segments",
+    "verify_step",
+]

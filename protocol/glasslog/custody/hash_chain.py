@@ -329,11 +329,21 @@ class Chain:
         if not self._pending:
             raise ValueError("a segment without records")
         return Segment(
-            run=self._run, index=self.segment, first_record=self.number - len(self._pending),
-            last_record=self.number - 1, first_step=self._first_step or 0, last_step=self.step,
-            previous=self._previous, head=self.head, steps_root=merkle.root(merkle.hash_leaves(self._pending)),
-            params=self.params, counts=self._counts, ended=ended, closed=self.closed, coverage=self._coverage,
-        )  # fmt: skip
+            run=self._run,
+            index=self.segment,
+            first_record=self.number - len(self._pending),
+            last_record=self.number - 1,
+            first_step=self._first_step or 0,
+            last_step=self.step,
+            previous=self._previous,
+            head=self.head,
+            steps_root=merkle.root(merkle.hash_leaves(self._pending)),
+            params=self.params,
+            counts=self._counts,
+            ended=ended,
+            closed=self.closed,
+            coverage=self._coverage,
+        )
 
     def accept(self, event: Event, data: bytes) -> None:
         """Append ``event``, whose encoded record ``make`` returned as ``data``."""
@@ -431,8 +441,16 @@ def verify_segments(start: RunStart, segments: Iterable[Segment]) -> RunEnd:
 def end_of(chain: Chain, total: Counts) -> RunEnd:
     """Return the summary of a run up to the state of ``chain``, with the counts ``total``."""
     return RunEnd(
-        run=chain.start.run, level=chain.start.level, head=chain.head, last_step=chain.step, params=chain.params,
-        segments=chain.segment, counts=total, closed=chain.closed,
-        from_known=chain.start.initial_params is not None, coverage=chain.coverage,
-        by_coverage=BUDGET in chain.start.environment, aborted=chain.aborted,
-    )  # fmt: skip
+        run=chain.start.run,
+        level=chain.start.level,
+        head=chain.head,
+        last_step=chain.step,
+        params=chain.params,
+        segments=chain.segment,
+        counts=total,
+        closed=chain.closed,
+        from_known=chain.start.initial_params is not None,
+        coverage=chain.coverage,
+        by_coverage=BUDGET in chain.start.environment,
+        aborted=chain.aborted,
+    )

@@ -109,11 +109,20 @@ class RunStart:
         _need(all(value is None or _is_hash(value) for value in (order, dataset, initial)), "a root")
         _need(_is_count(size) and _is_count(rank) and int(rank) < int(size), "its world size and rank")  # type: ignore[arg-type]  # both are counts
         return cls(
-            name=str(name), level=Level(int(level)), commits=stated, salt=salt, started=started, seed=seed,  # type: ignore[arg-type]  # checked above
-            data_order=order, dataset=dataset,  # type: ignore[arg-type]  # checked above
-            initial_params=initial, world_size=size, rank=rank,  # type: ignore[arg-type]  # checked above
-            hyperparameters=_read_texts(hyper), environment=_read_texts(environment),
-        )  # fmt: skip
+            name=str(name),
+            level=Level(int(level)),
+            commits=stated,
+            salt=salt,
+            started=started,
+            seed=seed,  # type: ignore[arg-type]  # checked above
+            data_order=order,
+            dataset=dataset,  # type: ignore[arg-type]  # checked above
+            initial_params=initial,
+            world_size=size,
+            rank=rank,  # type: ignore[arg-type]  # checked above
+            hyperparameters=_read_texts(hyper),
+            environment=_read_texts(environment),
+        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -187,10 +196,24 @@ class Record:
         bits: codec.Map = {name: pack(">d", value) for name, value in event.values.items()}
         flop = event.flop.to_bytes((event.flop.bit_length() + 7) // 8, "big")
         items: list[codec.Value] = [
-            VERSION, self.run, self.number, self.previous, int(event.kind), event.step, event.count, event.epoch,
-            event.batch, event.rng, event.gradients, event.params, event.optimizer, event.tokens, flop, bits,
+            VERSION,
+            self.run,
+            self.number,
+            self.previous,
+            int(event.kind),
+            event.step,
+            event.count,
+            event.epoch,
+            event.batch,
+            event.rng,
+            event.gradients,
+            event.params,
+            event.optimizer,
+            event.tokens,
+            flop,
+            bits,
             event.reason,
-        ]  # fmt: skip
+        ]
         data = _encode_bounded(items, RECORD_BYTES_MAX)
         self.decode(data)  # never write what a reader would reject
         return data
@@ -219,10 +242,20 @@ class Record:
         _, run, number, previous, kind, step, count, epoch, batch, rng, gradients, params, optimizer = items[:13]
         tokens, flop, bits, reason = items[13:]
         event = Event(
-            kind=_KINDS[kind], step=step, count=count, epoch=epoch, batch=batch, rng=rng, gradients=gradients,
-            params=params, optimizer=optimizer, tokens=tokens, flop=int.from_bytes(flop, "big"),
-            values={name: unpack(">d", value)[0] for name, value in bits.items()}, reason=reason,
-        )  # fmt: skip
+            kind=_KINDS[kind],
+            step=step,
+            count=count,
+            epoch=epoch,
+            batch=batch,
+            rng=rng,
+            gradients=gradients,
+            params=params,
+            optimizer=optimizer,
+            tokens=tokens,
+            flop=int.from_bytes(flop, "big"),
+            values={name: unpack(">d", value)[0] for name, value in bits.items()},
+            reason=reason,
+        )
         return cls(run, number, previous, event)
 
 
@@ -247,12 +280,18 @@ class Counts:
 
     def __add__(self, other: Counts) -> Counts:
         return Counts(
-            steps=self.steps + other.steps, skips=self.skips + other.skips, gaps=self.gaps + other.gaps,
-            missing=self.missing + other.missing, resumes=self.resumes + other.resumes,
-            rollbacks=self.rollbacks + other.rollbacks, redone=self.redone + other.redone,
-            unbound=self.unbound + other.unbound, checkpoints=self.checkpoints + other.checkpoints,
-            tokens=self.tokens + other.tokens, flop=self.flop + other.flop,
-        )  # fmt: skip
+            steps=self.steps + other.steps,
+            skips=self.skips + other.skips,
+            gaps=self.gaps + other.gaps,
+            missing=self.missing + other.missing,
+            resumes=self.resumes + other.resumes,
+            rollbacks=self.rollbacks + other.rollbacks,
+            redone=self.redone + other.redone,
+            unbound=self.unbound + other.unbound,
+            checkpoints=self.checkpoints + other.checkpoints,
+            tokens=self.tokens + other.tokens,
+            flop=self.flop + other.flop,
+        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -312,10 +351,20 @@ class Segment:
         names = [counter.name for counter in fields(Counts)]
         named = dict(zip(names, [*numbers, int.from_bytes(flop, "big")], strict=True))  # type: ignore[arg-type]  # checked above
         return cls(
-            run=run, index=index, first_record=first, last_record=last, first_step=first_step, last_step=last_step,  # type: ignore[arg-type]  # checked above
-            previous=previous, head=head, steps_root=root, params=params, counts=Counts(**named), ended=ended,  # type: ignore[arg-type]  # checked above
+            run=run,
+            index=index,
+            first_record=first,
+            last_record=last,
+            first_step=first_step,
+            last_step=last_step,  # type: ignore[arg-type]  # checked above
+            previous=previous,
+            head=head,
+            steps_root=root,
+            params=params,
+            counts=Counts(**named),
+            ended=ended,  # type: ignore[arg-type]  # checked above
             closed=closed is True,
-        )  # fmt: skip
+        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -358,12 +407,17 @@ def count_event(event: Event) -> Counts:
         return _count_step(event.tokens, event.flop)
     back = kind in (EventKind.RESUME, EventKind.ROLLBACK)
     return Counts(
-        skips=int(kind is EventKind.SKIP), gaps=int(kind is EventKind.GAP),
-        missing=count if kind is EventKind.GAP else 0, resumes=int(kind is EventKind.RESUME),
-        rollbacks=int(kind is EventKind.ROLLBACK), redone=count if back else 0,
-        unbound=int(back and event.params is None), checkpoints=int(kind is EventKind.CHECKPOINT), tokens=event.tokens,
+        skips=int(kind is EventKind.SKIP),
+        gaps=int(kind is EventKind.GAP),
+        missing=count if kind is EventKind.GAP else 0,
+        resumes=int(kind is EventKind.RESUME),
+        rollbacks=int(kind is EventKind.ROLLBACK),
+        redone=count if back else 0,
+        unbound=int(back and event.params is None),
+        checkpoints=int(kind is EventKind.CHECKPOINT),
+        tokens=event.tokens,
         flop=event.flop,
-    )  # fmt: skip
+    )
 
 
 @lru_cache(1)  # most steps are like the one before

@@ -238,21 +238,23 @@ _NAMED_BY_PARENT = ("key", "value", "values", "default", "api", "login")
 # ``tokenizer``, ``token_count`` and ``password_policy`` name no secrets.
 _ROLES: tuple[tuple[Role | None, str], ...] = tuple(
     (role, pattern + _QUALIFIERS)
-    for role, pattern in tuple[tuple[Role | None, str], ...]((
-        ("password", r"(?:passwords?|passwd|passphrase|\bpwd)"),
-        ("password", rf"\b(?:(?:{_ACCOUNTS}) ?pw|(?:password|passwd|pwd?) (?:{_ACCOUNTS}))"),
-        (None, rf"\b(?:{_LOOKUPS}) ?keys?"),
-        ("secret", r"(?:secrets?|credentials?|\bcreds)"),
-        ("secret", r"(?:api|access|secret|private|auth|account|encryption|master|subscription|storage) ?keys?"),
-        ("secret", r"\bazure account key .*"),  # Hadoop puts the account's host name last
-        ("token", rf"(?:{_SERVICES})(?: [a-z]+)? ?(?:keys?|api|login)"),
-        ("token", r"(?:token|\b(?:auth|authorization|bearer|cookie|pat|pass|sas))"),
-        ("token", rf"(?:(?:api|secret|access|{_SERVICES}) ?key|(?:hf|api|auth|access) token){_OWNER}"),
-        ("token", rf"\btoken (?:hf|hub|api|github|gitlab|slack|{_SERVICES})"),
-        ("secret", rf"(?:\bpw|password{_OWNER})"),  # YOLO's cls_pw is a weight, so the value has to look generated
-        ("key", rf"(?:keys?|\btokens|\b(?:{_SERVICES}))"),
-    ))
-)  # fmt: skip
+    for role, pattern in tuple[tuple[Role | None, str], ...](
+        (
+            ("password", r"(?:passwords?|passwd|passphrase|\bpwd)"),
+            ("password", rf"\b(?:(?:{_ACCOUNTS}) ?pw|(?:password|passwd|pwd?) (?:{_ACCOUNTS}))"),
+            (None, rf"\b(?:{_LOOKUPS}) ?keys?"),
+            ("secret", r"(?:secrets?|credentials?|\bcreds)"),
+            ("secret", r"(?:api|access|secret|private|auth|account|encryption|master|subscription|storage) ?keys?"),
+            ("secret", r"\bazure account key .*"),  # Hadoop puts the account's host name last
+            ("token", rf"(?:{_SERVICES})(?: [a-z]+)? ?(?:keys?|api|login)"),
+            ("token", r"(?:token|\b(?:auth|authorization|bearer|cookie|pat|pass|sas))"),
+            ("token", rf"(?:(?:api|secret|access|{_SERVICES}) ?key|(?:hf|api|auth|access) token){_OWNER}"),
+            ("token", rf"\btoken (?:hf|hub|api|github|gitlab|slack|{_SERVICES})"),
+            ("secret", rf"(?:\bpw|password{_OWNER})"),  # YOLO's cls_pw is a weight, so the value has to look generated
+            ("key", rf"(?:keys?|\btokens|\b(?:{_SERVICES}))"),
+        )
+    )
+)
 _CONTAINER = re.compile(r"(?i)(?:secrets|credentials|keys|tokens)$")
 _IDENTIFIER = re.compile(r"(?i)(?:ids?|name|commit|revision|version|sha\d*|hash|digest|fingerprint)$")
 _NAME_MAX = 100

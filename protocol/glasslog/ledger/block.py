@@ -50,10 +50,19 @@ class Header:
     def encode(self) -> bytes:
         """Return the payload of the header's COSE_Sign1."""
         epoch = () if self.epoch is None else (self.epoch,)
-        return codec.encode([
-            self.genesis_hash, self.author, self.seq, self.prev, self.first, self.count, self.entries_root, self.time,
-            *epoch,
-        ])  # fmt: skip
+        return codec.encode(
+            [
+                self.genesis_hash,
+                self.author,
+                self.seq,
+                self.prev,
+                self.first,
+                self.count,
+                self.entries_root,
+                self.time,
+                *epoch,
+            ]
+        )
 
 
 def ref_of(header: Header, leaf: bytes) -> Ref:
@@ -98,10 +107,16 @@ def decode_header_leaf(leaf: bytes, rules: Rules | None = None) -> tuple[Header,
 def _read_header(payload: bytes, rules: Rules) -> Header:
     r = ArrayReader.parse(payload, "block header", size_max=HEADER_LEAF_BYTES_MAX)
     header = Header(
-        r.bytes("genesis-hash", exactly=32), r.name("author"), r.uint("seq"), r.bytes("prev", exactly=32),
-        r.uint("first"), r.uint("count"), r.bytes("entries-root", exactly=32), r.uint("time"),
+        r.bytes("genesis-hash", exactly=32),
+        r.name("author"),
+        r.uint("seq"),
+        r.bytes("prev", exactly=32),
+        r.uint("first"),
+        r.uint("count"),
+        r.bytes("entries-root", exactly=32),
+        r.uint("time"),
         r.uint("epoch") if rules.header_epoch else None,
-    )  # fmt: skip
+    )
     r.end()
     return header
 

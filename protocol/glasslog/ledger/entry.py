@@ -136,9 +136,14 @@ class Member:
     def key_fields(self) -> tuple[bytes | None, ...]:
         """The member's public keys in encoding order, with None for each key that it lacks."""
         return (
-            self.network_key, self.vote_key, self.log_key, self.cosign_ed25519, self.cosign_mldsa44, self.author_key,
+            self.network_key,
+            self.vote_key,
+            self.log_key,
+            self.cosign_ed25519,
+            self.cosign_mldsa44,
+            self.author_key,
             self.governance_key,
-        )  # fmt: skip
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -300,9 +305,13 @@ def decode_leaf(data: bytes) -> Leaf:
 def _read_leaf(kind: LeafKind, r: ArrayReader) -> Leaf:
     if kind is LeafKind.ENDING:
         return HeightEnd(
-            r.uint("height"), r.uint("view"), r.uint("epoch"), r.uint("time"),
-            r.bytes("membership-hash", exactly=32), r.uint("block-count"),
-        )  # fmt: skip
+            r.uint("height"),
+            r.uint("view"),
+            r.uint("epoch"),
+            r.uint("time"),
+            r.bytes("membership-hash", exactly=32),
+            r.uint("block-count"),
+        )
     if kind is LeafKind.HEADER:
         return HeaderLeaf(r.bytes("COSE_Sign1", most=HEADER_LEAF_BYTES_MAX))
     if kind is LeafKind.MEMBERSHIP:
@@ -336,12 +345,20 @@ def read_member(r: ArrayReader) -> Member:
     if not _JURISDICTION.fullmatch(jurisdiction):
         raise DecodeError("MEMBER-08", f"the jurisdiction of {name} is not two to eight of A-Z")
     member = Member(
-        name, Role(role), jurisdiction,
-        _read_key(r, "network key"), _read_key(r, "vote key"), _read_key(r, "log key"),
-        _read_key(r, "cosignature key"), _read_key(r, "ML-DSA-44 key", MLDSA44_BYTES),
-        _read_key(r, "author key"), _read_key(r, "governance key"),
-        r.uint("quota-entries"), r.uint("quota-bytes"), _read_waiver(r),
-    )  # fmt: skip
+        name,
+        Role(role),
+        jurisdiction,
+        _read_key(r, "network key"),
+        _read_key(r, "vote key"),
+        _read_key(r, "log key"),
+        _read_key(r, "cosignature key"),
+        _read_key(r, "ML-DSA-44 key", MLDSA44_BYTES),
+        _read_key(r, "author key"),
+        _read_key(r, "governance key"),
+        r.uint("quota-entries"),
+        r.uint("quota-bytes"),
+        _read_waiver(r),
+    )
     r.end()
     check_member(member)
     return member

@@ -25,11 +25,15 @@ class Coverage:
     def then(self, later: Coverage) -> Coverage:
         """Return the coverage of these steps followed by the ``later`` ones."""
         return Coverage(
-            steps=self.steps + later.steps, committed=self.committed + later.committed,
-            distance=max(self.distance, later.distance), trailing=later.trailing,
-            frozen_reads=self.frozen_reads + later.frozen_reads, frozen_reused=self.frozen_reused + later.frozen_reused,
-            gaps=self.gaps + later.gaps, unbound=self.unbound + later.unbound,
-        )  # fmt: skip
+            steps=self.steps + later.steps,
+            committed=self.committed + later.committed,
+            distance=max(self.distance, later.distance),
+            trailing=later.trailing,
+            frozen_reads=self.frozen_reads + later.frozen_reads,
+            frozen_reused=self.frozen_reused + later.frozen_reused,
+            gaps=self.gaps + later.gaps,
+            unbound=self.unbound + later.unbound,
+        )
 
     @property
     def is_complete(self) -> bool:

@@ -98,9 +98,12 @@ DIGEST_BYTES: Mapping[str, tuple[int, ...]] = {
     **dict.fromkeys(("sha512", "sha3_512"), (64,)),
     **dict.fromkeys(("sha1", "ripemd160"), (20,)),
     **dict.fromkeys(("gitCommit", "gitTree", "gitBlob", "gitTag"), (20, 32)),
-    "blake2b": (32, 48, 64), "blake2b_256": (32,), "blake2b_384": (48,), "md5": (16,),
+    "blake2b": (32, 48, 64),
+    "blake2b_256": (32,),
+    "blake2b_384": (48,),
+    "md5": (16,),
     **dict.fromkeys((TENSORS, RECORDS, ORDER, STEPS, HEAD, STATEMENT, SEALED, PUBLISHER, SOURCE), (32,)),
-}  # fmt: skip
+}
 
 
 @record

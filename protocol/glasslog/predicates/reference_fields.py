@@ -79,15 +79,26 @@ REFERENCES: Mapping[tuple[type[object], str], ReferenceTarget] = {
 
 # The types that can be the subject of each attestation type.
 ABOUT: Mapping[PredicateType, tuple[PredicateType, ...]] = {
-    ApiUsage: (Model,), ContentSummary: (Model,), Evaluation: (Model,), EvaluationBar: (Model, TrainingRun),
-    Finding: (Model, Dataset), Release: (Model,), Replay: (TrainingRun,), Rights: (Dataset, Model),
+    ApiUsage: (Model,),
+    ContentSummary: (Model,),
+    Evaluation: (Model,),
+    EvaluationBar: (Model, TrainingRun),
+    Finding: (Model, Dataset),
+    Release: (Model,),
+    Replay: (TrainingRun,),
+    Rights: (Dataset, Model),
     TrainingSegment: (TrainingRun,),
-}  # fmt: skip
+}
 
 # The field that repeats the attestation's subject.
 REPEATED: Mapping[PredicateType, str] = {
-    Finding: "suspect", Release: "model", Replay: "run", Rights: "target", TrainingSegment: "run", Withdrawal: "target",
-}  # fmt: skip
+    Finding: "suspect",
+    Release: "model",
+    Replay: "run",
+    Rights: "target",
+    TrainingSegment: "run",
+    Withdrawal: "target",
+}
 
 
 def refer_to(statement: Statement, accepted: ReferenceTarget, envelope: bytes | None = None) -> Resource:

@@ -100,19 +100,26 @@ def make_admission(name: str, publisher: bytes, admission: Admission) -> Stateme
 
 
 def sign_key_set(
-    genesis_hash: bytes, root: Ed25519Key, serial: int, names: Iterable[str], keys: Iterable[bytes],
+    genesis_hash: bytes,
+    root: Ed25519Key,
+    serial: int,
+    names: Iterable[str],
+    keys: Iterable[bytes],
     disowned: Iterable[tuple[bytes, int]] = (),
-) -> Statement:  # fmt: skip
+) -> Statement:
     """Return a key set signed by the root key (PB3).
 
     Raises:
         DecodeError: PRED-nn, a name is invalid; ValueError: a list is over its limit.
     """
     key_set = KeySet(
-        root=encode_key(root.public), serial=serial, names=tuple(names), keys=tuple(map(encode_key, keys)),
+        root=encode_key(root.public),
+        serial=serial,
+        names=tuple(names),
+        keys=tuple(map(encode_key, keys)),
         disowned=tuple(DisownedKey(key=encode_key(key), from_index=index) for key, index in disowned),
         signature=encode_key(bytes(ED25519_SIGNATURE_BYTES)),
-    )  # fmt: skip
+    )
     statement = key_set.statement(Subject(key_set.names[0], {PUBLISHER: publisher_id(root.public)}))
     cast("Map", statement["predicate"])["signature"] = encode_key(root.sign(_key_set_message(genesis_hash, statement)))
     return statement
@@ -129,15 +136,21 @@ def sign_envelope(
     """
     identifier = check_relayable(inner)
     envelope = Envelope(
-        name=name, publisher=Commitment(digest={PUBLISHER: publisher}), key=encode_key(key.public), seq=seq,
-        statement_=Commitment(digest={STATEMENT: identifier}), predicate_type=str(inner["predicateType"]),
+        name=name,
+        publisher=Commitment(digest={PUBLISHER: publisher}),
+        key=encode_key(key.public),
+        seq=seq,
+        statement_=Commitment(digest={STATEMENT: identifier}),
+        predicate_type=str(inner["predicateType"]),
         predicate=cast("dict[str, object] | None", inner.get("predicate")),
         signature=encode_key(key.sign(_envelope_message(genesis_hash, name, publisher, seq, identifier))),
-    )  # fmt: skip
+    )
     statement: Statement = {
-        "_type": STATEMENT_TYPE, "subject": inner["subject"], "predicateType": ENVELOPE_TYPE,
+        "_type": STATEMENT_TYPE,
+        "subject": inner["subject"],
+        "predicateType": ENVELOPE_TYPE,
         "predicate": dump_record(envelope),
-    }  # fmt: skip
+    }
     encode_statement(statement, NEWEST)  # the predicate is now one level deeper
     return statement
 

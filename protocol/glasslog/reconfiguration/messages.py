@@ -73,10 +73,17 @@ class Change:
         tokens: list[codec.Value] = [[name, token] for name, token in self.tokens]
         return codec.encode(
             [
-                CHANGE_DOMAIN, self.genesis_hash, self.ends, self.members_before, self.members_after, self.version,
-                self.tip, self.by_copies, tokens,
+                CHANGE_DOMAIN,
+                self.genesis_hash,
+                self.ends,
+                self.members_before,
+                self.members_after,
+                self.version,
+                self.tip,
+                self.by_copies,
+                tokens,
             ]
-        )  # fmt: skip
+        )
 
     @cached_property
     def digest(self) -> bytes:

@@ -16,8 +16,20 @@ PINNED_READING = 3  # earlier reading versions follow the Unicode version of the
 _IS_NATIVE = unidata_version == "14.0.0"
 _BMP_END = 0x10000
 # Unassigned ranges in the ideograph planes. The table omits them and the emoji blocks, where nothing composes.
-_IDEOGRAPH_EDGES = (0x2A6E0, 0x2A700, 0x2B739, 0x2B740, 0x2B81E, 0x2B820, 0x2CEA2, 0x2CEB0, 0x2EBE1, 0x2F800, 0x3134B,
-                    0x40000)  # fmt: skip
+_IDEOGRAPH_EDGES = (
+    0x2A6E0,
+    0x2A700,
+    0x2B739,
+    0x2B740,
+    0x2B81E,
+    0x2B820,
+    0x2CEA2,
+    0x2CEB0,
+    0x2EBE1,
+    0x2F800,
+    0x3134B,
+    0x40000,
+)
 # The distances between the edges of unassigned ranges. The explorer has the same table in unicode-14.json.
 STEPS = """
 888 2 6 4 7 1 1 1 20 1 397 1 38 2 50 2 3 1 55 8 27 4 6 11 270 1 60 2 101 14 59 2 49 2 15 1 28 2 1 1 11 5 31 1 2 6 236 1

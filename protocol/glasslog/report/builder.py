@@ -89,17 +89,23 @@ _FOLLOWED_KEYS = (
     " epoch's validators signed the keys of the next."
 )
 _CLOCKS = (
-    Clock("date of an attestation", "the time of the height that logged it, proposed by one validator, the leader."
-          f" A date is labelled “within {DATE_WITHIN_SECONDS} s” if a quorum of validators had attested that they"
-          " reject heights whose time is far from their clocks; any quorum that voted for this height shares an honest"
-          " validator with them (specs/protocol/times.md, O4 and O5). Otherwise it is labelled “claimed by the leader”,"
-          " who may have backdated it"),
-    Clock("no later than", "the validators' own clocks: by then an honest validator had signed a checkpoint with the"
-          f" attestation; or the date plus {DATE_WITHIN_SECONDS} s, if that bound applies and is earlier"),
+    Clock(
+        "date of an attestation",
+        "the time of the height that logged it, proposed by one validator, the leader."
+        f" A date is labelled “within {DATE_WITHIN_SECONDS} s” if a quorum of validators had attested that they"
+        " reject heights whose time is far from their clocks; any quorum that voted for this height shares an honest"
+        " validator with them (specs/protocol/times.md, O4 and O5). Otherwise it is labelled “claimed by the leader”,"
+        " who may have backdated it",
+    ),
+    Clock(
+        "no later than",
+        "the validators' own clocks: by then an honest validator had signed a checkpoint with the"
+        f" attestation; or the date plus {DATE_WITHIN_SECONDS} s, if that bound applies and is earlier",
+    ),
     Clock("finalized", "each validator's own clock, under its own signature"),
     Clock("dates inside attestations", "self-reported by the author"),
     Clock("examination finished", "the examiner's own clock, unverified"),
-)  # fmt: skip
+)
 _CONTROLLED_CLOCKS = Clock(
     "the three above, while one operator or one jurisdiction controlled the log",
     "only as reliable as that party, because no validator need have been honest. A single operator's dates are labelled"
@@ -115,11 +121,16 @@ def truncate_lineage(traced: Lineage, date: DateOf, examinations: Sequence[Exami
     shown = {part.digest for part in parts}
     links = [
         ShownLink(
-            edge.source.hex(), edge.target.hex(), edge.relation, edge.index, edge.basis is Basis.DIGEST,
-            traced.describe_other_source(edge), edge.key or "base",
+            edge.source.hex(),
+            edge.target.hex(),
+            edge.relation,
+            edge.index,
+            edge.basis is Basis.DIGEST,
+            traced.describe_other_source(edge),
+            edge.key or "base",
         )
         for edge in traced.edges
-    ]  # fmt: skip
+    ]
     links = list(dict.fromkeys(links))
     kept = [link for link in links if link.source in shown and link.target in shown][:LINKS_MAX]
     missing = [MissingInput(fact, None if index < 0 else index) for fact, index in traced.missing]
@@ -135,11 +146,18 @@ def truncate_lineage(traced: Lineage, date: DateOf, examinations: Sequence[Exami
         )
         for link in traced.named
         if link.target.hex() in shown
-    ]  # fmt: skip
+    ]
     return ShownLineage(
-        root, tuple(parts), len(traced.nodes), tuple(kept), len(links), named, len(missing), tuple(tested[:TESTED_MAX]),
+        root,
+        tuple(parts),
+        len(traced.nodes),
+        tuple(kept),
+        len(links),
+        named,
+        len(missing),
+        tuple(tested[:TESTED_MAX]),
         tuple(by_name[:NAMED_MAX]),
-    )  # fmt: skip
+    )
 
 
 def _show_family(claims: Claims, assessment: Assessment, date: DateOf) -> ShownLineage:
@@ -203,10 +221,23 @@ def _show_group(found: Sequence[Examination], date: DateOf) -> TestGroup:
 def _show_test(test: Examination, date: DateOf) -> ShownTest:
     dated = date(test.index, test.time)
     return ShownTest(
-        test.index, dated.moment, dated.basis, test.test, test.outcome, test.grade, test.stated_grade, test.brief,
-        test.facts, test.says, test.does_not_show, test.headline, test.figure, test.caveats, test.test_name,
+        test.index,
+        dated.moment,
+        dated.basis,
+        test.test,
+        test.outcome,
+        test.grade,
+        test.stated_grade,
+        test.brief,
+        test.facts,
+        test.says,
+        test.does_not_show,
+        test.headline,
+        test.figure,
+        test.caveats,
+        test.test_name,
         None if test.flagged is None else test.flagged.hex(),
-    )  # fmt: skip
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -322,19 +353,34 @@ def _log(judgement: Judgement) -> ExaminedLog:
     newest = report.newest
     moment, basis = (None, None) if newest is None else (newest.moment, newest.basis)
     return ExaminedLog(
-        report.origin, report.network, genesis, report.size, report.root.hex(), report.height, moment, basis,
-        report.entries, report.blocks, len(judgement.claims), judgement.claims.sealed_entries, report.published,
+        report.origin,
+        report.network,
+        genesis,
+        report.size,
+        report.root.hex(),
+        report.height,
+        moment,
+        basis,
+        report.entries,
+        report.blocks,
+        len(judgement.claims),
+        judgement.claims.sealed_entries,
+        report.published,
         tuple([Finalizer(*row) for row in signed]),
-    )  # fmt: skip
+    )
 
 
 def _compared(comparison: Comparison) -> CopyComparison:
     first, second = comparison.first, comparison.second
     result = "fork" if comparison.contradicts else "undecided" if comparison.undecided else comparison.relation.value
     return CopyComparison(
-        first.label, _digest(first.note), second.label, _digest(second.note), result,
+        first.label,
+        _digest(first.note),
+        second.label,
+        _digest(second.note),
+        result,
         comparison.undecided or comparison.fact,
-    )  # fmt: skip
+    )
 
 
 def _signed_both(culprit: Culprit) -> Equivocation:
@@ -353,9 +399,19 @@ def _custody_rule(result: Result) -> CustodyRuleResult:
         for found in result.kept
     ]
     return CustodyRuleResult(
-        rule.name, rule.severity.value, rule.question.value, result.outcome.value, rule.holds, rule.cites, rule.shows,
-        rule.does_not_show, value["pass"], value["fail"], value["unable"], tuple(instances),
-    )  # fmt: skip
+        rule.name,
+        rule.severity.value,
+        rule.question.value,
+        result.outcome.value,
+        rule.holds,
+        rule.cites,
+        rule.shows,
+        rule.does_not_show,
+        value["pass"],
+        value["fail"],
+        value["unable"],
+        tuple(instances),
+    )
 
 
 def _ledger_rules(report: Report) -> tuple[LedgerRule, ...]:

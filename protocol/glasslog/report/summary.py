@@ -157,11 +157,15 @@ def _show_claimant(claimant: Claimant, date: DateOf) -> ShownClaim:
     first, unstated = claimant.first, say("model.claims.unstated")
     entered = date(first.index, first.time)
     return ShownClaim(
-        claimant.author, truncate(claimant.name),
+        claimant.author,
+        truncate(claimant.name),
         _join([truncate(licence) for licence in claimant.licences]) or unstated,
-        _join(origins) or unstated, _join(withdrawals) or say("model.claims.standing"), first.index, entered.moment,
+        _join(origins) or unstated,
+        _join(withdrawals) or say("model.claims.standing"),
+        first.index,
+        entered.moment,
         entered.basis,
-    )  # fmt: skip
+    )
 
 
 def _join(items: Sequence[str]) -> str:
@@ -201,9 +205,15 @@ def _stated(judgement: Judgement, claim: Claim[Predicate], brief: str | None) ->
     if claim.disowned_at is not None and brief is None:
         content = say("model.disowned", author=claim.author, index=claim.disowned_at, told=content or what)
     return ShownAttestation(
-        at, claim.author, what, content if sentence else "", date.moment, date.basis,
-        None if by is None else format_timestamp(by), sentence,
-    )  # fmt: skip
+        at,
+        claim.author,
+        what,
+        content if sentence else "",
+        date.moment,
+        date.basis,
+        None if by is None else format_timestamp(by),
+        sentence,
+    )
 
 
 def describe_standing(judgement: Judgement) -> str:
@@ -288,10 +298,12 @@ def _ledger_words(judgement: Judgement) -> str:
     match judgement.ledger:
         case Verdict.INTACT:
             whole = say(
-                "ledger.intact" if is_consortium else "ledger.intact.controlled", size=report.size,
+                "ledger.intact" if is_consortium else "ledger.intact.controlled",
+                size=report.size,
                 entries=say("count.entries", count=report.entries),
-                count=len(report.finalized_by), places=_places(report.finalized_by),
-            )  # fmt: skip
+                count=len(report.finalized_by),
+                places=_places(report.finalized_by),
+            )
             others = count_others(report)
             return f"{whole} {say('ledger.compared', others=others)}" if others else whole
         case Verdict.BROKEN if report.is_split:

@@ -167,9 +167,14 @@ class Envelope:
 
 
 def make_envelope(
-    reader: Reader, purpose: str, content: bytes, *, encapsulate: tuple[bytes, bytes], seal: Callable[[bytes], bytes],
+    reader: Reader,
+    purpose: str,
+    content: bytes,
+    *,
+    encapsulate: tuple[bytes, bytes],
+    seal: Callable[[bytes], bytes],
     nonce: bytes,
-) -> bytes:  # fmt: skip
+) -> bytes:
     """Encrypt ``content``. ``encapsulate`` is ML-KEM's (shared secret, ciphertext); ``seal`` makes the sealed box."""
     shared, encapsulated = encapsulate
     envelope = Envelope(purpose, reader.name, reader.fingerprint, encapsulated, b"")

@@ -82,8 +82,11 @@ def check_shares(shares: Sequence[Share]) -> Share:
     first = shares[0]
     for share in shares[1:]:
         if (share.label, share.needed, share.commitment, share.digests) != (
-            first.label, first.needed, first.commitment, first.digests,
-        ):  # fmt: skip
+            first.label,
+            first.needed,
+            first.commitment,
+            first.digests,
+        ):
             raise ProofError("SEAL-11", f"share {share.index} belongs to another escrow than share {first.index}")
     if len({share.index for share in shares}) != len(shares):
         raise ProofError("SEAL-11", "a share was given twice")

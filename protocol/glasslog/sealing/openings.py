@@ -76,8 +76,10 @@ def read_openings(openings: Sequence[StatementOpening | FieldOpening]) -> Reveal
     root = b""
     for opening in openings:
         if not isinstance(opening, FieldOpening) or (opening.salt, opening.count, opening.root) != (
-            first.salt, first.count, first.root,
-        ):  # fmt: skip
+            first.salt,
+            first.count,
+            first.root,
+        ):
             raise DecodeError("SEAL-05", "the openings are not of one entry")
         root, (name, value) = open_field(opening)
         if name in fields or opening.place in places:

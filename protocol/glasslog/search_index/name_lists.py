@@ -22,9 +22,13 @@ _NAME_MAX = 255
 _KINDS = {
     f"urn:glasslog:predicate:{name}:v1": kind
     for name, kind in (
-        ("model", "model"), ("release", "model"), ("dataset", "dataset"), ("author", "lab"), ("publisher", "publisher"),
+        ("model", "model"),
+        ("release", "model"),
+        ("dataset", "dataset"),
+        ("author", "lab"),
+        ("publisher", "publisher"),
     )
-}  # fmt: skip
+}
 _MAY_HAVE_NAMES = re.compile("|".join(_KINDS).encode())
 _BETWEEN_LETTERS = re.compile(r"(?<=[A-Za-z])[-_ .](?=[A-Za-z])")
 _AROUND_PACKAGE = re.compile(r"^pkg:[^/]*/([^@]*).*", re.DOTALL)

@@ -28,9 +28,14 @@ class _View(ctypes.Structure):
     """The ``Py_buffer`` struct of Python's stable ABI, which lends an object's bytes without a copy."""
 
     _fields_ = (
-        ("start", c_void_p), ("owner", c_void_p), ("size", c_ssize_t), ("item_size", c_ssize_t), ("read_only", c_int),
-        ("dimensions", c_int), ("others", c_void_p * 5),
-    )  # fmt: skip
+        ("start", c_void_p),
+        ("owner", c_void_p),
+        ("size", c_ssize_t),
+        ("item_size", c_ssize_t),
+        ("read_only", c_int),
+        ("dimensions", c_int),
+        ("others", c_void_p * 5),
+    )
 
 
 _SUFFIX = {"darwin": ".dylib", "win32": ".dll"}.get(sys.platform, ".so")

@@ -17,9 +17,17 @@ from support.claims_ledger import Story, root
 from support.command_line import Outcome, run_cli, run_process
 
 ASKED = (
-    "--policy", "policy", "--policy-source", "by hand", "--question", "Was it?", "--model", root("tuned").hex(),
-    "--examiner", "Authority",
-)  # fmt: skip
+    "--policy",
+    "policy",
+    "--policy-source",
+    "by hand",
+    "--question",
+    "Was it?",
+    "--model",
+    root("tuned").hex(),
+    "--examiner",
+    "Authority",
+)
 
 
 def glasslog(folder: Path, *arguments: str) -> Outcome:
@@ -43,9 +51,22 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     assert made.returncode == 0, made.stderr
     (folder / "fingerprints").write_text(made.stdout)
     done = glasslog_process(
-        folder, "log", *ASKED, "--reply", "reply.txt", "--sign-key", "keys", "--format", "json", "-o", "report.json",
-        "--bundle", "bundle.zip", "--statement", "statement.json",
-    )  # fmt: skip
+        folder,
+        "log",
+        *ASKED,
+        "--reply",
+        "reply.txt",
+        "--sign-key",
+        "keys",
+        "--format",
+        "json",
+        "-o",
+        "report.json",
+        "--bundle",
+        "bundle.zip",
+        "--statement",
+        "statement.json",
+    )
     assert done.returncode == 0, done.stderr
     assert "The attestations: contradictory." in done.stdout
     return folder

@@ -228,8 +228,10 @@ def test_assess_shows_lineage_requirements_and_verdicts(place: Path) -> None:
     value = json.loads(glasslog(place, "assess", root("tuned").hex(), "--profile", "eu-gpai", "--json").stdout)
     assert value["status"] == 0
     assert {one["requirement"] for one in value["requirements"] if one["answer"] == "not asked"} >= {
-        "acceptable-use", "architecture", "downstream",
-    }  # fmt: skip
+        "acceptable-use",
+        "architecture",
+        "downstream",
+    }
     assert len(value["lineage"]["nodes"]) == 5
 
 

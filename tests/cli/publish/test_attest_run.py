@@ -106,9 +106,17 @@ def test_what_is_published_is_what_was_chosen_and_is_shown_before(tmp_path: Path
     assert shown.exit_code == 0
     assert '"lr"' not in shown.output
     shown = invoke(
-        "attest", "run", str(journal), "--publish", "hyperparameters", "--parent", "aa" * 32, "--dataset", "bb" * 32,
+        "attest",
+        "run",
+        str(journal),
+        "--publish",
+        "hyperparameters",
+        "--parent",
+        "aa" * 32,
+        "--dataset",
+        "bb" * 32,
         "--json",
-    )  # fmt: skip
+    )
     run = read_statement(from_json(json.dumps(json.loads(shown.stdout)["statements"][0]["statement"]).encode()))
     assert isinstance(run, TrainingRun)
     assert run.build_definition.external_parameters == {"lr": "0.1"}

@@ -137,8 +137,10 @@ def test_times_of_toml_are_written_as_rfc_3339_does(tmp_path: Path) -> None:
         "day = 2026-11-24\nat = 2026-11-24T10:00:00+02:00\nlist = [{t = 2026-11-24T10:00:00}]\n"
     )
     assert read_facts(tmp_path / "a.toml") == {
-        "day": "2026-11-24", "at": "2026-11-24T08:00:00Z", "list": [{"t": "2026-11-24T10:00:00Z"}],
-    }  # fmt: skip
+        "day": "2026-11-24",
+        "at": "2026-11-24T08:00:00Z",
+        "list": [{"t": "2026-11-24T10:00:00Z"}],
+    }
 
 
 def test_subjects_are_digests_files_and_those_of_statements(tmp_path: Path) -> None:
@@ -147,10 +149,16 @@ def test_subjects_are_digests_files_and_those_of_statements(tmp_path: Path) -> N
     assert (named.name, plain.digest["sha256"], file.name) == ("m", bytes.fromhex("cd" * 32), "w.bin")
     release = next(one for one in PREDICATES if one.NAME == "author")
     facts = {m.name: explain_kind(m.kind)[1] for m in list_members(release) if m.required}
-    (tmp_path / "s.json").write_text(json.dumps({
-        "_type": "https://in-toto.io/Statement/v1", "subject": [{"name": "q", "digest": {"sha256": "ef" * 32}}],
-        "predicateType": release.type_uri(), "predicate": facts,
-    }))  # fmt: skip
+    (tmp_path / "s.json").write_text(
+        json.dumps(
+            {
+                "_type": "https://in-toto.io/Statement/v1",
+                "subject": [{"name": "q", "digest": {"sha256": "ef" * 32}}],
+                "predicateType": release.type_uri(),
+                "predicate": facts,
+            }
+        )
+    )
     assert [one.name for one in References().read_about(release, [str(tmp_path / "s.json")])[0]] == ["q"]
 
 

@@ -152,11 +152,16 @@ def test_files_are_compared_and_what_is_not_here_is_said(statements: Path, tmp_p
 
 
 def test_stranger_s_text_does_not_reach_the_terminal_as_it_is(tmp_path: Path) -> None:
-    (tmp_path / "c.json").write_text(json.dumps({
-        "@context": {}, "@type": "sc:Dataset", "name": "d", "distribution": [
-            {"@type": "FileObject", "@id": "x", "sha256": "\x1b[2J"}
-        ],
-    }))  # fmt: skip
+    (tmp_path / "c.json").write_text(
+        json.dumps(
+            {
+                "@context": {},
+                "@type": "sc:Dataset",
+                "name": "d",
+                "distribution": [{"@type": "FileObject", "@id": "x", "sha256": "\x1b[2J"}],
+            }
+        )
+    )
     result = invoke("import", str(tmp_path / "c.json"), app=app, catch_exceptions=False)
     assert r"\x1b[2J" in result.stderr
     assert "\x1b" not in result.output
@@ -242,12 +247,25 @@ def test_mistakes_are_one_line(statements: Path, tmp_path: Path) -> None:
 def test_what_fits_no_statement_is_said(tmp_path: Path) -> None:
     (tmp_path / "m.json").write_text(to_json(model_statement()))
     call("export", "cyclonedx", tmp_path / "m.json", "-o", tmp_path / "bom.json")
-    long = change((tmp_path / "bom.json").read_bytes(), "components", [
-        {"type": "data", "name": "d", "components": [
-            {"type": "file", "name": "n" * 900 + str(n), "hashes": [{"alg": "SHA-256", "content": f"{n:064x}"}],
-             "properties": [{"name": "glasslog:bytes", "value": "1"}]} for n in range(80)
-        ]}
-    ])  # fmt: skip
+    long = change(
+        (tmp_path / "bom.json").read_bytes(),
+        "components",
+        [
+            {
+                "type": "data",
+                "name": "d",
+                "components": [
+                    {
+                        "type": "file",
+                        "name": "n" * 900 + str(n),
+                        "hashes": [{"alg": "SHA-256", "content": f"{n:064x}"}],
+                        "properties": [{"name": "glasslog:bytes", "value": "1"}],
+                    }
+                    for n in range(80)
+                ],
+            }
+        ],
+    )
     (tmp_path / "long.json").write_bytes(long)
     refused("IMPORT-16", "import", tmp_path / "long.json")
 

@@ -170,8 +170,13 @@ def test_a_fine_tune_with_a_new_head_is_not_read_again(models: Models, monkeypat
     one, other = BASE[TABLE].ravel(), tuned[TABLE].ravel()
     cosine = pytest.approx(one @ other / np.linalg.norm(one) / np.linalg.norm(other), rel=1e-5)
     assert found["pairs"][0] == {
-        "first": TABLE, "second": TABLE, "cosine": cosine, "changes": [], "chance": None, "lead": None,
-    }  # fmt: skip
+        "first": TABLE,
+        "second": TABLE,
+        "cosine": cosine,
+        "changes": [],
+        "chance": None,
+        "lead": None,
+    }
 
 
 def test_tokens_pair_by_text_and_a_missing_map_is_reported(models: Models) -> None:

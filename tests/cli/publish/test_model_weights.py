@@ -258,11 +258,15 @@ def test_which_weights_of_a_checkpoint_are_the_model_is_said(tmp_path: Path) -> 
 @pytest.mark.parametrize(
     ("options", "code"),
     [
-        (["--license", "a/b"], "PRED-04"), (["--base-model-relation", "stolen"], "PRED-04"), (["--wait"], "EMIT-02"),
-        (["--tensors", "absent/t.cbor"], "FILE-08"), (["--step-proof", "p"], "MODEL-07"),
-        (["--operation", "distil", "--base-model", "x"], "MODEL-09"), (["--operation", "cast"], "MODEL-09"),
+        (["--license", "a/b"], "PRED-04"),
+        (["--base-model-relation", "stolen"], "PRED-04"),
+        (["--wait"], "EMIT-02"),
+        (["--tensors", "absent/t.cbor"], "FILE-08"),
+        (["--step-proof", "p"], "MODEL-07"),
+        (["--operation", "distil", "--base-model", "x"], "MODEL-09"),
+        (["--operation", "cast"], "MODEL-09"),
     ],
-)  # fmt: skip
+)
 def test_options_are_checked_before_a_model_is_read(tmp_path: Path, options: list[str], code: str) -> None:
     done = run("attest", "model", tmp_path / "absent", "--no-cache", *options)
     assert (done.returncode, done.stderr.partition(" ")[0]) == (2, code)

@@ -31,9 +31,13 @@ def world(tmp_path_factory):
     acme, copier = log.admit("acme"), log.admit("copier", OTHER_LAB)
     shared, members = (rename(model_statement(), Model, name=name) for name in ("shared", "member's"))
     log.relay(copier, shared, members)  # before their real authors
-    at = dict(zip(("model", "run", "evaluation", "shared"), log.relay(
-        acme, model_statement(), run_statement(), evaluation_statement(), shared
-    ), strict=True))  # fmt: skip
+    at = dict(
+        zip(
+            ("model", "run", "evaluation", "shared"),
+            log.relay(acme, model_statement(), run_statement(), evaluation_statement(), shared),
+            strict=True,
+        )
+    )
     log.add(LAB, members)
     (at["rejected"],) = log.relay(acme, rename(evaluation_statement(), Evaluation, value="2"), seq=99)
     site, policy = log.write(tmp_path_factory.mktemp("log"))
@@ -42,9 +46,12 @@ def world(tmp_path_factory):
         (bundle := site.parent / "model.bundle").write_bytes(lookup.bundle(at["model"]))
     ids = {"model": model_statement(), "shared": shared, "members": members}
     return SimpleNamespace(
-        at=at, envelopes=envelopes, bundle=bundle, log=("--log", site, "--policy", policy),
+        at=at,
+        envelopes=envelopes,
+        bundle=bundle,
+        log=("--log", site, "--policy", policy),
         ids={name: statement_id(statement).hex() for name, statement in ids.items()},
-    )  # fmt: skip
+    )
 
 
 @pytest.fixture(autouse=True)
@@ -61,9 +68,11 @@ def attest(*words):
 @pytest.mark.parametrize("form", ["index", "inner id", "envelope id", "bundle"])
 def test_every_form_of_reference_gives_the_envelope_id(world, form):
     word = {
-        "index": world.at["model"], "inner id": world.ids["model"], "envelope id": world.envelopes["model"],
+        "index": world.at["model"],
+        "inner id": world.ids["model"],
+        "envelope id": world.envelopes["model"],
         "bundle": world.bundle,
-    }[form]  # fmt: skip
+    }[form]
     cited = ("--runs", world.at["run"], "--evaluations", world.at["evaluation"])
     release = attest(*RELEASE, *FACTS, "--about", word, *cited, *world.log)
     assert release["model"]["digest"] == {STATEMENT: world.envelopes["model"]}

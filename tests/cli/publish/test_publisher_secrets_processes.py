@@ -26,10 +26,13 @@ from support.running_testnet import wait_for_replicas
 from support.watermark_ledger import BASE, SUSPECT
 
 BAR = EvaluationBar(
-    metric="accuracy", comparator="gte", threshold="0.9", due="2999-01-15",
+    metric="accuracy",
+    comparator="gte",
+    threshold="0.9",
+    due="2999-01-15",
     dataset=Resource(digest={"sha256": sha256(b"d").digest()}),
     harness=Resource(digest={"sha256": sha256(b"h").digest()}),
-).statement(Subject("m", {"sha256": sha256(b"m").digest()}))  # fmt: skip
+).statement(Subject("m", {"sha256": sha256(b"m").digest()}))
 
 
 @pytest.fixture(scope="module")

@@ -105,9 +105,13 @@ def test_the_command_is_the_process_that_was_started_and_has_no_extra_child(tmp_
         "import os, time\ntry: os.wait()\nexcept ChildProcessError: print(os.getpid(), flush=True); time.sleep(99)"
     )
     with subprocess.Popen(
-        [*RECORD, "--", sys.executable, "-c", program], cwd=tmp_path, text=True, start_new_session=True,
-        stdout=subprocess.PIPE, stderr=subprocess.PIPE,
-    ) as process:  # fmt: skip
+        [*RECORD, "--", sys.executable, "-c", program],
+        cwd=tmp_path,
+        text=True,
+        start_new_session=True,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
+    ) as process:
         assert process.stdout is not None
         assert int(process.stdout.readline()) == process.pid
         os.killpg(process.pid, signal.SIGTERM)
@@ -210,8 +214,12 @@ def test_inputs_that_are_too_long_for_a_variable_reach_the_command(tmp_path: Pat
         "launch([sys.executable, '-c', 'pass'], json.load(sys.stdin))"
     )
     done = subprocess.run(
-        [sys.executable, "-c", code], input=json.dumps(options), capture_output=True, text=True, timeout=PATIENCE,
+        [sys.executable, "-c", code],
+        input=json.dumps(options),
+        capture_output=True,
+        text=True,
+        timeout=PATIENCE,
         check=True,
-    )  # fmt: skip
+    )
     assert "no Python process that loaded the recorder imported torch" in done.stderr
     assert "RECORD-05" not in done.stderr

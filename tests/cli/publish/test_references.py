@@ -48,12 +48,47 @@ from support.weights_files import make_given, make_safetensors
 
 # Files, programs, documents, keys and roots: known by digests of their own, and stated nowhere.
 THINGS = {
-    "anchors", "beacon", "commitment", "content_root", "data_order", "documentation", "domains_listed",
-    "environment", "epoch", "evidence", "file", "genesis", "harness", "head", "incident", "initial_weights", "key",
-    "manifest", "metadata", "optimizer_root", "order_root", "params_root", "policy", "previous", "previous_head",
-    "program", "records_root", "reply", "report", "root", "sealed", "seeds", "software", "steps_root", "successor",
-    "recipe", "tokenizer", "kit", "rank_heads", "data_roots",
-}  # fmt: skip
+    "anchors",
+    "beacon",
+    "commitment",
+    "content_root",
+    "data_order",
+    "documentation",
+    "domains_listed",
+    "environment",
+    "epoch",
+    "evidence",
+    "file",
+    "genesis",
+    "harness",
+    "head",
+    "incident",
+    "initial_weights",
+    "key",
+    "manifest",
+    "metadata",
+    "optimizer_root",
+    "order_root",
+    "params_root",
+    "policy",
+    "previous",
+    "previous_head",
+    "program",
+    "records_root",
+    "reply",
+    "report",
+    "root",
+    "sealed",
+    "seeds",
+    "software",
+    "steps_root",
+    "successor",
+    "recipe",
+    "tokenizer",
+    "kit",
+    "rank_heads",
+    "data_roots",
+}
 RELEASE = ("--purl", "pkg:generic/m@1", "--placed", "2026-12-18", "--access", "weights")
 EVALUATION = ("--metric", "m", "--value", "1", "--harness", "h", "--assurance-level", "self-reported")
 MODEL, EVALUATED = statement_id(model_statement()).hex(), statement_id(evaluation_statement()).hex()
@@ -291,8 +326,10 @@ def test_models_data_sets_and_runs_refer_alike(folder: Path) -> None:
     (folder / "w.safetensors").write_bytes(make_safetensors({"a": make_given("F32", (2,))}))
     words = ("--base-model", "m.json", "--base-model", "AB" * 32, "--base-model", "org/name")
     assert call("model", "w.safetensors", *words)["baseModel"] == [
-        {"name": "tiny", "digest": CITED_MODEL}, {"digest": {TENSORS: "ab" * 32}}, {"name": "org/name"},
-    ]  # fmt: skip
+        {"name": "tiny", "digest": CITED_MODEL},
+        {"digest": {TENSORS: "ab" * 32}},
+        {"name": "org/name"},
+    ]
     (folder / "rows.csv").write_text("a,b\n1,2\n")
     rights = ("--about", "d.json", "--kind", "policy", "--assigner", "Lab", "-o", "rights.json")
     assert run(Rights, *rights).exit_code == 0

@@ -30,14 +30,21 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     bundle = make_bundle(world.reader(), ENTRY)
     report = b'{\n  "format": "glasslog-report/2"\n}\n'
     files = {
-        "policy": world.policy.format(), "bundle": bundle, "note": world.note, "tlog-proof": export_tlog_proof(bundle),
-        "leaf": Bundle.decode(bundle).entry, "tensor": prove_tensor(TENSORS, "one").encode(), "report": report,
+        "policy": world.policy.format(),
+        "bundle": bundle,
+        "note": world.note,
+        "tlog-proof": export_tlog_proof(bundle),
+        "leaf": Bundle.decode(bundle).entry,
+        "tensor": prove_tensor(TENSORS, "one").encode(),
+        "report": report,
         "report.sig": ExaminerKeys(Ed25519Key(seed("examiner")), MlDsa44Key(seed("examiner"))).sign(report),
-        "zip": b"PK\x03\x04", "disclosure": codec.encode(["glasslog/envelope/v1", "x"]), "nothing": b"hello",
+        "zip": b"PK\x03\x04",
+        "disclosure": codec.encode(["glasslog/envelope/v1", "x"]),
+        "nothing": b"hello",
         "record": codec.encode(["glasslog/record-proof/v1", "x"]),
         "opening": codec.encode(["glasslog/openings/v1", "x"]),
         "step": codec.encode(["glasslog/step-proof/v1", "x"]),
-    }  # fmt: skip
+    }
     for name, data in files.items():
         assert data is not None
         (tmp_path / name).write_bytes(data)

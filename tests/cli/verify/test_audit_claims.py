@@ -58,8 +58,11 @@ def test_dishonest_claims_in_an_intact_ledger_are_named_and_leave_the_status_alo
     value = json.loads(run_cli("audit", *arguments, "--json").stdout)
     assert value["status"] == 0
     assert value["judgement"]["verdicts"] == {
-        "ledger": "intact", "signer": "known", "claims": "inconsistent", "world": "not assessed",
-    }  # fmt: skip
+        "ledger": "intact",
+        "signer": "known",
+        "claims": "inconsistent",
+        "world": "not assessed",
+    }
     rules = {one["rule"]: one["result"] for one in value["judgement"]["rules"]}
     assert rules.keys() == CUSTODY_RULES.keys() - {"relay-rejected"}  # the log has no publishers
     assert (rules["compute-mismatch"], value["judgement"]["result"]) == ("fail", "contradictory")

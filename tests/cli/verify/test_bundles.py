@@ -125,8 +125,10 @@ def test_verifying_needs_the_base_package_only(files: tuple[Path, Path]) -> None
     )
     done = subprocess.run(
         [sys.executable, "-c", script, "verify", str(files[0]), "--policy", str(files[1])],
-        capture_output=True, text=True, check=False,
-    )  # fmt: skip
+        capture_output=True,
+        text=True,
+        check=False,
+    )
     assert (done.returncode, done.stderr) == (0, "")
     assert done.stdout.startswith("VERIFIED")
 

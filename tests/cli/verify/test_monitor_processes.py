@@ -51,10 +51,24 @@ def test_fine_tune_squatter_and_withdrawal_are_reported_across_kills(tmp_path):
         publish("used", make_model(2), "tokenizer@1", 1)
         output, (first, second, *_) = tmp_path / "output", [f"http://{n.config.http.bind}" for n in network.validators]
         command = [
-            "monitor", "--log", first, "--against", second, "--policy", network.policy_path, "--interval", 0.2,
-            "--state", tmp_path / "state", "--me", LAB, "--depends-on", tmp_path / "used" / "glasslog.proof",
-            "--webhook-file", webhook.path,
-        ]  # fmt: skip
+            "monitor",
+            "--log",
+            first,
+            "--against",
+            second,
+            "--policy",
+            network.policy_path,
+            "--interval",
+            0.2,
+            "--state",
+            tmp_path / "state",
+            "--me",
+            LAB,
+            "--depends-on",
+            tmp_path / "used" / "glasslog.proof",
+            "--webhook-file",
+            webhook.path,
+        ]
         with run_monitor(output, *command):
             wait_until(lambda: "Watching for new entries" in output.read_text())
             publish("tuned", make_model(3, first=mine), "chat@1", 1)

@@ -40,10 +40,14 @@ class ReplayedLog(MonitoredLog):
         self.folder, self.model, self.examiner = folder, download.write(folder), examiner
         indices = self._release(download.measured)
         replay = Replay(
-            run=fixes(HEAD, "run"), beacon=Resource(digest={"sha256": self.world.state.root}), segments=1,
-            sampled=(ReplayedSegment(segment=fixes(HEAD, "segment"), outcome="diverged"),), detection_probability="1",
-            outcome="diverged", same_environment="same",
-        ).statement(Subject("run", {HEAD: root("run")}))  # fmt: skip
+            run=fixes(HEAD, "run"),
+            beacon=Resource(digest={"sha256": self.world.state.root}),
+            segments=1,
+            sampled=(ReplayedSegment(segment=fixes(HEAD, "segment"), outcome="diverged"),),
+            detection_probability="1",
+            outcome="diverged",
+            same_environment="same",
+        ).statement(Subject("run", {HEAD: root("run")}))
         if examiner == PUBLISHER:
             publisher = self.admit("auditor", THIRD_LAB)
             self.examiner = publisher.id.hex()
@@ -63,9 +67,14 @@ class ReplayedLog(MonitoredLog):
         segment = replace(segment, params_root=Commitment(digest=weights))
         model = make_model_attestation(make_model(measured, name="model", license="MIT"))[0]
         release = Release(
-            purl="pkg:generic/model@1", version="1", model=Resource(digest={STATEMENT: statement_id(model)}),
-            runs=(names(HEAD, "run"),), license="MIT", placed="2027-01-01", access="weights",
-        ).statement(*list_subjects(model))  # fmt: skip
+            purl="pkg:generic/model@1",
+            version="1",
+            model=Resource(digest={STATEMENT: statement_id(model)}),
+            runs=(names(HEAD, "run"),),
+            license="MIT",
+            placed="2027-01-01",
+            access="weights",
+        ).statement(*list_subjects(model))
         last = segment.statement(Subject("segment", {HEAD: root("segment"), **weights}))
         return self.add(LAB, run.statement(about), last, model, release)
 

@@ -485,13 +485,19 @@ def test_statement_says_what_is_declared_and_what_was_measured(data: Path) -> No
 @pytest.mark.parametrize(
     "facts",
     [
-        "x", 'colour = "red"', "records = 3", 'license = "a/b"', 'consent = "yes"', "issued = 10:00:00",
+        "x",
+        'colour = "red"',
+        "records = 3",
+        'license = "a/b"',
+        'consent = "yes"',
+        "issued = 10:00:00",
         "issued = 2026-01-02T10:00:00",
         'size = [{modality = "text", band = "huge", exact = {unit = "tokens", amount = "5"}}]',
-        "evidence = [{name = 'x', annotations = {a = nan}}]", "a = " + "[" * 5_000,
+        "evidence = [{name = 'x', annotations = {a = nan}}]",
+        "a = " + "[" * 5_000,
         "sourceCategory = []\nlanguages = ['English']",
     ],
-)  # fmt: skip
+)
 def test_facts_that_cannot_be_are_refused(data: Path, facts: str) -> None:
     write_jsonl(data / "a.jsonl", ROWS[:3])
     (data.parent / "facts.toml").write_text(facts)

@@ -54,13 +54,19 @@ def with_window(exponent: int) -> bytes:
 @pytest.mark.parametrize(
     ("name", "data"),
     [
-        ("a.jsonl.zstd", zstandard.compress(ROWS)), ("a.json.zstd", zstandard.compress(ROWS)),
-        ("a.jsonl.zst", with_window(31)), ("a.jsonl.zst", b"\x50\x2a\x4d\x18\0\0\0\0" + zstandard.compress(ROWS)),
-        ("a.jsonl", gzip.compress(ROWS)), ("a.jsonl.gz", ROWS), ("a.jsonl.gz", bz2.compress(ROWS)),
-        ("part-00000", lzma.compress(ROWS)), ("part-00000", ROWS), ("part.gz", gzip.compress(b"\xef\xbb\xbf" + ROWS)),
+        ("a.jsonl.zstd", zstandard.compress(ROWS)),
+        ("a.json.zstd", zstandard.compress(ROWS)),
+        ("a.jsonl.zst", with_window(31)),
+        ("a.jsonl.zst", b"\x50\x2a\x4d\x18\0\0\0\0" + zstandard.compress(ROWS)),
+        ("a.jsonl", gzip.compress(ROWS)),
+        ("a.jsonl.gz", ROWS),
+        ("a.jsonl.gz", bz2.compress(ROWS)),
+        ("part-00000", lzma.compress(ROWS)),
+        ("part-00000", ROWS),
+        ("part.gz", gzip.compress(b"\xef\xbb\xbf" + ROWS)),
     ],
     ids=range(10),
-)  # fmt: skip
+)
 def test_rows_are_read_by_content(tmp_path: Path, name: str, data: bytes) -> None:
     found = measure(tmp_path / "found", {name: data, f"._{name}": b"\0\5\x16\7", "README.md": b"About."})
     assert found.records_root == measure(tmp_path / "plain", {"a.jsonl": ROWS}).records_root
@@ -89,10 +95,14 @@ def test_warc_records_are_the_payloads(tmp_path: Path, compress: Callable[[bytes
     packed, large = gzip.compress(b"packed page"), b"long page " * 200_000
     chunks = b"%x\r\n%b\r\n0\r\n\r\n" % (len(packed), packed)
     crawl = [
-        *CRAWL, ("request", b"GET / HTTP/1.1\r\n\r\n"), ("response", OK + b"\r\nplain page"), ("metadata", b"a: b"),
+        *CRAWL,
+        ("request", b"GET / HTTP/1.1\r\n\r\n"),
+        ("response", OK + b"\r\nplain page"),
+        ("metadata", b"a: b"),
         ("response", OK + b"Transfer-Encoding: chunked\r\nContent-Encoding: gzip\r\n\r\n" + chunks),
-        ("response", b"HTTP/1.1 304 Not Modified\r\n\r\n"), ("resource", large),
-    ]  # fmt: skip
+        ("response", b"HTTP/1.1 304 Not Modified\r\n\r\n"),
+        ("resource", large),
+    ]
     measure(tmp_path, {"crawl": write_warc(crawl, compress)})
     payloads = [b"first page\n", b"second page\n", b"plain page", b"packed page", large]
     with RecordsIndex(tmp_path / "index") as index:
@@ -125,10 +135,12 @@ def test_warc_cut_inside_a_record_is_refused(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("old", "new", "cause"),
     [
-        (b"Length: 11", b"Length: 10", "does not end where"), (b"Length: 11", b"Length: -1", "no valid Content-Length"),
-        (b"WARC/1.0", b"WARC/1.9", "unknown version"), (b"conversion", b"continuation", "segment"),
+        (b"Length: 11", b"Length: 10", "does not end where"),
+        (b"Length: 11", b"Length: -1", "no valid Content-Length"),
+        (b"WARC/1.0", b"WARC/1.9", "unknown version"),
+        (b"conversion", b"continuation", "segment"),
     ],
-)  # fmt: skip
+)
 def test_malformed_warc_is_refused(tmp_path: Path, old: bytes, new: bytes, cause: str) -> None:
     with pytest.raises(OperatingError, match=cause):
         measure(tmp_path, {"a.warc": write_warc(CRAWL).replace(old, new)})
@@ -170,13 +182,15 @@ def count(folder: Path, files: dict[str, str | bytes], *options: str) -> str:
 @pytest.mark.parametrize(
     ("name", "data", "options"),
     [
-        ("a.json", ESCAPED, "--format files"), ("a.txt", f"{ESCAPED}\n" * 2, "--format lines"),
-        ("a.json", ESCAPED.encode("utf-16"), "--format files"), ("a.json", f"\ufeff{ESCAPED}", "--format files"),
+        ("a.json", ESCAPED, "--format files"),
+        ("a.txt", f"{ESCAPED}\n" * 2, "--format lines"),
+        ("a.json", ESCAPED.encode("utf-16"), "--format files"),
+        ("a.json", f"\ufeff{ESCAPED}", "--format files"),
         ("a.txt", json.dumps({"a": RUSSIAN, "b": 1}, indent=1), "--format lines"),
         ("a.jsonl", json.dumps({"inner": ESCAPED}), ""),
     ],
     ids=range(6),
-)  # fmt: skip
+)
 def test_ngrams_come_from_decoded_json(tmp_path: Path, name: str, data: str | bytes, options: str) -> None:
     assert count(tmp_path / "new", {name: data}, *options.split()).startswith("10 of 10 ")
     old = count(tmp_path / "old", {name: data}, "--reading", "2", *options.split())

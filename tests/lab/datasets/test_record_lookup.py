@@ -90,12 +90,22 @@ def test_normal_form_is_that_of_the_text_as_any_program_writes_it(text: str, for
 @pytest.mark.parametrize(
     ("one", "other", "same"),
     [
-        ("1", '"1.0"', True), ("1e2", '"100"', True), ("0.1", '"0.10"', True), ("-0.0", '"0"', True),
-        ("true", '"TRUE"', True), ('{"a":null,"b":1}', '{"b":"1","c":""}', True), ("[1,null]", '["1",""]', True),
-        ('"007"', "7", False), ('"1,5"', "1.5", False), ('"a b"', '"ab"', False), ('"A"', '"a"', False),
-        ("9007199254740993", "9007199254740992", False), ('"x"', '{"a":"x"}', False), ('["a"]', '["a","a"]', False),
+        ("1", '"1.0"', True),
+        ("1e2", '"100"', True),
+        ("0.1", '"0.10"', True),
+        ("-0.0", '"0"', True),
+        ("true", '"TRUE"', True),
+        ('{"a":null,"b":1}', '{"b":"1","c":""}', True),
+        ("[1,null]", '["1",""]', True),
+        ('"007"', "7", False),
+        ('"1,5"', "1.5", False),
+        ('"a b"', '"ab"', False),
+        ('"A"', '"a"', False),
+        ("9007199254740993", "9007199254740992", False),
+        ('"x"', '{"a":"x"}', False),
+        ('["a"]', '["a","a"]', False),
     ],
-)  # fmt: skip
+)
 def test_normal_form_keeps_what_a_record_says(one: str, other: str, *, same: bool) -> None:
     assert (digest_normal(parse(one.encode())) == digest_normal(parse(other.encode()))) is same
 
@@ -166,10 +176,14 @@ def test_statement_from_an_index_is_that_of_the_data(rows: Path, *, plain: bool)
 @pytest.mark.parametrize(
     ("options", "code"),
     [
-        (["--license", "a/b"], "DATA-28"), (["--source", "nowhere"], "DATA-28"), (["--consent", "yes"], "DATA-28"),
-        (["--wait"], "EMIT-02"), (["-o", "absent/o.json"], "FILE-08"), (["--node", "absent.toml"], "CLIENT-03"),
+        (["--license", "a/b"], "DATA-28"),
+        (["--source", "nowhere"], "DATA-28"),
+        (["--consent", "yes"], "DATA-28"),
+        (["--wait"], "EMIT-02"),
+        (["-o", "absent/o.json"], "FILE-08"),
+        (["--node", "absent.toml"], "CLIENT-03"),
     ],
-)  # fmt: skip
+)
 def test_options_are_checked_before_anything_is_read(tmp_path: Path, options: list[str], code: str) -> None:
     unreadable = tmp_path / "absent"
     said = run("attest", unreadable, "--index", tmp_path / "i", "--source", "other", "--plain", *options)

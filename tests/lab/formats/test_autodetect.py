@@ -149,9 +149,13 @@ def specimens(folder: Path) -> dict[str, bytes]:
         "runDetails": {"builder": {"id": "https://e.org/ci"}},
     }
     summary = {
-        "verifier": {"id": "https://e.org/v"}, "timeVerified": "2026-01-01T00:00:00Z", "resourceUri": "https://e.org/r",
-        "policy": {"uri": "https://e.org/p"}, "verificationResult": "PASSED", "verifiedLevels": ["SLSA_BUILD_LEVEL_1"],
-    }  # fmt: skip
+        "verifier": {"id": "https://e.org/v"},
+        "timeVerified": "2026-01-01T00:00:00Z",
+        "resourceUri": "https://e.org/r",
+        "policy": {"uri": "https://e.org/p"},
+        "verificationResult": "PASSED",
+        "verifiedLevels": ["SLSA_BUILD_LEVEL_1"],
+    }
     said = {kind: json.loads(statement("a")) for kind in ("slsa", "vsa")}
     said["slsa"] |= {"predicateType": "https://slsa.dev/provenance/v1", "predicate": provenance}
     said["vsa"] |= {"predicateType": "https://slsa.dev/verification_summary/v1", "predicate": summary}
@@ -160,15 +164,20 @@ def specimens(folder: Path) -> dict[str, bytes]:
     graph = [{"type": "ai_AIPackage", "spdxId": "urn:a", "name": "m"}]
     return {
         "oms": make_bundle(measure_folder(make_folder(folder / "m"), Serialization()), KEY),
-        "sigstore": json.dumps(bundle).encode(), "dsse": json.dumps(envelope).encode(), "intoto": statement("a"),
-        "slsa": json.dumps(said["slsa"]).encode(), "vsa": json.dumps(said["vsa"]).encode(),
-        "croissant": b'{"@context": {}, "@type": "sc:Dataset", "name": "d"}', "card": b"---\nlicense: mit\n---\n",
+        "sigstore": json.dumps(bundle).encode(),
+        "dsse": json.dumps(envelope).encode(),
+        "intoto": statement("a"),
+        "slsa": json.dumps(said["slsa"]).encode(),
+        "vsa": json.dumps(said["vsa"]).encode(),
+        "croissant": b'{"@context": {}, "@type": "sc:Dataset", "name": "d"}',
+        "card": b"---\nlicense: mit\n---\n",
         "lfs": b"version https://git-lfs.github.com/spec/v1\noid sha256:" + b"ab" * 32 + b"\nsize 5\n",
-        "mlflow": b'{"run": {"info": {"run_id": "a"}}}', "dvc": b"outs:\n- path: a\n",
+        "mlflow": b'{"run": {"info": {"run_id": "a"}}}',
+        "dvc": b"outs:\n- path: a\n",
         "wandb": b'{"storagePolicy": "x", "contents": {}}',
         "cyclonedx": b'{"bomFormat": "CycloneDX", "specVersion": "1.7"}',
         "spdx": json.dumps({"@context": "https://spdx.org/rdf/3.0.1/spdx-context.jsonld", "@graph": graph}).encode(),
-    }  # fmt: skip
+    }
 
 
 def test_every_format_is_read_by_its_name_and_without(tmp_path: Path) -> None:

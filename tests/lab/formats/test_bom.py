@@ -130,8 +130,12 @@ def test_circles_of_dependencies_are_legal_and_of_descent_are_not() -> None:
     assert import_bom(change(write_bom(bill()), "dependencies", used), "b").models
 
     def derived(name: str, *ancestors: dict[str, Any]) -> dict[str, Any]:
-        return {"type": "machine-learning-model", "name": name, "purl": f"pkg:generic/{name}",
-                "pedigree": {"ancestors": list(ancestors)}}  # fmt: skip
+        return {
+            "type": "machine-learning-model",
+            "name": name,
+            "purl": f"pkg:generic/{name}",
+            "pedigree": {"ancestors": list(ancestors)},
+        }
 
     def read(*models: dict[str, Any]) -> int:
         document = {"bomFormat": "CycloneDX", "specVersion": "1.6", "components": models}
@@ -204,9 +208,13 @@ def graph_with(*extra: dict[str, Any]) -> bytes:
 
 def relation(source: str, kind: str, target: str, number: int = 0) -> dict[str, Any]:
     return {
-        "type": "Relationship", "spdxId": f"urn:x:r{number}", "creationInfo": "_:creationinfo", "from": source,
-        "relationshipType": kind, "to": [target],
-    }  # fmt: skip
+        "type": "Relationship",
+        "spdxId": f"urn:x:r{number}",
+        "creationInfo": "_:creationinfo",
+        "from": source,
+        "relationshipType": kind,
+        "to": [target],
+    }
 
 
 @pytest.mark.parametrize(
@@ -260,10 +268,18 @@ def test_export_says_no_more_than_the_statements() -> None:
 
 def test_files_of_a_model_have_a_fitting_purpose_or_none() -> None:
     names = {
-        "README.md": "documentation", "LICENSE": "documentation", "config.json": "configuration", "a/m.py": "source",
-        "model-00001-of-00002.safetensors": "model", "pytorch_model.bin": "model", "tokenizer.json": None,
-        "tokenizer.model": None, "training_args.bin": None, "vocab.txt": None, "model.safetensors.index.json": None,
-    }  # fmt: skip
+        "README.md": "documentation",
+        "LICENSE": "documentation",
+        "config.json": "configuration",
+        "a/m.py": "source",
+        "model-00001-of-00002.safetensors": "model",
+        "pytorch_model.bin": "model",
+        "tokenizer.json": None,
+        "tokenizer.model": None,
+        "training_args.bin": None,
+        "vocab.txt": None,
+        "model.safetensors.index.json": None,
+    }
     model = Model(name="m", format="files", files=tuple(file(name) for name in sorted(names)))
     elements = json.loads(spdx([model.statement(Subject("m", {TENSORS: ROOT}))]))["@graph"]
     found = {one["name"]: one.get("software_primaryPurpose") for one in elements if one["type"] == "software_File"}
@@ -339,8 +355,9 @@ def test_croissant_goes_out_and_comes_back() -> None:
     assert (facts.name, facts.version) == ("digits & more", "2")
     assert facts.digests == {RECORDS: RECORDS_ROOT.hex()}
     assert [(one.name, one.size, len(one.digests["sha256"])) for one in facts.files] == [
-        ("a.csv", 4, 64), ("b.parquet", 1, 64),
-    ]  # fmt: skip
+        ("a.csv", 4, 64),
+        ("b.parquet", 1, 64),
+    ]
     assert [one.name for one in facts.derived_from] == ["older"]
     assert imported.verdict() == "declared, unverified"
     value = json.loads(croissant())
@@ -368,11 +385,18 @@ def test_croissant_points_to_a_licence_where_it_has_one_address(stated: str | No
 @pytest.mark.parametrize(
     "junk",
     [
-        "https://github.com/mlcommons/croissant/issues/80", "0" * 40, "0" * 64, "0" * 32, "main", "", 7, None,
+        "https://github.com/mlcommons/croissant/issues/80",
+        "0" * 40,
+        "0" * 64,
+        "0" * 32,
+        "main",
+        "",
+        7,
+        None,
         ["0" * 64],
         {"@value": "x"},
     ],
-)  # fmt: skip
+)
 def test_junk_hash_is_imported_as_declared_unverified(junk: Any) -> None:
     data = change(croissant(), "distribution.0.sha256", junk)
     imported = import_croissant(data, "croissant.json")
@@ -392,9 +416,15 @@ def described(*resources: dict[str, Any]) -> bytes:
 
 @pytest.mark.parametrize(
     "kind",
-    ["cr:FileObject", "sc:FileObject", "http://mlcommons.org/croissant/1.0/FileObject",
-     "https://mlcommons.org/croissant/1.1/FileObject", "http://mlcommons.org/croissant/FileObject", "ml:FileObject"],
-)  # fmt: skip
+    [
+        "cr:FileObject",
+        "sc:FileObject",
+        "http://mlcommons.org/croissant/1.0/FileObject",
+        "https://mlcommons.org/croissant/1.1/FileObject",
+        "http://mlcommons.org/croissant/FileObject",
+        "ml:FileObject",
+    ],
+)
 def test_croissant_names_its_types_in_full_or_by_any_prefix(kind: str) -> None:
     file = {"@type": kind, "@id": "f", "contentUrl": "./data/my%20%C3%A4.csv", "sha256": "ab" * 31 + "cd"}
     context = {"ml": "http://mlcommons.org/croissant/"}
@@ -414,21 +444,33 @@ def test_description_is_given_whole_to_whoever_has_the_files() -> None:
     junk = "https://github.com/mlcommons/croissant/issues/80"
     read = read_description(
         described(
-            {"@type": "http://mlcommons.org/croissant/FileObject", "@id": "repo", "name": "r", "sha256": junk,
-             "contentUrl": "https://example.org/r", "contentSize": "12 kB", "encodingFormat": "git+https"},
-            {"@type": "cr:FileSet", "@id": "s", "containedIn": {"@id": "repo"}, "includes": ["*.csv", "*.tsv"],
-             "cr:excludes": "x.csv"},
+            {
+                "@type": "http://mlcommons.org/croissant/FileObject",
+                "@id": "repo",
+                "name": "r",
+                "sha256": junk,
+                "contentUrl": "https://example.org/r",
+                "contentSize": "12 kB",
+                "encodingFormat": "git+https",
+            },
+            {
+                "@type": "cr:FileSet",
+                "@id": "s",
+                "containedIn": {"@id": "repo"},
+                "includes": ["*.csv", "*.tsv"],
+                "cr:excludes": "x.csv",
+            },
             {"@type": "FileObject", "@id": "t", "sc:contentUrl": "a/t.csv", "cr:md5": "D1" * 16, "contentSize": "7"},
         ),
         "c",
-    )  # fmt: skip
+    )
     remote, local = read.files
     assert (remote.path, remote.stated, remote.digests, remote.size) == (None, (("sha256", junk),), {}, None)
     assert (local.path, local.digests, local.size) == ("a/t.csv", {"md5": "d1" * 16}, 7)
     assert local.stated == (("md5", "D1" * 16),)
     assert [(one.includes, one.excludes, one.inside) for one in read.sets] == [
         (("*.csv", "*.tsv"), ("x.csv",), ("repo",))
-    ]  # fmt: skip
+    ]
     assert len(read.notes) == 1
 
 
@@ -452,7 +494,7 @@ def test_description_is_given_whole_to_whoever_has_the_files() -> None:
         (described(*[{"@type": "cr:FileObject", "@id": "a"}] * 2), "IMPORT-12"),
         (described({"@type": "cr:FileObject", "@id": "a", "containedIn": {"@id": "a"}}), "IMPORT-15"),
     ],
-)  # fmt: skip
+)
 def test_spoilt_croissant_is_refused(data: bytes, code: str) -> None:
     with pytest.raises(OperatingError) as caught:
         import_croissant(data, "croissant.json")

@@ -45,9 +45,14 @@ def write(folder: Path, form: str, *statements: Statement) -> Result:
 
 def release(*runs: Resource) -> Statement:
     said = Release(
-        purl="pkg:generic/other@1", version="1", model=Resource(digest={STATEMENT: statement_id(STRANGER)}), runs=runs,
-        license="MIT", placed="2026-02-01", access="weights",
-    )  # fmt: skip
+        purl="pkg:generic/other@1",
+        version="1",
+        model=Resource(digest={STATEMENT: statement_id(STRANGER)}),
+        runs=runs,
+        license="MIT",
+        placed="2026-02-01",
+        access="weights",
+    )
     return said.statement(OTHER)
 
 

@@ -146,9 +146,21 @@ def test_card_reads_as_its_library_reads_it(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("value", "shown"),
-    [(0.915, "0.915"), (1e-7, "0.0000001"), ("12.50", "12.50"), (5, "5"), (True, None), ("x", None), ([1], None),
-     ("NaN", None), ("1e400", None), (-0.5, "-0.5"), (1e30, "1000000000000000000000000000000"), ("Infinity", None)],
-)  # fmt: skip
+    [
+        (0.915, "0.915"),
+        (1e-7, "0.0000001"),
+        ("12.50", "12.50"),
+        (5, "5"),
+        (True, None),
+        ("x", None),
+        ([1], None),
+        ("NaN", None),
+        ("1e400", None),
+        (-0.5, "-0.5"),
+        (1e30, "1000000000000000000000000000000"),
+        ("Infinity", None),
+    ],
+)
 def test_numbers_are_decimals_without_exponent(value: Any, shown: str | None) -> None:
     assert format_decimal(value) == shown
 
@@ -186,9 +198,13 @@ def make_run(folder: Path) -> Path:
     run = folder / "mlruns" / "1" / ("a" * 32)
     for name, text in {
         "meta.yaml": f"run_id: {'a' * 32}\nrun_name: nice-run\nstart_time: 1760000000000\nend_time: 1760000060000\n",
-        "params/lr": "0.1", "params/model/depth": "12", "metrics/loss": "1760000000001 0.5 0\n1760000000002 0.25 1\n",
-        "tags/mlflow.source.name": "train.py", "tags/mlflow.user": "a-person", "metrics/bad": "1760000000001 nan 0\n",
-    }.items():  # fmt: skip
+        "params/lr": "0.1",
+        "params/model/depth": "12",
+        "metrics/loss": "1760000000001 0.5 0\n1760000000002 0.25 1\n",
+        "tags/mlflow.source.name": "train.py",
+        "tags/mlflow.user": "a-person",
+        "metrics/bad": "1760000000001 nan 0\n",
+    }.items():
         (run / name).parent.mkdir(parents=True, exist_ok=True)
         (run / name).write_text(text)
     return run
@@ -208,10 +224,15 @@ def test_run_of_the_file_store_is_read(tmp_path: Path) -> None:
     assert record.verdict == "declared"
     assert record.runs == (
         ImportedRun(
-            name="nice-run", build_type="https://mlflow.org/docs/latest/tracking", invocation="a" * 32,
-            started="2025-10-09T08:53:20Z", finished="2025-10-09T08:54:20Z", metrics={"loss": "0.25"}, withheld=4,
+            name="nice-run",
+            build_type="https://mlflow.org/docs/latest/tracking",
+            invocation="a" * 32,
+            started="2025-10-09T08:53:20Z",
+            finished="2025-10-09T08:54:20Z",
+            metrics={"loss": "0.25"},
+            withheld=4,
         ),
-    )  # fmt: skip
+    )
 
 
 def test_names_and_values_are_published_that_are_listed(tmp_path: Path) -> None:
@@ -245,8 +266,10 @@ def test_parameters_inside_others_are_listed_too() -> None:
     run = RunFacts(name="r", build_type="urn:x:y", parameters=config)
     imported = Imported(format="x", checked=Checked.DECLARED, evidence=(Original.of(b"", "x/y", "x"),), runs=(run,))
     for publish, names in (
-        ("hyperparameters", {"net.depth", "pad_token", "lr"}), ("net", {"net.depth", "net.api_key"}), ("lr", {"lr"}),
-    ):  # fmt: skip
+        ("hyperparameters", {"net.depth", "pad_token", "lr"}),
+        ("net", {"net.depth", "net.api_key"}),
+        ("lr", {"lr"}),
+    ):
         ((kept, count),) = apply_allowlist(imported, [publish]).runs
         assert (set(kept.parameters), count) == (names, 4 - len(names))
 
@@ -263,9 +286,12 @@ def test_run_that_is_too_long_stands_in_the_original_alone(tmp_path: Path) -> No
 def test_last_metric_is_that_of_the_last_step(tmp_path: Path) -> None:
     run = make_run(tmp_path)
     for text, last in (
-        ("9 0.1 3\n8 0.2 1\n", "0.1"), ("5 0.1 3\n9 0.2 3\n7 0.3 3\n", "0.2"), ("1 0.5\n2 0.25\n", "0.25"),
-        ("1 0.5 -1\n2 0.25 -2\n", "0.5"), ("1 0.5 1\n2 nan 2\n", None),
-    ):  # fmt: skip
+        ("9 0.1 3\n8 0.2 1\n", "0.1"),
+        ("5 0.1 3\n9 0.2 3\n7 0.3 3\n", "0.2"),
+        ("1 0.5\n2 0.25\n", "0.25"),
+        ("1 0.5 -1\n2 0.25 -2\n", "0.5"),
+        ("1 0.5 1\n2 nan 2\n", None),
+    ):
         (run / "metrics" / "loss").write_text(text)
         imported = import_run_folder(run)
         assert imported.runs[0].metrics.get("loss") == last
@@ -325,12 +351,13 @@ RUN_JSON = {
     "run": {
         "info": {"run_id": "abc", "run_name": "r", "start_time": 1760000000000, "end_time": "1760000060000"},
         "data": {
-            "params": [{"key": "lr", "value": "0.1"}], "metrics": [{"key": "loss", "value": 0.5, "step": 0}],
+            "params": [{"key": "lr", "value": "0.1"}],
+            "metrics": [{"key": "loss", "value": 0.5, "step": 0}],
             "tags": [{"key": "t", "value": ""}],
         },
         "inputs": {"dataset_inputs": [{"dataset": {"name": "d", "digest": "1234abcd", "source": "{}"}}]},
     }
-}  # fmt: skip
+}
 
 
 def test_run_of_the_rest_interface_is_read() -> None:
@@ -351,9 +378,14 @@ def test_run_of_the_rest_interface_is_read() -> None:
             "loss": last
         }
     for path, value in (
-        ("run.info", ...), ("run.info.start_time", "soon"), ("run.info.start_time", -1), ("run.info.start_time", True),
-        ("run.data.params", [{"key": "a", "value": "1"}] * 2), ("run.data.metrics", [{"key": "a"}]), ("run", []),
-    ):  # fmt: skip
+        ("run.info", ...),
+        ("run.info.start_time", "soon"),
+        ("run.info.start_time", -1),
+        ("run.info.start_time", True),
+        ("run.data.params", [{"key": "a", "value": "1"}] * 2),
+        ("run.data.metrics", [{"key": "a"}]),
+        ("run", []),
+    ):
         with pytest.raises(OperatingError, match="IMPORT-05"):
             import_run_json(change(dump_json(RUN_JSON), path, value), "run.json")
 
@@ -363,8 +395,9 @@ def test_dvc_and_wandb_are_claims() -> None:
     data = f"outs:\n- md5: {md5}\n  size: 5\n  path: data.csv\n- md5: {md5}.dir\n  path: folder\n".encode()
     imported = import_dvc(data, "data.csv.dvc")
     assert [(one.name, dict(one.digests)) for one in imported.datasets[0].files] == [
-        ("data.csv", {"md5": md5}), ("folder", {}),
-    ]  # fmt: skip
+        ("data.csv", {"md5": md5}),
+        ("folder", {}),
+    ]
     # MD5 never becomes a subject or a digest of a statement.
     assert not any(md5 in json.dumps(str(one)) for one in make_statements(imported))
     lock = (
@@ -401,12 +434,18 @@ def test_dvc_and_wandb_are_claims() -> None:
 def specimens() -> dict[str, bytes]:
     bill = collect_bom(all_statements())
     return {
-        "card": CARD, "lfs": pointer(b"x"), "mlflow": dump_json(RUN_JSON), "cyclonedx": write_bom(bill),
+        "card": CARD,
+        "lfs": pointer(b"x"),
+        "mlflow": dump_json(RUN_JSON),
+        "cyclonedx": write_bom(bill),
         "spdx": write_document(bill, created="2026-03-01T00:00:00Z", supplier="x"),
-        "croissant": write_croissant(*collect_bom([dataset_statement()]).datasets[0]), "dvc": b"outs:\n- path: a\n",
-        "wandb": b'{"storagePolicy": "x", "contents": {}}', "intoto": b'{"_type": "x", "predicateType": "y"}',
-        "dsse": b'{"payload": "", "payloadType": ""}', "sigstore": b'{"mediaType": "", "verificationMaterial": {}}',
-    }  # fmt: skip
+        "croissant": write_croissant(*collect_bom([dataset_statement()]).datasets[0]),
+        "dvc": b"outs:\n- path: a\n",
+        "wandb": b'{"storagePolicy": "x", "contents": {}}',
+        "intoto": b'{"_type": "x", "predicateType": "y"}',
+        "dsse": b'{"payload": "", "payloadType": ""}',
+        "sigstore": b'{"mediaType": "", "verificationMaterial": {}}',
+    }
 
 
 @pytest.mark.parametrize(("name", "data"), specimens().items(), ids=list(specimens()))
@@ -430,10 +469,20 @@ def test_card_of_another_system_is_a_card() -> None:
 
 @pytest.mark.parametrize(
     ("data", "code"),
-    [(b"", "IMPORT-04"), (b"\xef\xbb\xbf{}", "IMPORT-04"), (b"---\nouts: &a 1\n", "IMPORT-14"),
-     (b"\x00\x01", "IMPORT-04"), (b"{}", "IMPORT-04"), (b"[]", "IMPORT-04"), (b"text", "IMPORT-04"),
-     (b"{", "IMPORT-02"), (b"a: &a [*a]", "IMPORT-14"), (b"a: 1", "IMPORT-04"), (b"outs:\n\t- path: a", "IMPORT-02")],
-)  # fmt: skip
+    [
+        (b"", "IMPORT-04"),
+        (b"\xef\xbb\xbf{}", "IMPORT-04"),
+        (b"---\nouts: &a 1\n", "IMPORT-14"),
+        (b"\x00\x01", "IMPORT-04"),
+        (b"{}", "IMPORT-04"),
+        (b"[]", "IMPORT-04"),
+        (b"text", "IMPORT-04"),
+        (b"{", "IMPORT-02"),
+        (b"a: &a [*a]", "IMPORT-14"),
+        (b"a: 1", "IMPORT-04"),
+        (b"outs:\n\t- path: a", "IMPORT-02"),
+    ],
+)
 def test_unknown_document_is_refused(data: bytes, code: str) -> None:
     with pytest.raises(OperatingError) as caught:
         detect(data, "x")

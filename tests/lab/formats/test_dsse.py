@@ -36,9 +36,11 @@ from glasslog_lab._strict_json import load_json
 from lab.formats.world import change, make_statements, model_statement, run_statement
 
 PRIVATE: list[PrivateKey] = [
-    ec.generate_private_key(ec.SECP256R1()), ec.generate_private_key(ec.SECP384R1()),
-    ed25519.Ed25519PrivateKey.generate(), rsa.generate_private_key(65537, 2048),
-]  # fmt: skip
+    ec.generate_private_key(ec.SECP256R1()),
+    ec.generate_private_key(ec.SECP384R1()),
+    ed25519.Ed25519PrivateKey.generate(),
+    rsa.generate_private_key(65537, 2048),
+]
 PUBLIC = [check_public(one.public_key(), "a key") for one in PRIVATE]
 PAYLOAD = to_json(model_statement()).encode()
 
@@ -153,11 +155,16 @@ def test_cut_envelope_is_refused(cut: int) -> None:
 
 def test_payload_that_is_no_statement_is_refused_though_signed() -> None:
     for payload, code in (
-        (b"[]", "IMPORT-05"), (b'{"_type":"x"}', "IMPORT-05"), (b"{", "IMPORT-02"), (b'{"a":1,"a":1}', "IMPORT-02"),
-        (change(PAYLOAD, "subject", []), "IMPORT-05"), (change(slsa(), "subject", []), "IMPORT-05"),
-        (change(PAYLOAD, "subject.0.digest", {}), "IMPORT-05"), (change(PAYLOAD, "subject.0.digest", ...), "IMPORT-05"),
+        (b"[]", "IMPORT-05"),
+        (b'{"_type":"x"}', "IMPORT-05"),
+        (b"{", "IMPORT-02"),
+        (b'{"a":1,"a":1}', "IMPORT-02"),
+        (change(PAYLOAD, "subject", []), "IMPORT-05"),
+        (change(slsa(), "subject", []), "IMPORT-05"),
+        (change(PAYLOAD, "subject.0.digest", {}), "IMPORT-05"),
+        (change(PAYLOAD, "subject.0.digest", ...), "IMPORT-05"),
         (change(PAYLOAD, "_type", "https://in-toto.io/Statement/v2"), "IMPORT-05"),
-    ):  # fmt: skip
+    ):
         refused(make(PRIVATE[:1], payload), code)
 
 
@@ -201,8 +208,9 @@ def test_older_provenance_and_links_are_runs_whose_commands_stay_out() -> None:
     older = {"buildType": "https://e.org/t", "builder": builder, "invocation": invocation, "metadata": times}
     link = {"name": "train", "command": ["train", "SECRET"], "environment": {"HOME": "/SECRET"}}
     for kind, predicate, count in (
-        ("https://slsa.dev/provenance/v0.2", older, 2), ("https://in-toto.io/attestation/link/v0.3", link, 2),
-    ):  # fmt: skip
+        ("https://slsa.dev/provenance/v0.2", older, 2),
+        ("https://in-toto.io/attestation/link/v0.3", link, 2),
+    ):
         payload = change(change(slsa(), "predicateType", kind), "predicate", predicate)
         entered = make_attestations(import_envelope(make(PRIVATE[:1], payload), "e.json", PUBLIC))
         (statement,) = entered.statements
@@ -298,12 +306,16 @@ def test_provenance_of_a_run_without_published_parameters_says_what_the_run_does
 @pytest.mark.parametrize(
     ("path", "value"),
     [
-        ("predicate.buildDefinition", ...), ("predicate.runDetails", ...), ("predicate.runDetails.builder", {}),
-        ("predicate.buildDefinition.buildType", 3), ("predicate.buildDefinition.externalParameters", []),
-        ("predicate.buildDefinition.resolvedDependencies", [{}]), ("predicate.runDetails.metadata.startedOn", "noon"),
+        ("predicate.buildDefinition", ...),
+        ("predicate.runDetails", ...),
+        ("predicate.runDetails.builder", {}),
+        ("predicate.buildDefinition.buildType", 3),
+        ("predicate.buildDefinition.externalParameters", []),
+        ("predicate.buildDefinition.resolvedDependencies", [{}]),
+        ("predicate.runDetails.metadata.startedOn", "noon"),
         ("predicateType", "https://slsa.dev/provenance/v0.2"),
     ],
-)  # fmt: skip
+)
 def test_provenance_that_is_none_is_refused(path: str, value: Any) -> None:
     with pytest.raises(OperatingError, match="IMPORT-05"):
         import_statement(change(slsa(), path, value), "p")
@@ -311,16 +323,23 @@ def test_provenance_that_is_none_is_refused(path: str, value: Any) -> None:
 
 def test_verification_summary_is_read_and_spoilt_ones_are_refused() -> None:
     predicate = {
-        "verifier": {"id": "https://institute.example/verifier"}, "timeVerified": "2026-03-01T00:00:00Z",
-        "resourceUri": "pkg:huggingface/lab/tiny@1", "policy": {"uri": "https://institute.example/policy"},
-        "inputAttestations": [{"digest": {"sha256": "0" * 64}}], "verificationResult": "FAILED",
+        "verifier": {"id": "https://institute.example/verifier"},
+        "timeVerified": "2026-03-01T00:00:00Z",
+        "resourceUri": "pkg:huggingface/lab/tiny@1",
+        "policy": {"uri": "https://institute.example/policy"},
+        "inputAttestations": [{"digest": {"sha256": "0" * 64}}],
+        "verificationResult": "FAILED",
         "verifiedLevels": ["SLSA_BUILD_LEVEL_2", "FAILED"],
-    }  # fmt: skip
+    }
     data = change(change(slsa(), "predicateType", SUMMARY_TYPE), "predicate", predicate)
     check_summary(Cursor("v", load_json(data, "v")))
     for path, value in (
-        ("predicate.verificationResult", "MAYBE"), ("predicate.timeVerified", "x"), ("predicate.policy", {}),
-        ("predicate.verifier", {}), ("predicate.verifiedLevels", [1]), ("predicateType", PROVENANCE_TYPE),
-    ):  # fmt: skip
+        ("predicate.verificationResult", "MAYBE"),
+        ("predicate.timeVerified", "x"),
+        ("predicate.policy", {}),
+        ("predicate.verifier", {}),
+        ("predicate.verifiedLevels", [1]),
+        ("predicateType", PROVENANCE_TYPE),
+    ):
         with pytest.raises(OperatingError, match="IMPORT-05"):
             check_summary(Cursor("v", load_json(change(data, path, value), "v")))

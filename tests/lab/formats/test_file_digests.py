@@ -36,9 +36,16 @@ def bom(kind: str, **fields: object) -> dict[str, object]:
 def croissant(path: str) -> dict[str, object]:
     file = {"@type": "cr:FileObject", "@id": "f", "contentUrl": path, "sha256": SHA256["content"]}
     return {
-        "@context": {"@vocab": "https://schema.org/", "sc": "https://schema.org/", "cr": "http://mlcommons.org/croissant/"},
-        "@type": "sc:Dataset", "name": "d", "conformsTo": "http://mlcommons.org/croissant/1.0", "distribution": [file],
-    }  # fmt: skip
+        "@context": {
+            "@vocab": "https://schema.org/",
+            "sc": "https://schema.org/",
+            "cr": "http://mlcommons.org/croissant/",
+        },
+        "@type": "sc:Dataset",
+        "name": "d",
+        "conformsTo": "http://mlcommons.org/croissant/1.0",
+        "distribution": [file],
+    }
 
 
 @pytest.mark.parametrize("kind", ["machine-learning-model", "data"])

@@ -60,7 +60,7 @@ def test_private_key_is_read_in_the_forms_that_people_have(tmp_path: Path, data:
         (b"PuTTY-User-Key-File-3: ssh-ed25519\r\n", "a PuTTY key.*puttygen '.*a key' -O private-openssh"),
         (b"", "not a private key in PEM or DER"),
     ],
-)  # fmt: skip
+)
 def test_key_that_cannot_be_read_is_named_for_what_it_is(tmp_path: Path, data: bytes, said: str) -> None:
     (tmp_path / "a key").write_bytes(data)
     with pytest.raises(OperatingError, match=f"EXPORT-04 .*{said}") as caught:

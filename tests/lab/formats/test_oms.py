@@ -107,9 +107,11 @@ def test_manifest_is_as_the_specification_has_it(bundle: bytes) -> None:
     digests = b"".join(sha256(FILES[name]).digest() for name in names)
     assert statement["subject"] == [{"name": "model", "digest": {"sha256": sha256(digests).hexdigest()}}]
     assert statement["predicate"]["serialization"] == {
-        "method": "files", "hash_type": "sha256", "allow_symlinks": False,
+        "method": "files",
+        "hash_type": "sha256",
+        "allow_symlinks": False,
         "ignore_paths": [".git", ".gitattributes", ".github", ".gitignore", "glasslog.proof"],
-    }  # fmt: skip
+    }
 
 
 def test_statement_is_the_same_bytes_every_time(folder: Path) -> None:
@@ -389,10 +391,11 @@ def test_order_of_the_reference_implementation_is_read_too(bundle: bytes) -> Non
 
 def test_old_digests_are_read(folder: Path, bundle: bytes) -> None:
     statement = {
-        "_type": "https://in-toto.io/Statement/v1", "predicateType": "https://model_signing/Digests/v0.1",
+        "_type": "https://in-toto.io/Statement/v1",
+        "predicateType": "https://model_signing/Digests/v0.1",
         "subject": [{"name": name, "digest": {"sha256": sha256(data).hexdigest()}} for name, data in FILES.items()],
         "predicate": {"unused": "Unused"},
-    }  # fmt: skip
+    }
     trust = TrustedSigners(keys=[PUBLIC])
     data = resign(bundle, statement)
     assert import_bundle(data, "x", trust=trust, folder=folder).checked is Checked.REHASHED
@@ -451,7 +454,8 @@ def chains() -> dict[str, tuple[list[x509.Certificate], TrustedSigners]]:
         "not yet valid": ([LEAF, MIDDLE], replace(trust, at=START.replace(year=2025))),
         "authority as leaf": ([make_certificate("lab", KEY, ("root", CA_KEY), ca=True)], trust),
         "leaf for another use": (
-            [make_certificate("lab", KEY, ("root", CA_KEY), usage=ExtendedKeyUsageOID.SERVER_AUTH)], trust,
+            [make_certificate("lab", KEY, ("root", CA_KEY), usage=ExtendedKeyUsageOID.SERVER_AUTH)],
+            trust,
         ),
         "leaf without a use": ([make_certificate("lab", KEY, ("root", CA_KEY), usage=None)], trust),
         "expired later": ([LEAF, MIDDLE], replace(trust, at=START.replace(year=2030))),
@@ -467,7 +471,7 @@ def chains() -> dict[str, tuple[list[x509.Certificate], TrustedSigners]]:
             ],
             TrustedSigners(roots=[rogue]),
         ),
-    }  # fmt: skip
+    }
 
 
 @pytest.mark.parametrize("case", list(chains()))

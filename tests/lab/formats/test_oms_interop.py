@@ -121,8 +121,11 @@ def test_its_other_serializations_are_accepted_by_us(oracle: Path, tmp_path: Pat
     folder, private = make_folder(tmp_path / "model"), write_private(key, tmp_path / "key")
     done = subprocess.run(
         [str(oracle), "-c", SIGN, str(folder), str(private), str(tmp_path / "model.sig"), method, name],
-        capture_output=True, text=True, timeout=PATIENCE, check=False,
-    )  # fmt: skip
+        capture_output=True,
+        text=True,
+        timeout=PATIENCE,
+        check=False,
+    )
     assert done.returncode == 0, done.stderr
     trust = TrustedSigners(keys=[VerifyingKey(key.public_key())])
     imported = import_bundle((tmp_path / "model.sig").read_bytes(), "model.sig", trust=trust, folder=folder)
@@ -166,10 +169,19 @@ def test_certificates_are_accepted_both_ways(oracle: Path, tmp_path: Path) -> No
     done = run(oracle, "verify", "certificate", folder, "--signature", ours, "--certificate_chain", chain)
     assert done.returncode == 0, done.stderr
     done = run(
-        oracle, "sign", "certificate", folder, "--signature", theirs,
-        "--private_key", write_private(key, tmp_path / "key"),
-        "--signing_certificate", write("leaf.pem", leaf), "--certificate_chain", chain,
-    )  # fmt: skip
+        oracle,
+        "sign",
+        "certificate",
+        folder,
+        "--signature",
+        theirs,
+        "--private_key",
+        write_private(key, tmp_path / "key"),
+        "--signing_certificate",
+        write("leaf.pem", leaf),
+        "--certificate_chain",
+        chain,
+    )
     assert done.returncode == 0, done.stderr
     imported = import_bundle(theirs.read_bytes(), "theirs.sig", trust=TrustedSigners(roots=[root]), folder=folder)
     assert imported.checked is Checked.REHASHED

@@ -149,8 +149,14 @@ def test_hostile_yaml_is_refused(text: str, code: str) -> None:
 def test_yaml_reads_what_its_versions_agree_on_and_keeps_the_rest_as_text() -> None:
     text = "n: 12\nf: 1.5\ne: 1.0e-7\nt: true\nz: ~\nempty:\nq: '12'\n"
     assert load_yaml(text.encode(), "x") == {
-        "n": 12, "f": 1.5, "e": 1e-7, "t": True, "z": None, "empty": None, "q": "12",
-    }  # fmt: skip
+        "n": 12,
+        "f": 1.5,
+        "e": 1e-7,
+        "t": True,
+        "z": None,
+        "empty": None,
+        "q": "12",
+    }
     for kept in (
         "no",
         "on",

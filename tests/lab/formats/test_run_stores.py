@@ -156,17 +156,22 @@ def test_offline_run_is_read_out_of_its_log(tmp_path: Path) -> None:
     nested = member(1, member(2, "a") + member(2, "b") + member(16, "7"))
     run = member(17, member(1, "abc123") + member(4, item("lr", 0.1)) + member(17, member(1, 60)))
     records = (
-        run, member(5, item("epochs", 3)), member(26, member(6, "train.py") + member(5, "--fast")),
-        member(3, item("loss", 0.5)), member(3, item("loss", 0.25) + nested),
-    )  # fmt: skip
+        run,
+        member(5, item("epochs", 3)),
+        member(26, member(6, "train.py") + member(5, "--fast")),
+        member(3, item("loss", 0.5)),
+        member(3, item("loss", 0.25) + nested),
+    )
     folder = tmp_path / "offline-run-20260102_030405-abc123"
     folder.mkdir()
     log = folder / "run-abc123.wandb"
     log.write_bytes(log_of(*records) + b"\x01\x02")
     facts = read(folder)
     assert (facts.invocation, facts.parameters, facts.started) == (
-        "abc123", {"lr": 0.1, "epochs": 3}, "1970-01-01T00:01:00Z",
-    )  # fmt: skip
+        "abc123",
+        {"lr": 0.1, "epochs": 3},
+        "1970-01-01T00:01:00Z",
+    )
     assert facts.metrics == {"loss": "0.25", "a.b": "7"}
     assert facts.internal == {"program": "train.py", "args": ["--fast"]}
     log.write_bytes(log_of(member(17, b"\x0a\x7f")))

@@ -113,10 +113,14 @@ def test_spoilt_signature_of_a_file_is_refused(tmp_path: Path) -> None:
 def test_keyless_bundle_says_what_was_not_checked(tmp_path: Path) -> None:
     """As GitHub's attestations are: a certificate of minutes, and an entry of a log or a timestamp."""
     leaf = make_certificate("ci", KEY, ("fulcio", KEY)).public_bytes(Encoding.DER)
-    payload = json.dumps({
-        "_type": "https://in-toto.io/Statement/v1", "subject": [{"name": "m", "digest": {"sha256": "ab" * 32}}],
-        "predicateType": "https://example.org/p/v1", "predicate": {},
-    }).encode()  # fmt: skip
+    payload = json.dumps(
+        {
+            "_type": "https://in-toto.io/Statement/v1",
+            "subject": [{"name": "m", "digest": {"sha256": "ab" * 32}}],
+            "predicateType": "https://example.org/p/v1",
+            "predicate": {},
+        }
+    ).encode()
     material: dict[str, Any] = {"certificate": {"rawBytes": b64encode(leaf).decode()}}
     proofs: list[dict[str, Any]] = [{"tlogEntries": [{"logIndex": "1"}]}, {"timestampVerificationData": {}}]
     for proof in proofs:

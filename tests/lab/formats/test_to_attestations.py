@@ -137,9 +137,13 @@ def test_folder_that_is_none_and_document_without_files(tmp_path: Path) -> None:
 # --- a model that was measured here ---------------------------------------------------------------
 
 MEASURED = Model(
-    name="tiny", format="safetensors", tensors=2, parameters=10, license="MIT",
+    name="tiny",
+    format="safetensors",
+    tensors=2,
+    parameters=10,
+    license="MIT",
     content_root=Commitment(digest={TENSORS: ROOT}),
-).statement(Subject("tiny", {TENSORS: ROOT}))  # fmt: skip
+).statement(Subject("tiny", {TENSORS: ROOT}))
 
 
 def pick(statements: list[Statement], kind: Any) -> list[Statement]:
@@ -189,9 +193,12 @@ def test_document_of_other_models_is_refused() -> None:
 
 SHA = sha256(b"w").hexdigest()
 ONE_FILE = Model(
-    name="model.safetensors", format="safetensors", tensors=1, parameters=1,
+    name="model.safetensors",
+    format="safetensors",
+    tensors=1,
+    parameters=1,
     files=(File(name="model.safetensors", bytes=1, digest={"sha256": bytes.fromhex(SHA)}),),
-).statement(Subject("model.safetensors", {"sha256": bytes.fromhex(SHA)}))  # fmt: skip
+).statement(Subject("model.safetensors", {"sha256": bytes.fromhex(SHA)}))
 
 
 def describing(**members: Any) -> Imported:

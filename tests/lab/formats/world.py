@@ -54,26 +54,44 @@ def file(name: str, content: bytes = b"x") -> File:
 
 def model_statement() -> Statement:
     model = Model(
-        name="tiny", version="1.0", format="safetensors", tensors=2, parameters=10,
-        content_root=Commitment(digest={TENSORS: ROOT}), architecture="TinyNet", description="A small model.",
-        files=(file("config.json", b"{}"), file("weights/model.safetensors", b"w")), license="Apache-2.0",
-        base_model=(BASE,), base_model_relation="finetune", recorded=(END,),
-    )  # fmt: skip
+        name="tiny",
+        version="1.0",
+        format="safetensors",
+        tensors=2,
+        parameters=10,
+        content_root=Commitment(digest={TENSORS: ROOT}),
+        architecture="TinyNet",
+        description="A small model.",
+        files=(file("config.json", b"{}"), file("weights/model.safetensors", b"w")),
+        license="Apache-2.0",
+        base_model=(BASE,),
+        base_model_relation="finetune",
+        recorded=(END,),
+    )
     return model.statement(Subject("tiny", {TENSORS: ROOT}))
 
 
 def dataset_statement(**changes: Any) -> Statement:
     members: dict[str, Any] = {
-        "name": "digits & more", "version": "2", "identifier": "https://example.org/digits",
-        "issuer": Organisation(name="Example Institute"), "description": "Handwritten digits.",
-        "records_root": Commitment(digest={RECORDS: RECORDS_ROOT}), "records": 3, "bytes": 7,
+        "name": "digits & more",
+        "version": "2",
+        "identifier": "https://example.org/digits",
+        "issuer": Organisation(name="Example Institute"),
+        "description": "Handwritten digits.",
+        "records_root": Commitment(digest={RECORDS: RECORDS_ROOT}),
+        "records": 3,
+        "bytes": 7,
         "files": (file("a.csv", b"1,2\n"), file("b.parquet", b"P")),
         "size": (SizeBand(modality="image", band="less than 1 million images"),),
         "source_category": ("public-dataset",),
-        "collected": Period(start="2025-01-01", end="2025-02-01"), "issued": "2025-03-01", "languages": ("en",),
-        "generation_method": "scanned", "license": "CC-BY-4.0", "privacy_measures": ("pseudonymised",),
+        "collected": Period(start="2025-01-01", end="2025-02-01"),
+        "issued": "2025-03-01",
+        "languages": ("en",),
+        "generation_method": "scanned",
+        "license": "CC-BY-4.0",
+        "privacy_measures": ("pseudonymised",),
         "derived_from": (Resource(name="older", digest={"sha256": sha256(b"older").digest()}),),
-    } | changes  # fmt: skip
+    } | changes
     return Dataset(**members).statement(Subject("digits", {RECORDS: RECORDS_ROOT}))
 
 
@@ -81,41 +99,60 @@ def run_statement() -> Statement:
     run = TrainingRun(
         name="run 7",
         build_definition=BuildDefinition(
-            build_type="urn:glasslog:buildtype:training:v1", external_parameters={"learningRate": "0.1", "epochs": 3},
-            internal_parameters={"threads": 2}, resolved_dependencies=(
-                Resource(uri="git+https://example.org/code@abc", digest={"gitCommit": bytes(20)}),
-            ),
+            build_type="urn:glasslog:buildtype:training:v1",
+            external_parameters={"learningRate": "0.1", "epochs": 3},
+            internal_parameters={"threads": 2},
+            resolved_dependencies=(Resource(uri="git+https://example.org/code@abc", digest={"gitCommit": bytes(20)}),),
         ),
-        level="L2", commits=("parameters",), initial_weights=Commitment(digest={TENSORS: sha256(b"init").digest()}),
-        datasets=(Resource(name="digits", digest={RECORDS: RECORDS_ROOT}),), world_size=1,
+        level="L2",
+        commits=("parameters",),
+        initial_weights=Commitment(digest={TENSORS: sha256(b"init").digest()}),
+        datasets=(Resource(name="digits", digest={RECORDS: RECORDS_ROOT}),),
+        world_size=1,
         started="2026-01-01T00:00:00Z",
-    )  # fmt: skip
+    )
     return run.statement(Subject("run 7", {HEAD: HEAD_ROOT}))
 
 
 def segment_statement(weights: bytes = ROOT) -> Statement:
     head, run = sha256(b"end").digest(), Commitment(digest={HEAD: HEAD_ROOT})
     segment = TrainingSegment(
-        run=run, number=1, first_step=1, last_step=7, previous_head=run, head=Commitment(digest={HEAD: head}),
-        steps_root=Commitment(digest={STEPS: head}), params_root=Commitment(digest={TENSORS: weights}), records=7,
-        skipped=0, closed="finished", ended="2026-01-02T00:00:00Z",
-    )  # fmt: skip
+        run=run,
+        number=1,
+        first_step=1,
+        last_step=7,
+        previous_head=run,
+        head=Commitment(digest={HEAD: head}),
+        steps_root=Commitment(digest={STEPS: head}),
+        params_root=Commitment(digest={TENSORS: weights}),
+        records=7,
+        skipped=0,
+        closed="finished",
+        ended="2026-01-02T00:00:00Z",
+    )
     return segment.statement(Subject("run 7, segment 1", {HEAD: head}))
 
 
 def evaluation_statement() -> Statement:
     evaluation = Evaluation(
-        metric="accuracy", value="0.875", dataset=Resource(name="digits", digest={RECORDS: RECORDS_ROOT}),
-        harness=Resource(name="harness", digest={"sha256": ROOT}), assurance_level="self-reported",
-    )  # fmt: skip
+        metric="accuracy",
+        value="0.875",
+        dataset=Resource(name="digits", digest={RECORDS: RECORDS_ROOT}),
+        harness=Resource(name="harness", digest={"sha256": ROOT}),
+        assurance_level="self-reported",
+    )
     return evaluation.statement(Subject("tiny", {TENSORS: ROOT}))
 
 
 def release_statement() -> Statement:
     release = Release(
-        purl="pkg:huggingface/lab/tiny@1", version="1.0", model=Resource(digest={"glasslogStatementV1": ROOT}),
-        license="Apache-2.0", placed="2026-02-01", access="weights",
-    )  # fmt: skip
+        purl="pkg:huggingface/lab/tiny@1",
+        version="1.0",
+        model=Resource(digest={"glasslogStatementV1": ROOT}),
+        license="Apache-2.0",
+        placed="2026-02-01",
+        access="weights",
+    )
     return release.statement(Subject("tiny", {TENSORS: ROOT}))
 
 
@@ -124,10 +161,14 @@ def all_statements() -> list[Statement]:
 
 
 FILES = {
-    "config.json": b"{}", "empty": b"", "weights/a-b": b"dash", "weights/a/b": b"slash",
+    "config.json": b"{}",
+    "empty": b"",
+    "weights/a-b": b"dash",
+    "weights/a/b": b"slash",
     "weights/model.bin": b"w" * 5000,
-    "sub/.git/kept": b"kept: only the one at the top is left out", "ünï.txt": b"u",
-}  # fmt: skip
+    "sub/.git/kept": b"kept: only the one at the top is left out",
+    "ünï.txt": b"u",
+}
 
 
 def make_folder(path: Path) -> Path:
@@ -178,9 +219,16 @@ def make_certificate(
     )
     if ca or usage is not None:
         key_usage = x509.KeyUsage(
-            digital_signature=signs, content_commitment=False, key_encipherment=False, data_encipherment=False,
-            key_agreement=False, key_cert_sign=ca, crl_sign=ca, encipher_only=False, decipher_only=False,
-        )  # fmt: skip
+            digital_signature=signs,
+            content_commitment=False,
+            key_encipherment=False,
+            data_encipherment=False,
+            key_agreement=False,
+            key_cert_sign=ca,
+            crl_sign=ca,
+            encipher_only=False,
+            decipher_only=False,
+        )
         builder = builder.add_extension(key_usage, critical=True)
     if not ca:
         if usage is not None:

@@ -171,8 +171,14 @@ def test_deferred_parts_are_awaited_by_the_writer_and_an_overflow_becomes_a_skip
     recorder.close()
     events = read_events(tmp_path / "run.journal")
     assert [(event.kind.name, event.step) for event in events] == [
-        ("STEP", 1), ("SKIP", 2), ("STEP", 2), ("CHECKPOINT", 2), ("STEP", 3), ("ROLLBACK", 3), ("CLOSE", 2),
-    ]  # fmt: skip
+        ("STEP", 1),
+        ("SKIP", 2),
+        ("STEP", 2),
+        ("CHECKPOINT", 2),
+        ("STEP", 3),
+        ("ROLLBACK", 3),
+        ("CLOSE", 2),
+    ]
     assert [(event.batch, event.values) for event in events[:3]] == [(b"b" * 32, {"loss": 0.5})] * 3
     assert events[3].params == content_root(params(2))
 

@@ -37,8 +37,9 @@ def test_start_checkpoints_and_close_have_their_tensor_lists(tmp_path: Path) -> 
     assert [state.step for state in saved] == [0, 2, 4, 5]
     assert all(content_root(state.tensors) == state.root == known[state.step] for state in saved)
     assert [(tensor.name, tensor.dtype, tensor.shape) for tensor in saved[0].tensors] == [
-        ("count", "I64", ()), ("w", "F32", (2,)),
-    ]  # fmt: skip
+        ("count", "I64", ()),
+        ("w", "F32", (2,)),
+    ]
     assert list_journals(tmp_path) == [journal]
 
 

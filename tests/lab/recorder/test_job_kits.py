@@ -66,9 +66,16 @@ def plan(step: int, path: Path = JOURNAL, *, from_start: bool = False) -> tuple[
     kits = JobKits(path, journal)
     kits.find_inputs([], print)
     replayer = CommandReplay(
-        path=path, journal=journal, kits=kits, inputs=(), sandbox=None, timeout=1, tolerance=0, from_start=from_start,
+        path=path,
+        journal=journal,
+        kits=kits,
+        inputs=(),
+        sandbox=None,
+        timeout=1,
+        tolerance=0,
+        from_start=from_start,
         on_note=print,
-    )  # fmt: skip
+    )
     index = max(one.index for one, _ in journal.segments if one.counts.steps and one.last_step == step)
     ((route, checkpoint),) = replayer.prepare(index)
     return route.job.number, checkpoint and checkpoint.path.name

@@ -29,10 +29,17 @@ from support.waiting import PATIENCE
 ROWS = b'{"text": "one"}\n'
 DATA = FileDigest(len(ROWS), blake3(ROWS).hexdigest())
 SAMPLE = Kit(
-    "00" * 32, ("/lab/venv/bin/python3", "train.py", "--data=/data/rows.jsonl", "/lab/out"), "/lab/project",
-    "/lab/venv/bin/python3", ("/lab/project",), {"/lab/project/train.py": b"print(1)\n"}, {"/data/rows.jsonl": DATA},
-    {"torch": "2.0"}, {"PYTHONHASHSEED": "0"}, (3, 1),
-)  # fmt: skip
+    "00" * 32,
+    ("/lab/venv/bin/python3", "train.py", "--data=/data/rows.jsonl", "/lab/out"),
+    "/lab/project",
+    "/lab/venv/bin/python3",
+    ("/lab/project",),
+    {"/lab/project/train.py": b"print(1)\n"},
+    {"/data/rows.jsonl": DATA},
+    {"torch": "2.0"},
+    {"PYTHONHASHSEED": "0"},
+    (3, 1),
+)
 
 
 def start_with(kit: Kit) -> RunStart:
@@ -82,11 +89,18 @@ def test_any_change_to_a_kit_is_refused(tmp_path: Path, change: Callable[[Path],
 @pytest.mark.parametrize(
     "fields",
     [
-        {"files": {"/../outside.py": b""}}, {"inputs": {"/data/../../x": DATA}}, {"inputs": {"//x": DATA}},
-        {"cwd": "relative"}, {"search": ("/a/./b",)}, {"environment": {"LD_PRELOAD": "x"}}, {"command": ()},
-        {"command": ("a\0",)}, {"threads": (1,)}, {"versions": []},
+        {"files": {"/../outside.py": b""}},
+        {"inputs": {"/data/../../x": DATA}},
+        {"inputs": {"//x": DATA}},
+        {"cwd": "relative"},
+        {"search": ("/a/./b",)},
+        {"environment": {"LD_PRELOAD": "x"}},
+        {"command": ()},
+        {"command": ("a\0",)},
+        {"threads": (1,)},
+        {"versions": []},
     ],
-)  # fmt: skip
+)
 def test_a_malformed_kit_is_refused_although_the_run_commits_to_it(tmp_path: Path, fields: dict[str, Any]) -> None:
     kit, folder = replace(SAMPLE, **fields), store(SAMPLE, tmp_path)
     (folder / "kit.json").write_bytes(kit.manifest)
@@ -196,10 +210,14 @@ def test_a_checkpoint_waits_for_a_late_rank_but_not_for_ever(
 @pytest.mark.parametrize(
     ("words", "fact"),
     [
-        ("2 --level 2", "leave out --level 2"), ("2 --level 0", "leave out --level 0"),
-        ("2 --gather", "leave out --gather"), ("0", "percentage"), ("101", "percentage"), ("nan", "percentage"),
+        ("2 --level 2", "leave out --level 2"),
+        ("2 --level 0", "leave out --level 0"),
+        ("2 --gather", "leave out --gather"),
+        ("0", "percentage"),
+        ("101", "percentage"),
+        ("nan", "percentage"),
     ],
-)  # fmt: skip
+)
 def test_record_refuses_an_invalid_budget(tmp_path: Path, words: str, fact: str) -> None:
     done = run_cli("record", "--folder", tmp_path, "--budget", *words.split(), "--", tmp_path / "absent")
     assert re.search(f"RECORD-06 .*{fact}", done.stderr)

@@ -63,9 +63,16 @@ def test_any_loss_gives_a_valid_attestation(tmp_path: Path) -> None:
     losses = [1.23456, None, -0.5, math.nan, -math.inf, 1e300, 9.99999e39, 1e-300, -0.0, 1.23456e-30]
     (segment,) = record(tmp_path, losses, publish_loss=True)
     assert list_points(segment) == [
-        (1, "1.235"), (3, "-0.5"), (4, None), (5, None), (6, None), (7, f"1{'0' * 40}"), (8, "0"), (9, "0"),
+        (1, "1.235"),
+        (3, "-0.5"),
+        (4, None),
+        (5, None),
+        (6, None),
+        (7, f"1{'0' * 40}"),
+        (8, "0"),
+        (9, "0"),
         (10, f"0.{'0' * 29}1235"),
-    ]  # fmt: skip
+    ]
 
 
 def test_a_run_without_losses_has_no_curve(tmp_path: Path) -> None:
@@ -91,9 +98,12 @@ def test_every_release_reads_a_segment_with_a_curve(tmp_path: Path, release: str
     (segment,) = record(tmp_path / "run", [2.0, math.nan], publish_loss=True)
     assert list_points(segment) == [(1, "2"), (2, None)]
     done = subprocess.run(
-        [sys.executable, "-c", READ], input=encode_statement(segment), capture_output=True, check=False,
+        [sys.executable, "-c", READ],
+        input=encode_statement(segment),
+        capture_output=True,
+        check=False,
         env={**os.environ, "PYTHONPATH": str(tmp_path / "protocol")},
-    )  # fmt: skip
+    )
     assert done.returncode == 0, done.stderr
     module, last_step = json.loads(done.stdout)
     assert (Path(module).is_relative_to(tmp_path), last_step) == (True, 2)

@@ -241,9 +241,13 @@ os.kill(os.getpid(), signal.SIGKILL)
 def test_a_killed_training_resumes_with_a_declared_seam(tmp_path: Path, wait: bool) -> None:
     root = ROOT
     script = KILLED.format(
-        tests=str(root / "tests"), protocol=str(root / "protocol"), node=str(root / "node"), folder=str(tmp_path),
-        steps=17, wait=wait,
-    )  # fmt: skip
+        tests=str(root / "tests"),
+        protocol=str(root / "protocol"),
+        node=str(root / "node"),
+        folder=str(tmp_path),
+        steps=17,
+        wait=wait,
+    )
     done = subprocess.run([sys.executable, "-c", script], check=False, capture_output=True)
     assert done.returncode == -signal.SIGKILL, done.stderr.decode()
     known = read_journal(tmp_path / "run.journal").end.last_step
@@ -385,8 +389,13 @@ def test_a_fault_of_ours_is_a_gap_and_no_exception(tmp_path: Path, capsys: pytes
     training.run(recorder, 2)
     recorder.close()
     assert kinds(read_journal(tmp_path / "run.journal")) == [
-        EventKind.STEP, EventKind.STEP, EventKind.GAP, EventKind.STEP, EventKind.STEP, EventKind.CLOSE
-    ]  # fmt: skip
+        EventKind.STEP,
+        EventKind.STEP,
+        EventKind.GAP,
+        EventKind.STEP,
+        EventKind.STEP,
+        EventKind.CLOSE,
+    ]
     assert capsys.readouterr().err.count("RECORD-05") == 1
 
 

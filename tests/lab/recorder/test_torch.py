@@ -257,9 +257,12 @@ def launch(folder: Path, records: Path, *arguments: str) -> subprocess.Completed
     options = ["--folder", str(records), "--every", "4", "--dataset", "ab" * 32, "--hyperparameter", "rate=0.001"]
     command = [sys.executable, "-c", program, *options, "--", sys.executable]
     return subprocess.run(
-        [*command, str(script), str(folder), *arguments], capture_output=True, text=True, check=False,
+        [*command, str(script), str(folder), *arguments],
+        capture_output=True,
+        text=True,
+        check=False,
         env={**os.environ, "OMP_NUM_THREADS": "1", "PYTHONPATH": os.pathsep.join(sys.path), "GLASSLOG_RUN_SEED": "5"},
-    )  # fmt: skip
+    )
 
 
 def test_record_launches_kills_resumes_and_replays(tmp_path: Path) -> None:
@@ -348,9 +351,16 @@ def test_the_hugging_face_callback_records_every_step(tmp_path: Path) -> None:
     (_, images, labels), *_ = training["batches"](1, 1)
     rows = [{"images": image, "labels": label} for image, label in zip(images, labels, strict=True)]
     arguments = transformers.TrainingArguments(
-        output_dir=str(tmp_path / "out"), max_steps=9, per_device_train_batch_size=8, gradient_accumulation_steps=2,
-        save_steps=4, logging_steps=3, report_to=[], use_cpu=True, disable_tqdm=True,
-    )  # fmt: skip
+        output_dir=str(tmp_path / "out"),
+        max_steps=9,
+        per_device_train_batch_size=8,
+        gradient_accumulation_steps=2,
+        save_steps=4,
+        logging_steps=3,
+        report_to=[],
+        use_cpu=True,
+        disable_tqdm=True,
+    )
     model = Model()
     own = callback(tmp_path / "records", strict=True)
     transformers.Trainer(model=model, args=arguments, train_dataset=rows, callbacks=[own]).train()
@@ -381,9 +391,14 @@ def test_the_lightning_callback_records_every_step(tmp_path: Path) -> None:
     loader = torch.utils.data.DataLoader(torch.utils.data.TensorDataset(images, labels), batch_size=8)
     own = callback(tmp_path / "records", strict=True)
     trainer = lightning.Trainer(
-        max_epochs=2, accelerator="cpu", callbacks=[own], logger=False, default_root_dir=tmp_path,
-        enable_progress_bar=False, enable_model_summary=False,
-    )  # fmt: skip
+        max_epochs=2,
+        accelerator="cpu",
+        callbacks=[own],
+        logger=False,
+        default_root_dir=tmp_path,
+        enable_progress_bar=False,
+        enable_model_summary=False,
+    )
     trainer.fit(Module(), loader)
     end = read_journal(tmp_path / "records" / "run.journal").end
     assert (end.counts.steps, end.closed) == (16, True)
@@ -395,9 +410,14 @@ def test_the_lightning_callback_records_every_step(tmp_path: Path) -> None:
             return loss_of(self.net, *batch)
 
     trainer = lightning.Trainer(
-        max_epochs=2, accelerator="cpu", callbacks=[callback(tmp_path / "stopped")], logger=False,
-        default_root_dir=tmp_path, enable_progress_bar=False, enable_model_summary=False,
-    )  # fmt: skip
+        max_epochs=2,
+        accelerator="cpu",
+        callbacks=[callback(tmp_path / "stopped")],
+        logger=False,
+        default_root_dir=tmp_path,
+        enable_progress_bar=False,
+        enable_model_summary=False,
+    )
     with pytest.raises(SystemExit):
         trainer.fit(Interrupted(), loader)
     end = read_journal(tmp_path / "stopped" / "run.journal").end
@@ -433,11 +453,12 @@ def test_two_ranks_are_one_run_and_gather_one_root(tmp_path: Path) -> None:
     ranks = [
         subprocess.Popen(
             [sys.executable, "-c", RANK, str(rank), str(tmp_path / "meet"), str(tmp_path / "records")],
-            stdout=subprocess.PIPE, text=True,
+            stdout=subprocess.PIPE,
+            text=True,
             env={**os.environ, "PYTHONPATH": path, "GLOO_SOCKET_IFNAME": "lo"},
         )
         for rank in (0, 1)
-    ]  # fmt: skip
+    ]
     said = [rank.communicate(timeout=3 * PATIENCE)[0].split() for rank in ranks]
     assert said[0] == said[1]
     gathered, released = said[0]

@@ -35,8 +35,10 @@ def test_what_is_kept_is_read_back(tmp_path: Path, data: bytes) -> None:
     (tmp_path / "source").write_bytes(data)
     resource = keep_original(store, tmp_path / "source", "text/plain")
     assert (resource.name, resource.digest, resource.media_type) == (
-        "source", {"sha256": sha256(data).digest()}, "text/plain",
-    )  # fmt: skip
+        "source",
+        {"sha256": sha256(data).digest()},
+        "text/plain",
+    )
     assert (tmp_path / "e" / hexadecimal(data)[:2] / hexadecimal(data)).read_bytes() == data
     assert hexadecimal(data) in verify_originals(store).whole
 

@@ -257,11 +257,14 @@ WITHOUT_ROOT: list[tuple[str, Files]] = [
     ("unfinished", {".cache/huggingface/download/0a.incomplete": b"1", **NORMALIZER}),
     ("only training state", {"optimizer.pt": checkpoint(lambda state, *_: {"state": state, "param_groups": []})}),
     ("only training state", {"random_states_0.pkl": checkpoint(lambda _, __, vector: {"torch_manual_seed": vector})}),
-    ("component 'unet'", {
-        "model_index.json": b'{"unet": ["diffusers", "UNet"], "vae": ["diffusers", "AutoencoderKL"]}',
-        "vae/diffusion_pytorch_model.safetensors": make_safetensors(MODEL),
-    }),
-]  # fmt: skip
+    (
+        "component 'unet'",
+        {
+            "model_index.json": b'{"unet": ["diffusers", "UNet"], "vae": ["diffusers", "AutoencoderKL"]}',
+            "vae/diffusion_pytorch_model.safetensors": make_safetensors(MODEL),
+        },
+    ),
+]
 
 
 @pytest.mark.parametrize(("reason", "files"), WITHOUT_ROOT, ids=[next(iter(files)) for _, files in WITHOUT_ROOT])

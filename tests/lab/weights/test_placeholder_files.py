@@ -59,8 +59,14 @@ def test_link_of_git_annex_to_what_is_not_there(tmp_path: Path) -> None:
 
 
 def test_pages_and_messages_that_are_meant_are_digested(tmp_path: Path) -> None:
-    files = {"index.html": PAGE, "README.md": PAGE, "config.json": b'{"type": "x"}', "errors.json": b'{"errors": []}',
-             ".gitkeep": b"", "labels.txt": b"cat\ndog not found\n"}  # fmt: skip
+    files = {
+        "index.html": PAGE,
+        "README.md": PAGE,
+        "config.json": b'{"type": "x"}',
+        "errors.json": b'{"errors": []}',
+        ".gitkeep": b"",
+        "labels.txt": b"cat\ndog not found\n",
+    }
     for name, data in files.items():
         (tmp_path / name).write_bytes(data)
     assert len(measure(tmp_path).files) == len(files)

@@ -138,11 +138,27 @@ def is_listening(api: Api) -> bool:
 def run_schemathesis(api: Api, listener: str, description: Any, folder: Path, *options: str) -> tuple[int, str]:
     (folder / "openapi.json").write_text(json.dumps(description))
     command = [
-        sys.executable, "-c", "from schemathesis.cli import schemathesis; schemathesis()", "run", "openapi.json",
-        "--url", api.urls[listener], "--header", f"Authorization: {api.client.headers['authorization']}",
-        "--checks", CHECKS, "--seed=1", f"--max-examples={few(3)}", "--max-redirects=0", "--no-shrink", "--no-color",
-        "--generation-database=none", "--suppress-health-check=all", "--warnings=off", *options,
-    ]  # fmt: skip
+        sys.executable,
+        "-c",
+        "from schemathesis.cli import schemathesis; schemathesis()",
+        "run",
+        "openapi.json",
+        "--url",
+        api.urls[listener],
+        "--header",
+        f"Authorization: {api.client.headers['authorization']}",
+        "--checks",
+        CHECKS,
+        "--seed=1",
+        f"--max-examples={few(3)}",
+        "--max-redirects=0",
+        "--no-shrink",
+        "--no-color",
+        "--generation-database=none",
+        "--suppress-health-check=all",
+        "--warnings=off",
+        *options,
+    ]
     command.append(f"--request-timeout={PATIENCE}")
     hooks = {"SCHEMATHESIS_HOOKS": str(TESTS / "support/schemathesis_hooks.py"), "NO_PROXY": "*"}
     done = subprocess.run(command, cwd=folder, env=os.environ | hooks, capture_output=True, text=True, check=False)

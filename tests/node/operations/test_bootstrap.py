@@ -108,9 +108,10 @@ def test_membership_that_may_not_be_is_refused(institutes: Institutes) -> None:
         members = {f"{name}.example" for name in names}
         return [
             replace(card, candidate=replace(card.candidate, member=replace(card.member, **changes)))  # type: ignore[arg-type]  # by name
-            if name in members else card
+            if name in members
+            else card
             for name, card in cards.items()
-        ]  # fmt: skip
+        ]
 
     with pytest.raises(AdmissionError, match=r"MEMBER-05 DE holds 2 of 4 .* could halt"):
         make_genesis("net", alter("b", jurisdiction="DE"))

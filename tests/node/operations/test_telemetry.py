@@ -60,16 +60,35 @@ def test_console_form_is_for_people() -> None:
 
 
 NODE = NodeStatus(
-    "v1", "validator", "DE", "testnet", "o", State.CATCHING_UP, 1, 9, 7, 20, bytes(32), 12, 5,
+    "v1",
+    "validator",
+    "DE",
+    "testnet",
+    "o",
+    State.CATCHING_UP,
+    1,
+    9,
+    7,
+    20,
+    bytes(32),
+    12,
+    5,
     (
         PeerStatus("v2", "lab", "FR", True, 7, 1.0, None, "votes", -250, 2, "glasslog 1"),
         PeerStatus("v3", "lab", "JP", False, None, None, "refused"),
     ),
     causes=(Cause("LAG-01", "70 heights are missing", "wait"),),
-    version="1.2", voting=True, final_time_ms=1_500, standstill_seconds=2.5, lag=70,
-    evidence=(Accusation("v3", "double-notarize", 1),), store_bytes=4096, clock_ms=12_000,
-    store_growth_bytes=0, validators_spare=-1,
-)  # fmt: skip
+    version="1.2",
+    voting=True,
+    final_time_ms=1_500,
+    standstill_seconds=2.5,
+    lag=70,
+    evidence=(Accusation("v3", "double-notarize", 1),),
+    store_bytes=4096,
+    clock_ms=12_000,
+    store_growth_bytes=0,
+    validators_spare=-1,
+)
 
 
 def samples(metrics: Metrics) -> dict[str, float]:
@@ -83,16 +102,34 @@ def test_metrics_say_what_the_node_says_when_they_are_asked_for() -> None:
     metrics.commit_seconds.observe(0.003)
     found = samples(metrics)
     expected = {
-        "ready": 0, "finalized_height": 7, "finalized_size": 20, "published_size": 12, "view": 9, "epoch": 1,
-        "spool_entries": 5, "peers_connected": 1, "voting": 1, "recovering": 0, "lag_heights": 70,
-        "finalized_timestamp_seconds": 1.5, "standstill_seconds": 2.5, "store_bytes": 4096, "outbox_depth": 0,
-        "store_growth_bytes": 0, "validators_spare": -1,
-        'build_info{version="1.2"}': 1, 'state{state="catching-up"}': 1, 'state{state="idle"}': 0,
-        'peer_connected{peer="v2"}': 1, 'peer_connected{peer="v3"}': 0,
-        "clock_offset_seconds": 12, 'peer_clock_offset_seconds{peer="v2"}': -0.25,
+        "ready": 0,
+        "finalized_height": 7,
+        "finalized_size": 20,
+        "published_size": 12,
+        "view": 9,
+        "epoch": 1,
+        "spool_entries": 5,
+        "peers_connected": 1,
+        "voting": 1,
+        "recovering": 0,
+        "lag_heights": 70,
+        "finalized_timestamp_seconds": 1.5,
+        "standstill_seconds": 2.5,
+        "store_bytes": 4096,
+        "outbox_depth": 0,
+        "store_growth_bytes": 0,
+        "validators_spare": -1,
+        'build_info{version="1.2"}': 1,
+        'state{state="catching-up"}': 1,
+        'state{state="idle"}': 0,
+        'peer_connected{peer="v2"}': 1,
+        'peer_connected{peer="v3"}': 0,
+        "clock_offset_seconds": 12,
+        'peer_clock_offset_seconds{peer="v2"}': -0.25,
         'peer_info{link="2",peer="v2",software="glasslog 1"}': 1,
-        'evidence{accused="v3",fault="double-notarize"}': 1, 'commit_seconds_bucket{le="0.005"}': 1,
-    }  # fmt: skip
+        'evidence{accused="v3",fault="double-notarize"}': 1,
+        'commit_seconds_bucket{le="0.005"}': 1,
+    }
     assert {name: found[f"glasslog_{name}"] for name in expected} == expected
     assert "glasslog_disk_free_bytes" not in found, "what is not known is not 0"
     assert found["glasslog_rss_anonymous_bytes"] > 0

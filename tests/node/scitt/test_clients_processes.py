@@ -110,8 +110,12 @@ def test_pyscitt_submits_and_gets_its_statement_back_with_a_receipt(
         command = [str(pyscitt.with_name("scitt")), "submit", str(tmp_path / "s.cose"), "--url", address(node)]
         done = subprocess.run(
             [*command, "--development", "--transparent-statement", str(output), *more],
-            capture_output=True, text=True, timeout=PATIENCE, check=False, env=clean_env(),
-        )  # fmt: skip
+            capture_output=True,
+            text=True,
+            timeout=PATIENCE,
+            check=False,
+            env=clean_env(),
+        )
         assert done.returncode == 0, done.stderr
         assert done.stdout.startswith("Registered "), done.stdout
         transparent = TransparentStatement.parse(output.read_bytes())

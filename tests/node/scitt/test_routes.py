@@ -139,12 +139,18 @@ def with_headers(headers: Map) -> bytes:
 def test_body_that_is_no_statement_is_refused(office: Office) -> None:
     """E3 and E7: a line of CBOR, never a traceback, and nothing is spooled."""
     refused = [
-        (b"", "COSE-02"), (b"\xd2\x84", "CBOR-02"), (statement(0), "COSE-02"), (signed_statement()[1:], "COSE-02"),
-        (signed_statement() + b"\x00", "CBOR-05"), (with_headers({1: -7}), "COSE-06"),
+        (b"", "COSE-02"),
+        (b"\xd2\x84", "CBOR-02"),
+        (statement(0), "COSE-02"),
+        (signed_statement()[1:], "COSE-02"),
+        (signed_statement() + b"\x00", "CBOR-05"),
+        (with_headers({1: -7}), "COSE-06"),
         (with_headers({15: {1: "i", 2: "s"}}), "COSE-05"),
-        (with_headers({1: -7, 15: {1: "i"}}), "COSE-06"), (with_headers({1: -7, 15: {1: 5, 2: "s"}}), "COSE-06"),
-        (signed_statement(bytes(65_536)), "CBOR-01"), (b"\xd2\x84" + b"\x81" * 90_000, "CBOR-12"),
-    ]  # fmt: skip
+        (with_headers({1: -7, 15: {1: "i"}}), "COSE-06"),
+        (with_headers({1: -7, 15: {1: 5, 2: "s"}}), "COSE-06"),
+        (signed_statement(bytes(65_536)), "CBOR-01"),
+        (b"\xd2\x84" + b"\x81" * 90_000, "CBOR-12"),
+    ]
 
     async def work(scitt: Scitt) -> None:
         for body, code in refused:

@@ -116,9 +116,19 @@ def test_report_on_a_running_node_is_entered_and_found_by_its_digest(network: te
     wait_until(lambda: published_size(network.nodes[0]) >= json.loads(entered.stdout)["checkpoint"])
     asked = ("--policy-source", "made with it", "--question", "Is it whole?", "--examiner", "Authority")
     made = run_cli(
-        "report", store, "--policy", policy, *asked, "--format", "json", "-o", str(report), "--statement",
-        str(statement), "--json",
-    )  # fmt: skip
+        "report",
+        store,
+        "--policy",
+        policy,
+        *asked,
+        "--format",
+        "json",
+        "-o",
+        str(report),
+        "--statement",
+        str(statement),
+        "--json",
+    )
     assert made.returncode == 0, made.stdout + made.stderr
     done = run_cli("submit", str(statement), "--config", config, "--wait", "--json")
     assert done.returncode == 0, done.stderr

@@ -47,9 +47,15 @@ def dated_block(world: World, author: str, time: int) -> Block:
     tip = world.state.tip(author, world.membership.genesis_hash)
     entry = number_entry(author, tip.next_entry, make_statement(tip.next_entry))
     return build_block(
-        [entry], genesis_hash=world.membership.genesis_hash, author=author, seq=tip.seq + 1, prev=tip.hash,
-        first=tip.next_entry, time=time, sign=make_keys(author).author.sign,
-    )  # fmt: skip
+        [entry],
+        genesis_hash=world.membership.genesis_hash,
+        author=author,
+        seq=tip.seq + 1,
+        prev=tip.hash,
+        first=tip.next_entry,
+        time=time,
+        sign=make_keys(author).author.sign,
+    )
 
 
 def seals(world: World) -> list[tuple[int, int]]:

@@ -61,11 +61,12 @@ def replace_certificates(source: MemorySource, *certificates: Certificate) -> No
     for certificate in certificates:
         source.kept.by_view[certificate.view] = [
             *[
-                encoded for encoded in source.kept.by_view.get(certificate.view, [])
+                encoded
+                for encoded in source.kept.by_view.get(certificate.view, [])
                 if decode_certificate(encoded).kind is not certificate.kind
             ],
             encode_certificate(certificate),
-        ]  # fmt: skip
+        ]
 
 
 # --- forks -------------------------------------------------------------------------------------------------

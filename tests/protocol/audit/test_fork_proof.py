@@ -91,9 +91,12 @@ def sign_line(number: int, how: str, checkpoint: Checkpoint, other: Checkpoint) 
     keys, cosigner = validator.keys, validator.cosigner
     if how == "foreign":
         cosigner = Cosigner.build(
-            ORIGIN, f"{validator.name}/elsewhere", log=keys.log.public, ed25519=keys.ed25519.public,
+            ORIGIN,
+            f"{validator.name}/elsewhere",
+            log=keys.log.public,
+            ed25519=keys.ed25519.public,
             mldsa44=keys.mldsa44.public,
-        )  # fmt: skip
+        )
     log, ed25519, mldsa44 = keys.sign(other if how == "replayed" else checkpoint, TIME)
     if how == "forged":
         log, ed25519, mldsa44 = [bytes([data[0] ^ 1]) + data[1:] for data in (log, ed25519, mldsa44)]

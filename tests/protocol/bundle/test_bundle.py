@@ -246,9 +246,15 @@ def test_block_signed_by_another_key_fails_though_a_quorum_finalized_it() -> Non
     tip = world.state.tip(LAB, world.membership.genesis_hash)
     entry = world.make_blocks(LAB, (1,))[0].entries[2:]
     forged = build_block(
-        [entry], genesis_hash=world.membership.genesis_hash, author=LAB, seq=tip.seq + 1, prev=tip.hash,
-        first=tip.next_entry, time=START, sign=Ed25519Key(seed("thief")).sign,
-    )  # fmt: skip
+        [entry],
+        genesis_hash=world.membership.genesis_hash,
+        author=LAB,
+        seq=tip.seq + 1,
+        prev=tip.hash,
+        first=tip.next_entry,
+        time=START,
+        sign=Ed25519Key(seed("thief")).sign,
+    )
     index = len(world.leaves)
     world.forge_height([leaves_of(forged)], [forged.ref])
     world.publish()
@@ -471,10 +477,24 @@ dates = st.builds(DateProof, placed, st.none() | placed, st.lists(placed, max_si
 
 @given(
     st.builds(
-        Bundle, leaf, hashes, st.integers(0, 1 << 63), leaf, hashes, st.integers(0, 1 << 63), st.integers(0, 4095),
-        leaf, hashes, hashes, leaf, hashes, openings | fields, leaf, st.none() | dates,
+        Bundle,
+        leaf,
+        hashes,
+        st.integers(0, 1 << 63),
+        leaf,
+        hashes,
+        st.integers(0, 1 << 63),
+        st.integers(0, 4095),
+        leaf,
+        hashes,
+        hashes,
+        leaf,
+        hashes,
+        openings | fields,
+        leaf,
+        st.none() | dates,
     )
-)  # fmt: skip
+)
 def test_decoding_undoes_encoding(one: Bundle) -> None:
     assert Bundle.decode(one.encode()) == one
 

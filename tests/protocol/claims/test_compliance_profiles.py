@@ -16,8 +16,15 @@ from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Step, Story, names, subject
 
 NOT_ASSESSED = [
-    "tasks", "modality", "integration", "design", "energy", "data-curation", "training-time", "downstream-integration",
-]  # fmt: skip
+    "tasks",
+    "modality",
+    "integration",
+    "design",
+    "energy",
+    "data-curation",
+    "training-time",
+    "downstream-integration",
+]
 LARGE = str(SYSTEMIC_RISK + 1)
 
 
@@ -30,7 +37,7 @@ def documented() -> Story:
     """The same, with everything that the regulation asks for and attestations can state."""
     terms = Rights(
         kind="policy", assigner=told.LAB_ORG, target=(names(TENSORS, "tuned"),), permissions=(Term(action="infer"),)
-    )  # fmt: skip
+    )
     story = closed().change("tuned", architecture="BertModel", description="A small model.")
     return story.add("use-policy", Step(LAB, lambda _: (terms, subject(TENSORS, "tuned"))))
 
@@ -44,8 +51,10 @@ def test_assessment_asks_what_the_law_asks() -> None:
     assessment = assessed(story, "tuned")
     assert answered(assessment, Coverage.MISSING) == []
     assert answered(assessment, Coverage.NOT_ASKED) == [
-        "open-source-exemption", "systemic-risk", "systemic-risk-measures",
-    ]  # fmt: skip
+        "open-source-exemption",
+        "systemic-risk",
+        "systemic-risk-measures",
+    ]
     assert answered(assessment, Coverage.NOT_ASSESSED) == NOT_ASSESSED
     assert assessment.status == 0, "what nobody can state is held against nobody"
     indices = {requirement.name: answer.indices for requirement, answer in assessment.documented}
@@ -86,10 +95,16 @@ def test_assessment_names_exactly_what_is_left_out() -> None:
         (lambda s: s.change("corpus", records=None), {"data", "downstream"}),
         (lambda s: s.change("corpus", declared_unverified=("sourceCategory",)), {"data", "downstream"}),
         (lambda s: s.change("corpus", reservation=None), {"copyright"}),
-        (lambda s: s.change("summary", compute=LARGE).about("evaluation", subject(TENSORS, "base")).about(
-            "secret-result", subject(TENSORS, "base")), {"systemic-risk"}),
+        (
+            lambda s: (
+                s.change("summary", compute=LARGE)
+                .about("evaluation", subject(TENSORS, "base"))
+                .about("secret-result", subject(TENSORS, "base"))
+            ),
+            {"systemic-risk"},
+        ),
     ],
-)  # fmt: skip
+)
 def test_assessment_names_what_is_missing(edit: Callable[[Story], Story], missing: set[str]) -> None:
     story = documented()
     edit(story)
@@ -99,10 +114,14 @@ def test_assessment_names_what_is_missing(edit: Callable[[Story], Story], missin
 @pytest.mark.parametrize(
     ("licence", "is_exempt"),
     [
-        ("Apache-2.0", True), ("GPL-3.0-only", True), ("CC-BY-NC-4.0", False), ("CC-BY-ND-4.0", False),
-        ("LicenseRef-OpenRAIL", False), ("LicenseRef-llama3", False),
+        ("Apache-2.0", True),
+        ("GPL-3.0-only", True),
+        ("CC-BY-NC-4.0", False),
+        ("CC-BY-ND-4.0", False),
+        ("LicenseRef-OpenRAIL", False),
+        ("LicenseRef-llama3", False),
     ],
-)  # fmt: skip
+)
 def test_open_source_release_is_exempt_from_the_annexes_only(licence: str, *, is_exempt: bool) -> None:
     found = rows(Story().change("release", license=licence).drop("summary"))
     assert found["architecture"].coverage is (Coverage.NOT_ASKED if is_exempt else Coverage.MISSING)

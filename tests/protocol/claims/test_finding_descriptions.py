@@ -140,9 +140,18 @@ def test_whatever_is_stated_is_worked_out(said: GradedFinding) -> None:
 
 @pytest.mark.parametrize(
     ("log10_bound", "odds"),
-    [(0.0, "1"), (-1.0, "10"), (-3.0, "1,000"), (-5.3, "190,000"), (-6.0, "1 million"), (-8.53, "330 million"),
-     (-9.0, "1,000 million"), (-300.0, "1,000 million"), (-5_000.0, "1,000 million")],
-)  # fmt: skip
+    [
+        (0.0, "1"),
+        (-1.0, "10"),
+        (-3.0, "1,000"),
+        (-5.3, "190,000"),
+        (-6.0, "1 million"),
+        (-8.53, "330 million"),
+        (-9.0, "1,000 million"),
+        (-300.0, "1,000 million"),
+        (-5_000.0, "1,000 million"),
+    ],
+)
 def test_odds_are_never_told_as_longer_than_they_are(log10_bound: float, odds: str) -> None:
     assert format_odds(log10_bound) == odds
 

@@ -56,9 +56,17 @@ def test_search_finds_all_that_names_a_model_with_its_height_s_time(runs: str) -
     search, report = searched(story, root("tuned"), runs=runs)
     found = {name for name, index in story.indices.items() if index in {hit.index for hit in search.hits}}
     assert found == {
-        "tune-2", "tuned", "evaluation", "secret-result", "summary", "release", "agreement", "usage", "usage-there",
+        "tune-2",
+        "tuned",
+        "evaluation",
+        "secret-result",
+        "summary",
+        "release",
+        "agreement",
+        "usage",
+        "usage-there",
         "finding",
-    }  # fmt: skip
+    }
     assert report.size == len(story.world.leaves)
     times = [hit.time for hit in search.hits]
     assert times == sorted(times)
@@ -145,9 +153,13 @@ def test_lineage_of_the_released_model() -> None:
     lineage = lineage_of(Story(), "tuned")
     names_of = {digest: node.name for digest, node in lineage.nodes.items()}
     assert {(names_of[edge.source], names_of[edge.target], edge.relation) for edge in lineage.edges} == {
-        ("base", "tuned", "finetune"), ("tune-run", "tuned", "trained by"), ("base", "tune-run", "continued from"),
-        ("corpus", "tune-run", "trained on"), ("base-run", "base", "trained by"), ("corpus", "base-run", "trained on"),
-    }  # fmt: skip
+        ("base", "tuned", "finetune"),
+        ("tune-run", "tuned", "trained by"),
+        ("base", "tune-run", "continued from"),
+        ("corpus", "tune-run", "trained on"),
+        ("base-run", "base", "trained by"),
+        ("corpus", "base-run", "trained on"),
+    }
     assert lineage.missing == []
 
 
@@ -207,8 +219,9 @@ def test_models_that_name_one_another_are_no_training() -> None:
     judgement = story.tell()
     assessment = assess(judgement.claims, judgement.report, root("a"))
     assert ([fact for fact, _ in assessment.lineage.missing], assessment.status) == (
-        ["no run is attested for any of these models"], 3,
-    )  # fmt: skip
+        ["no run is attested for any of these models"],
+        3,
+    )
 
 
 def test_circles_end() -> None:

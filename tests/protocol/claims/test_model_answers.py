@@ -81,8 +81,11 @@ def test_a_model_whose_training_nobody_knows_does_not_pass() -> None:
 
 
 def test_what_was_done_to_the_numbers_is_told_with_whose_word_it_is() -> None:
-    done = (Operation(name="tied", repeated="exact"), Operation(name="cast", repeated="exact"),
-            Operation(name="moving-average", repeated="no"))  # fmt: skip
+    done = (
+        Operation(name="tied", repeated="exact"),
+        Operation(name="cast", repeated="exact"),
+        Operation(name="moving-average", repeated="no"),
+    )
     answer = ask(Story().change("tuned", operations=done))[DATA]
     repeated, believed = answer.more[3:5]
     assert repeated.startswith(
@@ -166,8 +169,9 @@ def test_long_names_are_cut_and_unnamed_data_is_called_so() -> None:
 def test_a_bar_that_was_lowered_afterwards_is_not_said_to_have_stood_before() -> None:
     answer = ask(Story().change("evaluation", threshold="0.10"))[GOOD]
     assert f"{LAB} says that it measured accuracy 0.95 on “holdout”, and that this met the threshold of 0.10." in (
-        answer.says, *answer.more,
-    )  # fmt: skip
+        answer.says,
+        *answer.more,
+    )
 
 
 def test_weights_that_others_name_or_that_other_types_may_be_about_are_not_said_to_be_unheard_of() -> None:
@@ -202,8 +206,9 @@ def test_who_states_the_weights_of_a_run_before_its_lab_does_not_hide_the_run() 
     document = report_story(story)
     assert document.summary.claims is not None
     assert [(row.author, row.origin) for row in document.summary.claims.rows] == [
-        (LAB, "produced by its own run “tune-run”; fine-tuned from “base”"), (STRANGER, "not stated"),
-    ]  # fmt: skip
+        (LAB, "produced by its own run “tune-run”; fine-tuned from “base”"),
+        (STRANGER, "not stated"),
+    ]
 
 
 def test_licence_rests_on_the_entry_that_names_it() -> None:

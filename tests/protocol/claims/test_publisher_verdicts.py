@@ -148,8 +148,9 @@ def test_a_disowned_model_and_release_do_not_pass_as_the_publishers() -> None:
     assert (found.status, found.lineage.releases, found.lineage.claimants) == (3, [], [])
     assert "has disowned" in found.answers[0].says
     assert [line.split()[:2] for line in describe_withdrawn(found.lineage)] == [
-        ["DISOWNED:", "model"], ["DISOWNED:", "release"],
-    ]  # fmt: skip
+        ["DISOWNED:", "model"],
+        ["DISOWNED:", "release"],
+    ]
     json.dumps(found.to_value())
     stated = report_story(by_acme().disown(ACME, "tuned"), model=root("tuned")).standing.stated
     assert all("disowned" in each.sentence for each in stated if each.predicate in ("model", "release"))

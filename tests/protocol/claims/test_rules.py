@@ -108,56 +108,142 @@ def test_entry_on_the_day_of_a_theft_is_judged_by_its_second(seconds: int, outco
 UNDECIDED = [
     History("a run that is not closed", "step-gap", lambda s: s.change("tune-2", closed="continues"), "tune-run"),
     History("a run without segments", "step-gap", lambda s: s.drop("tune-1", "tune-2"), "tune-run"),
-    History("parent without content root", "parent-mismatch",
-              lambda s: s.change("tune-run", parent=undated("base")), "tune-run"),
-    History("initial weights not committed to", "parent-mismatch",
-              lambda s: s.change("tune-run", initial_weights=None), "tune-run"),
-    History("order is a sampler's digest", "undeclared-data",
-              lambda s: s.change("tune-run", data_order=fixes("sha256", "sampler")), "tune-run"),
-    History("run not closed at the release", "output-mismatch",
-              lambda s: s.change("tune-2", closed="checkpoint").about("release", subject(TENSORS, "later")), "release"),
-    History("run outside the log", "output-mismatch",
-              lambda s: s.change("release", runs=(names(HEAD, "elsewhere"),)), "release"),
-    History("segment could not be carried out", "replay-diverged",
-              lambda s: s.change("replay", outcome="unable", sampled=(exact("unable"),)), "replay"),
-    History("bar outside the log", "bar-after-result",
-              lambda s: s.change("evaluation", bar=Resource(digest={STATEMENT: root("no bar")})), "evaluation"),
-    History("notice of one stranger", "signed-after-compromise",
-              lambda s: s.by("notice", LAB).change("notice", last_trusted_entry=0), "finding"),
-    History("notice about nobody's key", "signed-after-compromise",
-              lambda s: s.change("notice", key=fixes("sha256", "a key")), "notice"),
-    History("parent model without statement", "dangling-reference",
-              lambda s: s.change("tune-run", parent=names(TENSORS, "wild")), "tune-run"),
-    History("prohibition under bounds", "licence-forbids",
-              lambda s: other_terms(s).change("no", prohibitions=(
-                  Term(action="train", constraints=(Constraint(left="users", operator="gt", right="1"),)),)), "no"),
-    History("prohibition logged later, dated back", "licence-forbids",
-              lambda s: other_terms(s, valid=Period(start="2026-01-01")).move("no", after="tuned"), "no"),
-    History("licence of one's own", "licence-widened",
-              lambda s: foreign_base(s, "LicenseRef-lab", "Apache-2.0"), "tuned"),
-    History("licence in parentheses", "licence-widened",
-              lambda s: foreign_base(s, "(MIT OR Apache-2.0)", "Apache-2.0"), "tuned"),
+    History(
+        "parent without content root",
+        "parent-mismatch",
+        lambda s: s.change("tune-run", parent=undated("base")),
+        "tune-run",
+    ),
+    History(
+        "initial weights not committed to",
+        "parent-mismatch",
+        lambda s: s.change("tune-run", initial_weights=None),
+        "tune-run",
+    ),
+    History(
+        "order is a sampler's digest",
+        "undeclared-data",
+        lambda s: s.change("tune-run", data_order=fixes("sha256", "sampler")),
+        "tune-run",
+    ),
+    History(
+        "run not closed at the release",
+        "output-mismatch",
+        lambda s: s.change("tune-2", closed="checkpoint").about("release", subject(TENSORS, "later")),
+        "release",
+    ),
+    History(
+        "run outside the log",
+        "output-mismatch",
+        lambda s: s.change("release", runs=(names(HEAD, "elsewhere"),)),
+        "release",
+    ),
+    History(
+        "segment could not be carried out",
+        "replay-diverged",
+        lambda s: s.change("replay", outcome="unable", sampled=(exact("unable"),)),
+        "replay",
+    ),
+    History(
+        "bar outside the log",
+        "bar-after-result",
+        lambda s: s.change("evaluation", bar=Resource(digest={STATEMENT: root("no bar")})),
+        "evaluation",
+    ),
+    History(
+        "notice of one stranger",
+        "signed-after-compromise",
+        lambda s: s.by("notice", LAB).change("notice", last_trusted_entry=0),
+        "finding",
+    ),
+    History(
+        "notice about nobody's key",
+        "signed-after-compromise",
+        lambda s: s.change("notice", key=fixes("sha256", "a key")),
+        "notice",
+    ),
+    History(
+        "parent model without statement",
+        "dangling-reference",
+        lambda s: s.change("tune-run", parent=names(TENSORS, "wild")),
+        "tune-run",
+    ),
+    History(
+        "prohibition under bounds",
+        "licence-forbids",
+        lambda s: other_terms(s).change(
+            "no",
+            prohibitions=(Term(action="train", constraints=(Constraint(left="users", operator="gt", right="1"),)),),
+        ),
+        "no",
+    ),
+    History(
+        "prohibition logged later, dated back",
+        "licence-forbids",
+        lambda s: other_terms(s, valid=Period(start="2026-01-01")).move("no", after="tuned"),
+        "no",
+    ),
+    History(
+        "licence of one's own", "licence-widened", lambda s: foreign_base(s, "LicenseRef-lab", "Apache-2.0"), "tuned"
+    ),
+    History(
+        "licence in parentheses",
+        "licence-widened",
+        lambda s: foreign_base(s, "(MIT OR Apache-2.0)", "Apache-2.0"),
+        "tuned",
+    ),
     History("agreement outside the log", "terms-breached", lambda s: s.drop("agreement"), "usage"),
-    History("account of a third", "terms-breached",
-              lambda s: s.drop("usage-there").change("agreement", assignee=LAB_ORG).by("usage", OTHER_LAB), "usage"),
-    History("bound that nobody counts", "terms-breached",
-              lambda s: s.change("agreement", permissions=(
-                  Term(action="infer", constraints=(Constraint(left="users", operator="lt", right="5"),)),)), "usage"),
-    History("nothing said of reservations", "reservation-ignored",
-              lambda s: s.change("corpus", reservation=None), "corpus"),
-    History("evaluated model of no run", "contamination",
-              lambda s: s.about("evaluation", subject(TENSORS, "wild")), "evaluation"),
+    History(
+        "account of a third",
+        "terms-breached",
+        lambda s: s.drop("usage-there").change("agreement", assignee=LAB_ORG).by("usage", OTHER_LAB),
+        "usage",
+    ),
+    History(
+        "bound that nobody counts",
+        "terms-breached",
+        lambda s: s.change(
+            "agreement",
+            permissions=(Term(action="infer", constraints=(Constraint(left="users", operator="lt", right="5"),)),),
+        ),
+        "usage",
+    ),
+    History(
+        "nothing said of reservations", "reservation-ignored", lambda s: s.change("corpus", reservation=None), "corpus"
+    ),
+    History(
+        "evaluated model of no run",
+        "contamination",
+        lambda s: s.about("evaluation", subject(TENSORS, "wild")),
+        "evaluation",
+    ),
     History("segment without operations", "compute-mismatch", lambda s: s.change("tune-1", flop=None), "summary"),
-    History("no compute declared, lineage incomplete", "compute-mismatch",
-              lambda s: s.change("summary", compute=None).change("tune-1", flop=None), "summary"),
-    History("summary names data outside the log", "summary-mismatch",
-              lambda s: s.change("summary", sources=(
-                  make_source("crawled"), Source(category="synthetic", datasets=(names(RECORDS, "wild"),)),
-              )), "summary"),
-    History("beacon that is no height's root", "beacon-early",
-              lambda s: s.change("replay", beacon=Resource(digest={"sha256": root("never")})), "replay"),
+    History(
+        "no compute declared, lineage incomplete",
+        "compute-mismatch",
+        lambda s: s.change("summary", compute=None).change("tune-1", flop=None),
+        "summary",
+    ),
+    History(
+        "summary names data outside the log",
+        "summary-mismatch",
+        lambda s: s.change(
+            "summary",
+            sources=(
+                make_source("crawled"),
+                Source(category="synthetic", datasets=(names(RECORDS, "wild"),)),
+            ),
+        ),
+        "summary",
+    ),
+    History(
+        "beacon that is no height's root",
+        "beacon-early",
+        lambda s: s.change("replay", beacon=Resource(digest={"sha256": root("never")})),
+        "replay",
+    ),
     History("a seal that stays shut", "unopened-seals", lambda s: s.drop("opening"), "seal"),
-]  # fmt: skip
+]
 
 
 @pytest.mark.extended
@@ -179,8 +265,14 @@ STRANGERS: list[tuple[str, Edit]] = [
     ("step-gap", lambda s: s.copy("false", "tune-2", flop="7").by("false", OTHER_LAB)),
     ("file-drawer", lambda s: s.copy("false", "bar", due="2027-12-31").by("false", OTHER_LAB)),
     ("withdrawn-used", lambda s: s.add("false", Step(OTHER_LAB, told.withdrawal("corpus")), after="corpus-terms")),
-    ("bar-changed", lambda s: s.about("bar", subject(TENSORS, "tuned")).copy(
-        "false", "bar", threshold="0.10", due="2028-01-01").by("false", OTHER_LAB)),
+    (
+        "bar-changed",
+        lambda s: (
+            s.about("bar", subject(TENSORS, "tuned"))
+            .copy("false", "bar", threshold="0.10", due="2028-01-01")
+            .by("false", OTHER_LAB)
+        ),
+    ),
     ("licence-forbids", lambda s: other_terms(s, assignee=Organisation(name="somebody else"))),
     ("licence-forbids", lambda s: other_terms(s, valid=Period(start="2020-01-01", end="2020-12-31"))),
     ("licence-forbids", lambda s: other_terms(s, by=OTHER_LAB).move("no", after="tuned")),
@@ -188,7 +280,7 @@ STRANGERS: list[tuple[str, Edit]] = [
     ("reservation-ignored", lambda s: mining_reserved(s).by("no", OTHER_LAB)),
     ("output-mismatch", lambda s: s.copy("false", "tune-2", number=3).by("false", OTHER_LAB)),
     ("seal-mismatch", lambda s: s.add("false", Step(OTHER_LAB, told.seal_of_lab_1), after="announcement")),
-]  # fmt: skip
+]
 
 
 @pytest.mark.parametrize(("rule", "edit"), STRANGERS)
@@ -251,9 +343,15 @@ def test_block_of_nobody_makes_the_signer_unknown() -> None:
     entry = number_entry(LAB, story.next_number(LAB), make_statement(1))
     tip = world.state.tip(LAB, world.membership.genesis_hash)
     forged = build_block(
-        [entry], genesis_hash=world.membership.genesis_hash, author=LAB, seq=tip.seq + 1, prev=tip.hash,
-        first=tip.next_entry, time=START, sign=make_keys("stranger.example").author.sign,
-    )  # fmt: skip
+        [entry],
+        genesis_hash=world.membership.genesis_hash,
+        author=LAB,
+        seq=tip.seq + 1,
+        prev=tip.hash,
+        first=tip.next_entry,
+        time=START,
+        sign=make_keys("stranger.example").author.sign,
+    )
     world.forge_height([leaves_of(forged)], [forged.ref])
     claims = Claims(MemoryClaimStore())
     judgement = check_claims(claims, audit(world.source(), world.policy, listener=claims))

@@ -103,12 +103,16 @@ def test_compute_of_a_pinned_base_is_not_taken_as_zero(compute: str, outcome: Ou
 GAPS: list[tuple[Edit, set[str]]] = [
     (lambda s: s.change("release", evaluations=()), {"release-unevaluated"}),
     (lambda s: s.change("release", runs=()).change("tuned", recorded=(), derivation=None), {"contamination"}),
-    (lambda s: s.change("release", runs=()).change("tuned", recorded=(), derivation=None, base_model=()),
-     {"contamination", "orphan-weights"}),
+    (
+        lambda s: s.change("release", runs=()).change("tuned", recorded=(), derivation=None, base_model=()),
+        {"contamination", "orphan-weights"},
+    ),
     (lambda s: s.change("tuned", base_model=(names(TENSORS, "base"),)), set()),
-    (lambda s: s.change("tuned", base_model=()).change("tune-run", parent=names(TENSORS, "base")),
-     {"dangling-reference"}),
-]  # fmt: skip
+    (
+        lambda s: s.change("tuned", base_model=()).change("tune-run", parent=names(TENSORS, "base")),
+        {"dangling-reference"},
+    ),
+]
 
 
 @pytest.mark.parametrize(("edit", "rules"), GAPS)
@@ -172,13 +176,23 @@ STARTS: dict[str, tuple[Edit, Outcome]] = {
     "half new": (lambda s: s.change("first", derivation=derivation("base", new=500)), PASS),
     "attested after the run": (lambda s: s.move("first", after="release"), PASS),
     "0.2.0 operation": (lambda s: s.change("first", derivation=None, base_model=(PIN,), operations=(CAST,)), PASS),
-    "two steps": (lambda s: s.change("first", derivation=derivation("wide", new=100)).add(
-        "wide", Step(LAB, told.model("wide", derivation=derivation("base")))), PASS),
+    "two steps": (
+        lambda s: s.change("first", derivation=derivation("wide", new=100)).add(
+            "wide", Step(LAB, told.model("wide", derivation=derivation("base")))
+        ),
+        PASS,
+    ),
     "checked after a self-reported one": (
-        lambda s: s.copy("again", "first").change("first", derivation=derivation("base", checked="no")), PASS),
+        lambda s: s.copy("again", "first").change("first", derivation=derivation("base", checked="no")),
+        PASS,
+    ),
     "mostly new": (lambda s: s.change("first", derivation=derivation("base", new=501)), UNABLE),
-    "mostly new in two steps": (lambda s: s.change("first", derivation=derivation("wide", new=300)).add(
-        "wide", Step(LAB, told.model("wide", derivation=derivation("base", new=300)))), UNABLE),
+    "mostly new in two steps": (
+        lambda s: s.change("first", derivation=derivation("wide", new=300)).add(
+            "wide", Step(LAB, told.model("wide", derivation=derivation("base", new=300)))
+        ),
+        UNABLE,
+    ),
     "all new": (lambda s: s.change("first", derivation=derivation("base", new=1000)), UNABLE),
     "new of an unknown total": (lambda s: s.change("first", parameters=None), UNABLE),
     "self-reported": (lambda s: s.change("first", derivation=derivation("base", checked="no")), UNABLE),
@@ -190,33 +204,47 @@ STARTS: dict[str, tuple[Edit, Outcome]] = {
     "a cycle": (lambda s: s.change("first", derivation=derivation("first")), FAIL),
     "third party": (lambda s: s.by("first", OTHER_LAB), FAIL),
     "withdrawn": (lambda s: s.add("gone", Step(LAB, withdrawal_of("first"))), FAIL),
-}  # fmt: skip
+}
 MIDDLE = RecordedState(run=fixes(HEAD, "tune-run"), step=7, params_root=fixes(TENSORS, "step 7"))
 BEYOND = RecordedState(run=fixes(HEAD, "tune-run"), step=70, params_root=fixes(TENSORS, "step 7"))
 OUTPUTS: dict[str, tuple[Edit, Outcome]] = {
     "mid-segment": (lambda s: s.change("tuned", recorded=(MIDDLE,), derivation=derivation("step 7")), PASS),
     "average": (lambda s: s.change("tuned", derivation=derivation("halfway", "last")), PASS),
     "0.2.0 tie": (
-        lambda s: s.change("tuned", derivation=None, operations=(Operation(name="tied", repeated="exact"),)), PASS),
+        lambda s: s.change("tuned", derivation=None, operations=(Operation(name="tied", repeated="exact"),)),
+        PASS,
+    ),
     "released by another lab": (lambda s: s.by("release", OTHER_LAB), PASS),
     "derived by the releasing lab": (lambda s: s.by("release", OTHER_LAB).by("tuned", OTHER_LAB), PASS),
     "self-reported": (lambda s: s.change("tuned", derivation=derivation("last", checked="no")), UNABLE),
     "0.2.0 self-reported": (
-        lambda s: s.change("tuned", derivation=None, operations=(Operation(name="cast", repeated="no"),)), UNABLE),
-    "0.2.0 part": (lambda s: s.change("tuned", derivation=None, base_model=(), operations=(
-        Operation(name="part", repeated="exact", parameters={"others": 3}),)), UNABLE),
+        lambda s: s.change("tuned", derivation=None, operations=(Operation(name="cast", repeated="no"),)),
+        UNABLE,
+    ),
+    "0.2.0 part": (
+        lambda s: s.change(
+            "tuned",
+            derivation=None,
+            base_model=(),
+            operations=(Operation(name="part", repeated="exact", parameters={"others": 3}),),
+        ),
+        UNABLE,
+    ),
     "one new parameter": (lambda s: s.change("tuned", derivation=derivation("last", new=1)), UNABLE),
     "all new": (lambda s: s.change("tuned", derivation=derivation("last", new=1000)), UNABLE),
     "step beyond the run": (lambda s: s.change("tuned", recorded=(BEYOND,), derivation=derivation("step 7")), FAIL),
     "the unmerged base": (lambda s: s.change("tuned", derivation=derivation("base")), FAIL),
     "the first state": (lambda s: s.change("tuned", derivation=derivation("first")), FAIL),
-    "another source": (lambda s: s.change(
-        "tuned", recorded=(), derivation=derivation("other"), base_model=(names(TENSORS, "last"),)), FAIL),
+    "another source": (
+        lambda s: s.change("tuned", recorded=(), derivation=derivation("other"), base_model=(names(TENSORS, "last"),)),
+        FAIL,
+    ),
     "third party": (lambda s: s.by("tuned", OTHER_LAB), FAIL),
     "third party's base model": (
         lambda s: s.by("tuned", OTHER_LAB).change("tuned", derivation=None, base_model=(names(TENSORS, "last"),)),
-        FAIL),
-}  # fmt: skip
+        FAIL,
+    ),
+}
 
 
 @pytest.mark.parametrize(

@@ -92,13 +92,15 @@ def test_remaining_records_each_set_one_fact() -> None:
     durable = fold(
         HeldBlock(BLOCK.ref, BLOCK.leaf, BLOCK.entries),
         HeldBlock(other, b"", b""),
-        DroppedBlocks((other, Ref("lab", 9, b"")),),
+        DroppedBlocks(
+            (other, Ref("lab", 9, b"")),
+        ),
         CosignIntent(9, b"\1" * 32, 5),
         CosignIntent(12, b"\1" * 32, 6),
         PublishedNote(9, b"note"),
         EvidenceFound(b"one"),
         EvidenceFound(b"two"),
-    )  # fmt: skip
+    )
     assert set(durable.blocks) == {BLOCK.ref}
     assert durable.intent == CosignIntent(12, b"\1" * 32, 6)
     assert durable.published == PublishedNote(9, b"note")

@@ -50,9 +50,14 @@ def signed(
 def header(salt: int, *, author: str = LAB, seq: int = 1, genesis: bytes = HERE, signer: str | None = None) -> bytes:
     block = build_block(
         [number_entry(author, 0 if seq == 1 else 1, make_statement(salt))],
-        genesis_hash=genesis, author=author, seq=seq, prev=genesis if seq == 1 else ONE, first=seq - 1,
-        time=START + salt, sign=make_keys(signer or author).author.sign,
-    )  # fmt: skip
+        genesis_hash=genesis,
+        author=author,
+        seq=seq,
+        prev=genesis if seq == 1 else ONE,
+        first=seq - 1,
+        time=START + salt,
+        sign=make_keys(signer or author).author.sign,
+    )
     return block.leaf
 
 
@@ -136,8 +141,11 @@ def test_leaves_alone_convict_the_guilty_and_nobody_else(case: Case) -> None:
 
     (found,) = read_accusations(world.leaves, verify_ed25519)
     assert (found.index, found.accused, found.fault, found.convicts) == (
-        leaf, case.accused, case.fault.value, case.convicts,
-    )  # fmt: skip
+        leaf,
+        case.accused,
+        case.fault.value,
+        case.convicts,
+    )
 
 
 def test_every_fault_has_a_case_that_convicts() -> None:

@@ -46,10 +46,13 @@ def misvote(replica: Replica, durable: DurableState, voter: int, views: range) -
         make_vote(voter, view, kind, word)
         for view in views
         for kind, word in (
-            (VoteKind.NOTARIZE, "one"), (VoteKind.NOTARIZE, "other"), (VoteKind.FINALIZE, "one"), (VoteKind.FINALIZE,
-            "other"), (VoteKind.NULLIFY, ""),
+            (VoteKind.NOTARIZE, "one"),
+            (VoteKind.NOTARIZE, "other"),
+            (VoteKind.FINALIZE, "one"),
+            (VoteKind.FINALIZE, "other"),
+            (VoteKind.NULLIFY, ""),
         )
-    ]  # fmt: skip
+    ]
     return [evidence for vote in votes for evidence in hear(replica, durable, vote)]
 
 
@@ -59,8 +62,10 @@ def test_persistent_equivocator_gives_one_piece_of_evidence_of_each_fault() -> N
     replica = started(durable)
     found = misvote(replica, durable, 3, range(2, 40))
     assert [evidence.fault for evidence in found] == [
-        Fault.DOUBLE_NOTARIZE, Fault.DOUBLE_FINALIZE, Fault.NULLIFY_AND_FINALIZE,
-    ]  # fmt: skip
+        Fault.DOUBLE_NOTARIZE,
+        Fault.DOUBLE_FINALIZE,
+        Fault.NULLIFY_AND_FINALIZE,
+    ]
     for evidence in found:
         verify_evidence(evidence, NETWORK.membership, verify)
     assert misvote(started(durable), durable, 3, range(40, 60)) == []  # nor after a restart

@@ -23,14 +23,17 @@ DECIDED = decide(candidate_of("v9", PRESENT, jurisdiction="ZA"), drop=["v1"])
 
 @given(
     st.builds(
-        ChangeFile, st.just(FOUNDED), st.just(PRESENT), uints,
+        ChangeFile,
+        st.just(FOUNDED),
+        st.just(PRESENT),
+        uints,
         drop=st.sets(names, max_size=3).map(lambda each: tuple(sorted(each))),
         run=st.lists(proposals, max_size=2).map(tuple),
         approvals=st.sets(names, max_size=2).map(
             lambda each: tuple([Approval(name, Stopped.CLOSED, bytes(64)) for name in sorted(each)])
         ),
     )
-)  # fmt: skip
+)
 @settings(max_examples=30)
 def test_file_is_read_back(file: ChangeFile) -> None:
     assert ChangeFile.parse(file.print()) == file

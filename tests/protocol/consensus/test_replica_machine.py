@@ -240,9 +240,13 @@ class ReplicaMachine(RuleBasedStateMachine):
                 self.step(PeerMessage(name, Have((ref,))))
 
     @rule(
-        view=views, parent=picks, blocks=picks, delay=st.sampled_from([1, 5, 20_000]),
-        wrong_root=st.sampled_from([False, False, False, True]), crash=st.none() | st.integers(0, 6),
-    )  # fmt: skip
+        view=views,
+        parent=picks,
+        blocks=picks,
+        delay=st.sampled_from([1, 5, 20_000]),
+        wrong_root=st.sampled_from([False, False, False, True]),
+        crash=st.none() | st.integers(0, 6),
+    )
     def leader_proposes(
         self, view: int, parent: int, blocks: int, delay: int, wrong_root: bool, crash: int | None
     ) -> None:
@@ -271,9 +275,7 @@ class ReplicaMachine(RuleBasedStateMachine):
         if plan is None:
             return
         root = b"\1" * 32 if wrong_root else plan.state.root
-        proposal = Proposal(
-            1, view, base.height + 1, parent_view, parent_digest, time, advance, plan.state.size, root
-        )  # fmt: skip
+        proposal = Proposal(1, view, base.height + 1, parent_view, parent_digest, time, advance, plan.state.size, root)
         signature = self.vote(view, VoteKind.NOTARIZE, proposal.digest, view % 4).signature
         signed = SignedProposal(proposal, signature)
         self.digests.append(proposal.digest)

@@ -39,11 +39,21 @@ LOW = replace(START, level=Level.L0, commits=(), initial_params=None)
 hashes = st.binary(min_size=32, max_size=32)
 counts = st.integers(0, (1 << 63) - 1)
 events = st.builds(
-    Event, kind=st.sampled_from(EventKind), step=counts, count=counts, epoch=counts, batch=st.none() | hashes,
-    rng=st.none() | hashes, gradients=st.none() | hashes, params=st.none() | hashes, optimizer=st.none() | hashes,
-    tokens=counts, flop=st.integers(0, (1 << 128) - 1), reason=st.text(max_size=40),
+    Event,
+    kind=st.sampled_from(EventKind),
+    step=counts,
+    count=counts,
+    epoch=counts,
+    batch=st.none() | hashes,
+    rng=st.none() | hashes,
+    gradients=st.none() | hashes,
+    params=st.none() | hashes,
+    optimizer=st.none() | hashes,
+    tokens=counts,
+    flop=st.integers(0, (1 << 128) - 1),
+    reason=st.text(max_size=40),
     values=st.dictionaries(st.text(max_size=8), st.floats(allow_nan=False), max_size=4),
-)  # fmt: skip
+)
 
 
 @given(events, hashes, hashes, counts)
@@ -92,13 +102,20 @@ def test_only_l2_without_gap_or_unbound_seam_commits_every_update() -> None:
 
 def test_a_start_is_read_back_and_every_member_changes_the_run() -> None:
     changed = [
-        replace(START, name="other"), LOW, replace(START, commits=("parameters", "optimizer")),
+        replace(START, name="other"),
+        LOW,
+        replace(START, commits=("parameters", "optimizer")),
         replace(START, started=6),
         replace(START, salt=b"\1" * 32),
-        replace(START, seed=-5), replace(START, data_order=bytes(32)), replace(START, dataset=bytes(32)),
-        replace(START, initial_params=None), replace(START, world_size=2, rank=1), replace(START, world_size=2),
-        replace(START, hyperparameters={"lr": "0.1"}), replace(START, environment={"python": "3.11"}),
-    ]  # fmt: skip
+        replace(START, seed=-5),
+        replace(START, data_order=bytes(32)),
+        replace(START, dataset=bytes(32)),
+        replace(START, initial_params=None),
+        replace(START, world_size=2, rank=1),
+        replace(START, world_size=2),
+        replace(START, hyperparameters={"lr": "0.1"}),
+        replace(START, environment={"python": "3.11"}),
+    ]
     assert all(RunStart.decode(one.encode()) == one for one in [START, *changed])
     assert len({one.run for one in [START, *changed]}) == len(changed) + 1
 
@@ -106,11 +123,19 @@ def test_a_start_is_read_back_and_every_member_changes_the_run() -> None:
 @pytest.mark.parametrize(
     "change",
     [
-        {"commits": ()}, {"commits": ("gradients",)}, {"commits": ("gradients", "parameters")},
-        {"commits": ("parameters", "parameters")}, {"commits": ("parameters", "secrets")}, {"level": Level.L0},
-        {"salt": b""}, {"started": -1}, {"rank": 1}, {"name": ""}, {"initial_params": b"short"},
+        {"commits": ()},
+        {"commits": ("gradients",)},
+        {"commits": ("gradients", "parameters")},
+        {"commits": ("parameters", "parameters")},
+        {"commits": ("parameters", "secrets")},
+        {"level": Level.L0},
+        {"salt": b""},
+        {"started": -1},
+        {"rank": 1},
+        {"name": ""},
+        {"initial_params": b"short"},
     ],
-)  # fmt: skip
+)
 def test_a_start_that_contradicts_itself_is_refused(change: dict[str, Any]) -> None:
     with pytest.raises(DecodeError, match="STEP-01"):
         RunStart.decode(replace(START, **change).encode())

@@ -326,9 +326,15 @@ def test_a_suspect_older_than_the_key_cannot_be_tested() -> None:
 
 @pytest.mark.parametrize(
     ("since", "state"),
-    [("2027-01-14", "broken"), ("2027-01-15", "unknown"), ("2027-01-16", "held"), ("2027-01-15T23:00:00Z", "held"),
-     ("2027-01-15T01:00:00Z", "broken"), (None, "unknown")],
-)  # fmt: skip
+    [
+        ("2027-01-14", "broken"),
+        ("2027-01-15", "unknown"),
+        ("2027-01-16", "held"),
+        ("2027-01-15T23:00:00Z", "held"),
+        ("2027-01-15T01:00:00Z", "broken"),
+        (None, "unknown"),
+    ],
+)
 def test_where_the_log_has_no_model_the_examiners_word_dates_it(since: str | None, state: str) -> None:
     """A finding about it says when it was measured, and nothing of its age."""
     trial, coins, key = begin()

@@ -22,7 +22,7 @@ from glasslog.detection.watermark.keyless_detection import (
     make_finding,
     skip_day_check,
     sum_fits,
-)  # fmt: skip
+)
 from glasslog.predicates.base import Subject
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import TENSORS, Commitment, Organisation, Period, Resource
@@ -85,9 +85,19 @@ FOUND, USUAL = make_drawn(9, 12), make_drawn(0.5, -1, count=400)
         (FOUND._replace(checks=check(3)), USUAL._replace(checks=check(3)), "unable", "nothing"),
         (FOUND._replace(checks=()), USUAL._replace(checks=()), "unable", "nothing"),
     ],
-    ids=["found", "chance", "too seldom for chance alone", "no others", "few others", "may be wrong",
-         "wrong probabilities", "others drawn otherwise", "a little in both", "nobody looked at the chances"],
-)  # fmt: skip
+    ids=[
+        "found",
+        "chance",
+        "too seldom for chance alone",
+        "no others",
+        "few others",
+        "may be wrong",
+        "wrong probabilities",
+        "others drawn otherwise",
+        "a little in both",
+        "nobody looked at the chances",
+    ],
+)
 def test_both_guards_are_needed(group: GroupMeasurement, others: GroupMeasurement, outcome: str, grade: str) -> None:
     judged = evaluate(group, others, skip_day_check())
     assert (judged.outcome, judged.grade) == (outcome, grade)
@@ -123,9 +133,12 @@ def test_answers_that_vary_much_are_no_difference() -> None:
 def test_a_day_is_known_by_its_answers_in_any_order() -> None:
     fixed = Commitment(digest={"sha256": digest_day(DAY)})
     said = ApiUsage(
-        agreement=Resource(name="terms"), side="provider", period=Period(start="2027-01-31", end="2027-01-31"),
-        volumes=(), sketches=(Sketch(method=DAY_METHOD, of="answers", commitment=fixed),),
-    )  # fmt: skip
+        agreement=Resource(name="terms"),
+        side="provider",
+        period=Period(start="2027-01-31", end="2027-01-31"),
+        volumes=(),
+        sketches=(Sketch(method=DAY_METHOD, of="answers", commitment=fixed),),
+    )
     assert check_day(DAY[::-1], said, "lab-1.example", 1_800_000_000, 7).state == "held"
     for other in (DAY[:2], [*DAY, DAY[0]], [("Red?", "Yes"), *DAY[1:]], [("Red?N", "o"), *DAY[1:]]):
         day = check_day(other, said, "lab-1.example", 1_800_000_000, 7)

@@ -173,9 +173,17 @@ def ask(draw: bytes = DRAW) -> tuple[Challenge, Tree]:
             for at in range(len(words) - WORDS + 1):
                 asked[rank(hash_sequence(words[at : at + WORDS], EPOCH), draw)] = Question(place, text, at)
     questions = Challenge(
-        owner=owner.root, index=bytes(32), epoch=EPOCH, one_in=1, draw=draw, examiner="Institute", kept=len(asked),
-        public=(), records=tuple(records), asked=tuple(question for _, question in sorted(asked.items())),
-    )  # fmt: skip
+        owner=owner.root,
+        index=bytes(32),
+        epoch=EPOCH,
+        one_in=1,
+        draw=draw,
+        examiner="Institute",
+        kept=len(asked),
+        public=(),
+        records=tuple(records),
+        asked=tuple(question for _, question in sorted(asked.items())),
+    )
     return questions, owner
 
 

@@ -113,10 +113,19 @@ def test_a_small_table_keeps_nobody_busy_for_hours() -> None:
 
 
 @pytest.mark.parametrize(
-    "data", [b"", b"PK\x03\x04", TABLE_HEAD, TABLE_HEAD + b"[]\n", TABLE_HEAD + b'{"layers":9}\n',
-             TABLE_HEAD + b'{"layers":true}\n', TABLE_HEAD + b'{"layers":6,"texts":1}\n',
-             TABLE_HEAD + b'{"layers":6}\n' + bytes(11), TABLE_HEAD + b"[" * 60_000 + b"\n"],
-)  # fmt: skip
+    "data",
+    [
+        b"",
+        b"PK\x03\x04",
+        TABLE_HEAD,
+        TABLE_HEAD + b"[]\n",
+        TABLE_HEAD + b'{"layers":9}\n',
+        TABLE_HEAD + b'{"layers":true}\n',
+        TABLE_HEAD + b'{"layers":6,"texts":1}\n',
+        TABLE_HEAD + b'{"layers":6}\n' + bytes(11),
+        TABLE_HEAD + b"[" * 60_000 + b"\n",
+    ],
+)
 def test_what_is_no_table(data: bytes) -> None:
     with pytest.raises(DecodeError, match="COINS-09"):
         Table.decode(data)
@@ -142,9 +151,12 @@ def test_chances_are_the_same_on_average_over_keys() -> None:
 
 @settings(max_examples=few(60))
 @given(
-    st.binary(max_size=9), st.binary(max_size=9), st.binary(max_size=9),
-    st.sampled_from([(), (b"one", b"two")]), st.lists(st.binary(max_size=9), max_size=5),
-)  # fmt: skip
+    st.binary(max_size=9),
+    st.binary(max_size=9),
+    st.binary(max_size=9),
+    st.sampled_from([(), (b"one", b"two")]),
+    st.lists(st.binary(max_size=9), max_size=5),
+)
 def test_case_has_one_encoding(
     plan: bytes, coins: bytes, secret: bytes, drawn: tuple[bytes, ...], logged: list[bytes]
 ) -> None:
@@ -154,10 +166,16 @@ def test_case_has_one_encoding(
 
 @pytest.mark.parametrize(
     "data",
-    [b"", b"\x80", codec.encode([CASE_DOMAIN]), codec.encode(["glasslog/case/v2", b"", b"", b"", [], []]),
-     codec.encode([CASE_DOMAIN, b"", b"", b"", [b"one"], []]), codec.encode([CASE_DOMAIN, b"", b"", b"", [], [], 1]),
-     codec.encode([CASE_DOMAIN, b"", b"", b"", [], [*[b""] * 257]])],
-)  # fmt: skip
+    [
+        b"",
+        b"\x80",
+        codec.encode([CASE_DOMAIN]),
+        codec.encode(["glasslog/case/v2", b"", b"", b"", [], []]),
+        codec.encode([CASE_DOMAIN, b"", b"", b"", [b"one"], []]),
+        codec.encode([CASE_DOMAIN, b"", b"", b"", [], [], 1]),
+        codec.encode([CASE_DOMAIN, b"", b"", b"", [], [*[b""] * 257]]),
+    ],
+)
 def test_what_is_no_case(data: bytes) -> None:
     with pytest.raises(DecodeError, match="COINS-14"):
         CaseFile.decode(data)

@@ -151,9 +151,10 @@ def test_who_repeats_an_institutes_bytes_does_not_choose_the_next() -> None:
     coins = trial.announce(trial.seal(SECRET))
     drawn = seed("copied")
     said = Beacon(
-        random=base64.b64encode(drawn).decode(), after=len(trial.world.leaves),
+        random=base64.b64encode(drawn).decode(),
+        after=len(trial.world.leaves),
         previous=Commitment(digest={STATEMENT: first}),
-    ).statement(Subject("random bytes", {"sha256": sha256(drawn).digest()}))  # fmt: skip
+    ).statement(Subject("random bytes", {"sha256": sha256(drawn).digest()}))
     for author in (MAKER, INSTITUTE):
         trial.say(author, said)
     trial.beacons.append((statement_id(said), drawn))
@@ -210,9 +211,13 @@ def test_who_does_not_know_the_key_cannot_declare_the_secret_open() -> None:
 def test_every_reference_of_the_plan_could_have_been_tried() -> None:
     """The owner knows the key, and could tell an examiner which of them suits it."""
     trial = Trial()
-    trial.plan = replace(trial.plan, references=(*trial.plan.references, *[
-        Resource(digest={TENSORS: seed("reference", number)}) for number in range(4)
-    ]))  # fmt: skip
+    trial.plan = replace(
+        trial.plan,
+        references=(
+            *trial.plan.references,
+            *[Resource(digest={TENSORS: seed("reference", number)}) for number in range(4)],
+        ),
+    )
     trial.draw()
     coins = trial.announce(trial.seal(SECRET))
     key = derive_key(SECRET, trial.roots[coins], trial.draw())
@@ -326,9 +331,10 @@ def test_a_reference_in_one_height_with_the_institutes_bytes_is_not_older_than_t
     coins = trial.announce(trial.seal(SECRET))
     drawn = seed("drawn at once")
     beacon = Beacon(
-        random=base64.b64encode(drawn).decode(), after=len(trial.world.leaves),
+        random=base64.b64encode(drawn).decode(),
+        after=len(trial.world.leaves),
         previous=Commitment(digest={STATEMENT: trial.beacons[-1][0]}),
-    )  # fmt: skip
+    )
     model = Model(name="base", format="safetensors", content_root=Commitment(digest={TENSORS: other}))
     _enter_at_once(
         trial,

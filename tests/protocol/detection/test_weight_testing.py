@@ -93,9 +93,12 @@ class Leak(Trial):
     def announce_copy(self, secret: bytes, number: int, plan: Statement = PLAN) -> bytes:
         sealed = {SEALED: self.seal(secret, author=self.owner)}
         statement = WeightWatermarkCommitment(
-            secret=Commitment(digest=sealed), plan=Resource(digest={STATEMENT: statement_id(plan)}),
-            institute=INSTITUTE, use="weights", number=number,
-        ).statement(Subject("secret", sealed))  # fmt: skip
+            secret=Commitment(digest=sealed),
+            plan=Resource(digest={STATEMENT: statement_id(plan)}),
+            institute=INSTITUTE,
+            use="weights",
+            number=number,
+        ).statement(Subject("secret", sealed))
         self.say(self.owner, statement)
         return statement_id(statement)
 

@@ -28,14 +28,34 @@ from support.secret_cases import HEX, KEY_TYPES, place_in_contexts
 WORDS = ("Tiny", "llama", "qwen2.5", "7B", "instruct", "sft", "modèle", "模型", "v3")
 # For the issuers that the other tests have no key of.
 PREFIXES = (
-    "sk-or-v1-", "xai-", "pplx-", "pcsk_", "ya29.", "ABSK", "sk_live_", "hvs.", "dop_v1_", "PMAK-", "ntn_", "lin_api_",
-    "pnu_", "glsa_", "dp.pt.", "AKCp", "PRIVATE+glasslog-reader-key-v1", "PuTTY-User-Key-File-3",
-)  # fmt: skip
+    "sk-or-v1-",
+    "xai-",
+    "pplx-",
+    "pcsk_",
+    "ya29.",
+    "ABSK",
+    "sk_live_",
+    "hvs.",
+    "dop_v1_",
+    "PMAK-",
+    "ntn_",
+    "lin_api_",
+    "pnu_",
+    "glsa_",
+    "dp.pt.",
+    "AKCp",
+    "PRIVATE+glasslog-reader-key-v1",
+    "PuTTY-User-Key-File-3",
+)
 OTHER_SECRETS = (
-    *(prefix + make_word(64) for prefix in PREFIXES), "sk-lf-123e4567-e89b-12d3-a456-426614174000",
-    f"SG.{make_word(22)}.{make_word(43)}", "rubygems_" + make_word(48, HEX), "LTAI" + make_word(20),
-    f"{make_word(52)}JQQJ99{make_word(26)}", f"https://{make_word(30)}@git.example/a.git",
-)  # fmt: skip
+    *(prefix + make_word(64) for prefix in PREFIXES),
+    "sk-lf-123e4567-e89b-12d3-a456-426614174000",
+    f"SG.{make_word(22)}.{make_word(43)}",
+    "rubygems_" + make_word(48, HEX),
+    "LTAI" + make_word(20),
+    f"{make_word(52)}JQQJ99{make_word(26)}",
+    f"https://{make_word(30)}@git.example/a.git",
+)
 
 
 def make_foreign(predicate: object, digest: bytes = bytes(32)) -> Any:

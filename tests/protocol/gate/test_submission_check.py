@@ -87,38 +87,82 @@ SECRET_TEXTS = {
     "der": write_key(0, Encoding.DER, PrivateFormat.PKCS8),
     "der, ecdsa": write_key(1, Encoding.DER, PrivateFormat.PKCS8),
     "der, sec1": write_key(1, Encoding.DER, PrivateFormat.TraditionalOpenSSL),
-}  # fmt: skip
+}
 SECRET_VALUES: Sequence[Any] = (
-    {"hf_token": make_word(37)}, {"apiKey": make_word(32, HEX)}, {"WANDB_API_KEY": make_word(40, HEX)},
-    {"password": "hunter2"}, {"db": {"passwd": "letmein"}}, {"client_secret": make_word(20)}, {"secret": "s3cr3t-w0rd"},
-    {"aws_secret_access_key": make_word(40)}, {"token": make_word(32, HEX)}, {"passphrase": "correct horse battery"},
-    {"api_key": "123e4567-e89b-12d3-a456-426614174000"}, {"name": "HF_TOKEN", "value": make_word(37)},
-    ["--token", make_word(30)], {"api_keys": [make_word(32, HEX)]}, {"Authorization": "Basic dXNlcjpwYXNz"},
-    {"kty": "OKP", "crv": "Ed25519", "x": make_word(43), "d": make_word(43)}, {TOKEN: 1},
-)  # fmt: skip
+    {"hf_token": make_word(37)},
+    {"apiKey": make_word(32, HEX)},
+    {"WANDB_API_KEY": make_word(40, HEX)},
+    {"password": "hunter2"},
+    {"db": {"passwd": "letmein"}},
+    {"client_secret": make_word(20)},
+    {"secret": "s3cr3t-w0rd"},
+    {"aws_secret_access_key": make_word(40)},
+    {"token": make_word(32, HEX)},
+    {"passphrase": "correct horse battery"},
+    {"api_key": "123e4567-e89b-12d3-a456-426614174000"},
+    {"name": "HF_TOKEN", "value": make_word(37)},
+    ["--token", make_word(30)],
+    {"api_keys": [make_word(32, HEX)]},
+    {"Authorization": "Basic dXNlcjpwYXNz"},
+    {"kty": "OKP", "crv": "Ed25519", "x": make_word(43), "d": make_word(43)},
+    {TOKEN: 1},
+)
 HARMLESS_TEXTS = (
-    "secret sharing by Shamir's scheme", "pkg:npm/%40scope/name@1.0.0", "pkg:huggingface/lab/m@" + make_word(40, HEX),
-    "docker://ubuntu:22.04@sha256:" + make_word(64, HEX), "https://user@host.example/x", "git@github.com:a/b.git",
-    "https://host.example:8443/a@b", "ssh://git@host.example:22/a", "https://example.com/a?token=abc&page=2",
-    "sk-learn-pipeline-for-tabular-data", "task-1234567890123456789012", "hf_transformers/bert-base-uncased",
-    "the token: a word or part of one", "password: required", "api key rotation every 90 days", "token_count=123456789",
-    "Bearer of bad news and other stories", "age1" + make_word(58, "qpzry9x8gf2tvdw0s3jn54khce6mua7l"),
-    "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI" + make_word(43), "sha256:" + make_word(64, HEX), "-----BEGIN CERTIFICATE--",
+    "secret sharing by Shamir's scheme",
+    "pkg:npm/%40scope/name@1.0.0",
+    "pkg:huggingface/lab/m@" + make_word(40, HEX),
+    "docker://ubuntu:22.04@sha256:" + make_word(64, HEX),
+    "https://user@host.example/x",
+    "git@github.com:a/b.git",
+    "https://host.example:8443/a@b",
+    "ssh://git@host.example:22/a",
+    "https://example.com/a?token=abc&page=2",
+    "sk-learn-pipeline-for-tabular-data",
+    "task-1234567890123456789012",
+    "hf_transformers/bert-base-uncased",
+    "the token: a word or part of one",
+    "password: required",
+    "api key rotation every 90 days",
+    "token_count=123456789",
+    "Bearer of bad news and other stories",
+    "age1" + make_word(58, "qpzry9x8gf2tvdw0s3jn54khce6mua7l"),
+    "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI" + make_word(43),
+    "sha256:" + make_word(64, HEX),
+    "-----BEGIN CERTIFICATE--",
     *(b64encode(key).decode() for key in PUBLIC),
     *(f"-----BEGIN PUBLIC KEY-----\n{b64encode(key).decode()}\n-----END PUBLIC KEY-----\n" for key in PUBLIC),
-)  # fmt: skip
+)
 HARMLESS_VALUES: Sequence[Any] = (
-    {"token_count": 123_456_789}, {"tokenizer": "a1b2c3d4e5f6a7b8c9"}, {"max_tokens": "4096"}, {"eos_token": "</s>"},
-    {"pad_token": "<|endoftext|>"}, {"mask_token": "[MASK]"}, {"token": "covid19"}, {"secret": "sharing"},
-    {"password": "***"}, {"password": "${DB_PASSWORD}"}, {"api_key": "<redacted>"}, {"token": "$HF_TOKEN"},
-    {"token_file": "/run/secrets/token"}, {"secret": "/run/secrets/hf"}, {"secret": "my-app-secret-v2"},
-    {"public_key": make_word(64, HEX)}, {"sort_key": make_word(20)}, {"password_policy": "at least 12 characters"},
-    {"kty": "EC", "crv": "P-256", "x": make_word(43), "y": make_word(43)}, {"secretSharing": "shamir-2of3"},
-    {"auth": "oauth2-client-credentials"}, {"hub_token": "<HUB_TOKEN>"}, {"use_auth_token": "True"},
-    {"encryption_key": "arn:aws:kms:eu-west-1:123456789012:key/1234abcd"}, {"last_pass": "2026-12-01T00:00:00Z"},
-    {"secret": "projects/lab/secrets/hf/versions/3"}, {"signing_key": b64encode(PUBLIC[0]).decode()},
-    {"id": "123e4567-e89b-12d3-a456-426614174000"}, {"name": "tokenizer", "value": make_word(40, HEX)},
-)  # fmt: skip
+    {"token_count": 123_456_789},
+    {"tokenizer": "a1b2c3d4e5f6a7b8c9"},
+    {"max_tokens": "4096"},
+    {"eos_token": "</s>"},
+    {"pad_token": "<|endoftext|>"},
+    {"mask_token": "[MASK]"},
+    {"token": "covid19"},
+    {"secret": "sharing"},
+    {"password": "***"},
+    {"password": "${DB_PASSWORD}"},
+    {"api_key": "<redacted>"},
+    {"token": "$HF_TOKEN"},
+    {"token_file": "/run/secrets/token"},
+    {"secret": "/run/secrets/hf"},
+    {"secret": "my-app-secret-v2"},
+    {"public_key": make_word(64, HEX)},
+    {"sort_key": make_word(20)},
+    {"password_policy": "at least 12 characters"},
+    {"kty": "EC", "crv": "P-256", "x": make_word(43), "y": make_word(43)},
+    {"secretSharing": "shamir-2of3"},
+    {"auth": "oauth2-client-credentials"},
+    {"hub_token": "<HUB_TOKEN>"},
+    {"use_auth_token": "True"},
+    {"encryption_key": "arn:aws:kms:eu-west-1:123456789012:key/1234abcd"},
+    {"last_pass": "2026-12-01T00:00:00Z"},
+    {"secret": "projects/lab/secrets/hf/versions/3"},
+    {"signing_key": b64encode(PUBLIC[0]).decode()},
+    {"id": "123e4567-e89b-12d3-a456-426614174000"},
+    {"name": "tokenizer", "value": make_word(40, HEX)},
+)
 
 
 # --- secrets ----------------------------------------------------------------------------------------
@@ -196,7 +240,7 @@ def judge(statement: Any) -> list[str]:
         ("datasets", [{"name": "d", "digest": {"sha256": b"x"}}], "GATE-02 predicate.datasets[0].digest.sha256 has 2 "),
         ("datasets", [{"name": "d", "digest": {"sha-256": b"x"}}], "GATE-04 predicate.datasets[0].digest.sha-256 i"),
     ],
-)  # fmt: skip
+)
 def test_member_that_is_not_as_declared_is_named(member: str, value: object, fault: str) -> None:
     statement = make_run()
     assert judge(statement) == []
@@ -244,20 +288,32 @@ def test_type_that_is_nearly_ours_is_refused(stated: str, meant: str | None) -> 
 @pytest.mark.parametrize(
     ("algorithm", "digest", "passes"),
     [
-        ("sha256", bytes(32), True), ("sha256", bytes(31), False), ("sha256", "ab" * 31 + "a", False),
-        ("sha256", "AB" * 32, False), ("sha512", bytes(64), True), ("sha512", bytes(32), False),
-        ("gitCommit", bytes(20), True), ("gitCommit", bytes(32), True), ("gitCommit", bytes(4), False),
-        ("blake3", bytes(33), False), ("glasslogTensorsV1", bytes(16), False), ("SHA256", bytes(32), False),
-        ("glasslogTensorV1", bytes(32), False), ("md5", bytes(16), True), ("ours", "anything", True),
+        ("sha256", bytes(32), True),
+        ("sha256", bytes(31), False),
+        ("sha256", "ab" * 31 + "a", False),
+        ("sha256", "AB" * 32, False),
+        ("sha512", bytes(64), True),
+        ("sha512", bytes(32), False),
+        ("gitCommit", bytes(20), True),
+        ("gitCommit", bytes(32), True),
+        ("gitCommit", bytes(4), False),
+        ("blake3", bytes(33), False),
+        ("glasslogTensorsV1", bytes(16), False),
+        ("SHA256", bytes(32), False),
+        ("glasslogTensorV1", bytes(32), False),
+        ("md5", bytes(16), True),
+        ("ours", "anything", True),
     ],
-)  # fmt: skip
+)
 def test_digest_has_its_algorithm_s_length_in_statements_of_any_type(
     algorithm: str, digest: bytes | str, passes: bool
 ) -> None:
     statement = {
-        "_type": STATEMENT_TYPE, "predicateType": "urn:x:y", "predicate": {},
+        "_type": STATEMENT_TYPE,
+        "predicateType": "urn:x:y",
+        "predicate": {},
         "subject": [{"name": "s", "digest": {algorithm: digest}}],
-    }  # fmt: skip
+    }
     below = {**statement, "subject": [{"name": "s", "digest": {"x": "y"}}], "predicate": {"a": statement["subject"]}}
     assert [judge(statement) == [], judge(below) == []] == [passes, passes]
 
@@ -324,10 +380,12 @@ texts = st.sampled_from(
     ]
 )
 members = st.dictionaries(
-    st.sampled_from(["name", "value", "token", "note", "key", "wandb", "kty", "d", "level", "license", "started",
-                     "worldSize"]),
-    texts | st.integers(0, 1 << 40) | st.lists(texts, max_size=3) | st.floats(0, 1), max_size=4,
-)  # fmt: skip
+    st.sampled_from(
+        ["name", "value", "token", "note", "key", "wandb", "kty", "d", "level", "license", "started", "worldSize"]
+    ),
+    texts | st.integers(0, 1 << 40) | st.lists(texts, max_size=3) | st.floats(0, 1),
+    max_size=4,
+)
 kinds = st.sampled_from(["urn:x:y", "urn:glasslog:predicate:training-run:v1", "urn:glasslog:predicate:withdrawal:v1"])
 
 

@@ -14,9 +14,19 @@ from glasslog.predicates.name_suggestions import find_near
 from support.paths import ROOT
 
 WORDS = (
-    "MIT", "Apache-2.0", "GPL-2.0+", "GPL-3.0-or-later", "AND", "OR", "WITH", "(", ")", "Classpath-exception-2.0",
-    "LicenseRef-ours", "mit",
-)  # fmt: skip
+    "MIT",
+    "Apache-2.0",
+    "GPL-2.0+",
+    "GPL-3.0-or-later",
+    "AND",
+    "OR",
+    "WITH",
+    "(",
+    ")",
+    "Classpath-exception-2.0",
+    "LicenseRef-ours",
+    "mit",
+)
 
 
 def test_list_is_the_one_that_the_locked_packaging_has() -> None:
@@ -37,14 +47,22 @@ def test_expression_is_what_packaging_takes_and_would_not_write_otherwise(text: 
 @pytest.mark.parametrize(
     ("text", "meant"),
     [
-        ("Apache 2.0", "Apache-2.0"), ("apache-2.0", "Apache-2.0"), ("Apache License, Version 2.0", "Apache-2.0"),
-        ("GPLv3", "GPL-3.0-only"), ("GPL v3+", "GPL-3.0-or-later"), ("gpl-3.0", "GPL-3.0-only"), ("mit", "MIT"),
-        ("The MIT License", "MIT"), ("cc-by-4.0", "CC-BY-4.0"), ("CC BY 4.0", "CC-BY-4.0"),
+        ("Apache 2.0", "Apache-2.0"),
+        ("apache-2.0", "Apache-2.0"),
+        ("Apache License, Version 2.0", "Apache-2.0"),
+        ("GPLv3", "GPL-3.0-only"),
+        ("GPL v3+", "GPL-3.0-or-later"),
+        ("gpl-3.0", "GPL-3.0-only"),
+        ("mit", "MIT"),
+        ("The MIT License", "MIT"),
+        ("cc-by-4.0", "CC-BY-4.0"),
+        ("CC BY 4.0", "CC-BY-4.0"),
         ("BSD 3-Clause", "BSD-3-Clause"),
-        ("mit or apache-2.0", "MIT OR Apache-2.0"), ("(MIT and isc)", "(MIT AND ISC)"),
+        ("mit or apache-2.0", "MIT OR Apache-2.0"),
+        ("(MIT and isc)", "(MIT AND ISC)"),
         ("gpl-2.0 with classpath-exception-2.0", "GPL-2.0-only WITH Classpath-exception-2.0"),
     ],
-)  # fmt: skip
+)
 def test_other_spelling_is_understood(text: str, meant: str) -> None:
     assert correct_licence(text) == meant
     assert check_licence(text) == f"did you mean {meant}?"
@@ -64,11 +82,20 @@ def test_expression_has_nothing_against_it(text: str) -> None:
 @pytest.mark.parametrize(
     ("name", "known", "near"),
     [
-        ("licence", "license", True), ("recordRoot", "recordsRoot", True), ("base_model", "baseModel", True),
-        ("url", "uri", True), ("steps", "step", True), ("SHA-256", "sha256", True), ("modle", "model", True),
-        ("md4", "md5", False), ("sha3_256", "sha2_256", False), ("lastStepLoss", "lastStep", False),
-        ("x", "uri", False), ("license", "license", False), ("l" * 10_000, "license", False),
+        ("licence", "license", True),
+        ("recordRoot", "recordsRoot", True),
+        ("base_model", "baseModel", True),
+        ("url", "uri", True),
+        ("steps", "step", True),
+        ("SHA-256", "sha256", True),
+        ("modle", "model", True),
+        ("md4", "md5", False),
+        ("sha3_256", "sha2_256", False),
+        ("lastStepLoss", "lastStep", False),
+        ("x", "uri", False),
+        ("license", "license", False),
+        ("l" * 10_000, "license", False),
     ],
-)  # fmt: skip
+)
 def test_slip_is_told_from_another_name(name: str, known: str, near: bool) -> None:
     assert find_near(name, [known, "somethingElse"]) == (known if near else None)

@@ -24,10 +24,16 @@ def test_evidence_survives_in_a_statement(first: bytes, fault: Fault) -> None:
 @pytest.mark.parametrize(
     "change",
     [
-        {"evidence": "!"}, {"evidence": "YQ"}, {"evidence": 1}, {"fault": 1}, {"accused": "other"}, {"accused": None},
-        {"evidence": "YQ==\n"}, {"extra": 1},
+        {"evidence": "!"},
+        {"evidence": "YQ"},
+        {"evidence": 1},
+        {"fault": 1},
+        {"accused": "other"},
+        {"accused": None},
+        {"evidence": "YQ==\n"},
+        {"extra": 1},
     ],
-)  # fmt: skip
+)
 def test_read_evidence_refuses_parts_that_disagree(change: dict[str, Any]) -> None:
     statement: Any = evidence_statement(b"bytes", fault="author-fork", accused="lab")
     assert read_evidence(statement) == b"bytes"

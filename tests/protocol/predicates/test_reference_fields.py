@@ -27,19 +27,24 @@ def evaluation() -> Statement:
     [
         (Model(name="m", format="files").statement(ONE), ReferenceTarget((Model,)), {TENSORS: b"\1" * 32}),
         (Model(name="m", format="files").statement(ONE), ReferenceTarget((Model,), by_id=True), None),
-        (Model(name="m", format="files").statement(Subject("m", {"sha256": b"\2" * 32})), ReferenceTarget((Model,)),
-        None),
+        (
+            Model(name="m", format="files").statement(Subject("m", {"sha256": b"\2" * 32})),
+            ReferenceTarget((Model,)),
+            None,
+        ),
         (
             Dataset(name="d", source_category=("other",)).statement(Subject("d", {RECORDS: b"\3" * 32})),
-            ReferenceTarget(), {RECORDS: b"\3" * 32},
+            ReferenceTarget(),
+            {RECORDS: b"\3" * 32},
         ),
         (evaluation(), ReferenceTarget((Evaluation,)), None),
         (
             {"_type": STATEMENT_TYPE, "subject": [ONE.to_value()], "predicateType": "https://slsa.dev/provenance/v1"},
-            ReferenceTarget(), None,
+            ReferenceTarget(),
+            None,
         ),
     ],
-)  # fmt: skip
+)
 def test_content_names_what_has_one_and_the_id_everything_else(
     statement: Statement, wanted: ReferenceTarget, digest: dict[str, bytes] | None
 ) -> None:

@@ -53,9 +53,12 @@ def test_key_has_to_sign_for_this_network_epoch_and_member() -> None:
     altered = replace(good, member=replace(good.member, jurisdiction="US"))
     short = replace(good, proofs=good.proofs[:-1])
     for bad, network, ends in (
-        (good, bytes(32), 1), (good, NO_NETWORK, 0), (good, PRESENT.genesis_hash, 2),
-        (altered, PRESENT.genesis_hash, 1), (short, PRESENT.genesis_hash, 1),
-    ):  # fmt: skip
+        (good, bytes(32), 1),
+        (good, NO_NETWORK, 0),
+        (good, PRESENT.genesis_hash, 2),
+        (altered, PRESENT.genesis_hash, 1),
+        (short, PRESENT.genesis_hash, 1),
+    ):
         with pytest.raises(AdmissionError, match="CHANGE-02"):
             check_candidate(bad, None, network, ends)
 

@@ -35,8 +35,11 @@ def test_honest_story_is_reported_with_its_four_verdicts_apart() -> None:
     assert {rule.rule for rule in document.ledger_rules} == RULES.keys()
     results = {rule.rule: rule.result for rule in document.ledger_rules}
     assert (results["AUDIT-01"], results["AUDIT-16"], results["AUDIT-17"], results["AUDIT-22"]) == (
-        "pass", "pass", "unable", "unable",
-    )  # fmt: skip
+        "pass",
+        "pass",
+        "unable",
+        "unable",
+    )
     assert document.findings_count == 0
     assert document.log.root == Story().grow().state.root.hex()
 

@@ -33,8 +33,11 @@ KEYS = [signer.public for signer in SIGNERS]
 
 def notice(owner: str, kid: bytes, use: str = "receipts") -> Statement:
     said = CompromiseNotice(
-        key=Commitment(digest={"sha256": kid}), use=use, since="2026-01-02T03:04:05Z", cause="theft"  # type: ignore[arg-type] # one of its words
-    )  # fmt: skip
+        key=Commitment(digest={"sha256": kid}),
+        use=use,
+        since="2026-01-02T03:04:05Z",
+        cause="theft",  # type: ignore[arg-type] # one of its words
+    )
     return said.statement(Subject(owner, {"sha256": kid}))
 
 
@@ -83,11 +86,18 @@ def test_keys_file_is_read_as_it_was_written(chosen: list[tuple[str, int]]) -> N
 @pytest.mark.parametrize(
     ("text", "code"),
     [
-        (b"", "RECEIPT-08"), (b"# nothing\n", "RECEIPT-08"), (b"a\n", "RECEIPT-08"), (b"A! pg==\n", "RECEIPT-08"),
-        (b"a !!!\n", "RECEIPT-08"), (b"a \xff\n", "RECEIPT-08"), (b"a oA==\n", "RECEIPT-07"), (b"a /w==\n", "CBOR-06"),
-        (format_keyring({"a": KEYS[:1], "b": KEYS[:1]}), "RECEIPT-08"), (b"#" * (1 << 20 | 1), "RECEIPT-08"),
+        (b"", "RECEIPT-08"),
+        (b"# nothing\n", "RECEIPT-08"),
+        (b"a\n", "RECEIPT-08"),
+        (b"A! pg==\n", "RECEIPT-08"),
+        (b"a !!!\n", "RECEIPT-08"),
+        (b"a \xff\n", "RECEIPT-08"),
+        (b"a oA==\n", "RECEIPT-07"),
+        (b"a /w==\n", "CBOR-06"),
+        (format_keyring({"a": KEYS[:1], "b": KEYS[:1]}), "RECEIPT-08"),
+        (b"#" * (1 << 20 | 1), "RECEIPT-08"),
     ],
-)  # fmt: skip
+)
 def test_what_is_no_keys_file_is_refused(text: bytes, code: str) -> None:
     with pytest.raises(DecodeError) as refusal:
         parse_keyring(text)

@@ -27,7 +27,7 @@ plain = st.recursive(
         st.dictionaries(st.one_of(st.integers(-9, 99), st.text(max_size=3), st.binary(max_size=3)), inner, max_size=4),
     ),
     max_leaves=12,
-)  # fmt: skip
+)
 
 
 def leaf_with(protected: bytes, unprotected: Value = None, payload: Value = b"p") -> bytes:
@@ -82,13 +82,24 @@ def test_wellformed_takes_nothing_that_another_library_refuses(data: bytes) -> N
 @pytest.mark.parametrize(
     ("data", "code"),
     [
-        (b"", "CBOR-02"), (b"\x82\x01", "CBOR-02"), (b"\x5a\x00", "CBOR-02"), (b"\x62a", "CBOR-02"),
-        (b"\x9b" + b"\xff" * 8, "CBOR-16"), (b"\x99\x10\x01" + bytes(4_097), "CBOR-16"),
-        (b"\xa2\x01\x01\x18\x01\x02", "CBOR-03"), (b"\xa1\x80\x01", "CBOR-04"), (b"\xa1\xf5\x01", "CBOR-04"),
-        (b"\x01\x01", "CBOR-05"), (b"\x9f\xff", "CBOR-06"), (b"\x1c", "CBOR-07"), (b"\x61\xff", "CBOR-10"),
-        (b"\x81" * 16 + b"\x80", "CBOR-12"), (b"\xf8\x20", "CBOR-13"), (b"\xe0", "CBOR-13"),
+        (b"", "CBOR-02"),
+        (b"\x82\x01", "CBOR-02"),
+        (b"\x5a\x00", "CBOR-02"),
+        (b"\x62a", "CBOR-02"),
+        (b"\x9b" + b"\xff" * 8, "CBOR-16"),
+        (b"\x99\x10\x01" + bytes(4_097), "CBOR-16"),
+        (b"\xa2\x01\x01\x18\x01\x02", "CBOR-03"),
+        (b"\xa1\x80\x01", "CBOR-04"),
+        (b"\xa1\xf5\x01", "CBOR-04"),
+        (b"\x01\x01", "CBOR-05"),
+        (b"\x9f\xff", "CBOR-06"),
+        (b"\x1c", "CBOR-07"),
+        (b"\x61\xff", "CBOR-10"),
+        (b"\x81" * 16 + b"\x80", "CBOR-12"),
+        (b"\xf8\x20", "CBOR-13"),
+        (b"\xe0", "CBOR-13"),
     ],
-)  # fmt: skip
+)
 def test_what_is_not_wellformed_is_refused(data: bytes, code: str) -> None:
     with pytest.raises(DecodeError) as refusal:
         decode_wellformed(data)
@@ -121,11 +132,15 @@ def test_unprotected_header_of_any_kind_is_emptied(header: dict[object, object])
 @pytest.mark.parametrize(
     ("body", "code"),
     [
-        (leaf_with(b"\xa1\x04\x41k"), "COSE-05"), (leaf_with(b""), "CBOR-02"), (leaf_with(b"\xa0" * 2), "CBOR-05"),
-        (leaf_with(b"\xa1\x01\x26", payload=bytes(65_536)), "CBOR-01"), (leaf_with(b"\xa1\x01\x26")[1:], "COSE-02"),
-        (leaf_with(b"\xa1\x01\x26")[:-2] + b"\x40", "COSE-04"), (leaf_with(b"\xa1\x01\x26", [1]), "COSE-03"),
+        (leaf_with(b"\xa1\x04\x41k"), "COSE-05"),
+        (leaf_with(b""), "CBOR-02"),
+        (leaf_with(b"\xa0" * 2), "CBOR-05"),
+        (leaf_with(b"\xa1\x01\x26", payload=bytes(65_536)), "CBOR-01"),
+        (leaf_with(b"\xa1\x01\x26")[1:], "COSE-02"),
+        (leaf_with(b"\xa1\x01\x26")[:-2] + b"\x40", "COSE-04"),
+        (leaf_with(b"\xa1\x01\x26", [1]), "COSE-03"),
     ],
-)  # fmt: skip
+)
 def test_what_the_log_would_not_take_is_no_transparent_statement(body: bytes, code: str) -> None:
     with pytest.raises(DecodeError) as refusal:
         TransparentStatement.parse(body)

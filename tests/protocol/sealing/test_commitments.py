@@ -53,8 +53,11 @@ values = st.recursive(
 def statement_of(predicate: dict[str, object]) -> Statement:
     subject: codec.Value = [{"name": "m", "digest": {"sha256": b"\x01" * 32}}]
     value: dict[str, object] = {
-        "_type": STATEMENT_TYPE, "subject": subject, "predicateType": "urn:x:y", "predicate": predicate,
-    }  # fmt: skip
+        "_type": STATEMENT_TYPE,
+        "subject": subject,
+        "predicateType": "urn:x:y",
+        "predicate": predicate,
+    }
     return decode_statement(codec.encode(value))  # type: ignore[arg-type]  # the strategy makes values of the model
 
 
@@ -289,9 +292,13 @@ def envelope(content: bytes = b"content", purpose: str = "p") -> bytes:
     from nacl.public import PublicKey, SealedBox
 
     return make_envelope(
-        KEY.public, purpose, content, encapsulate=MLKEM768PublicKey.from_public_bytes(KEY.public.mlkem).encapsulate(),
-        seal=SealedBox(PublicKey(KEY.public.x25519)).encrypt, nonce=b"\x01" * 24,
-    )  # fmt: skip
+        KEY.public,
+        purpose,
+        content,
+        encapsulate=MLKEM768PublicKey.from_public_bytes(KEY.public.mlkem).encapsulate(),
+        seal=SealedBox(PublicKey(KEY.public.x25519)).encrypt,
+        nonce=b"\x01" * 24,
+    )
 
 
 def test_envelope_opens_for_its_reader_and_purpose_only() -> None:
@@ -299,9 +306,10 @@ def test_envelope_opens_for_its_reader_and_purpose_only() -> None:
     assert KEY.open(data, "p") == b"content"
     assert code_of(KEY.open, data, "q") == "SEAL-06"
     for other in (
-        ReaderKey(KEY.name, b"\x41" * 32, KEY.seed), ReaderKey(KEY.name, KEY.x25519, b"\x42" * 64),
+        ReaderKey(KEY.name, b"\x41" * 32, KEY.seed),
+        ReaderKey(KEY.name, KEY.x25519, b"\x42" * 64),
         ReaderKey("other.example", KEY.x25519, KEY.seed),
-    ):  # fmt: skip
+    ):
         assert code_of(other.open, data, "p") == "SEAL-07"
 
 
@@ -340,9 +348,14 @@ def test_keys_are_read_as_written_and_nothing_else_is() -> None:
     assert b"1" * 8 not in repr(KEY).encode()
     word, name, mark, keys = line.split()
     broken = [
-        "", line[:-9], line.replace("auditor", "editor"), f"{word} {name} {'0' * 64} {keys}", f"{word} {name} {mark} !",
-        f"{word} NAME {mark} {keys}", KEY.format(),
-    ]  # fmt: skip
+        "",
+        line[:-9],
+        line.replace("auditor", "editor"),
+        f"{word} {name} {'0' * 64} {keys}",
+        f"{word} {name} {mark} !",
+        f"{word} NAME {mark} {keys}",
+        KEY.format(),
+    ]
     for text in broken:
         assert code_of(Reader.parse, text) == "SEAL-08"
     for text in (line, KEY.format()[:-9], "PRIVATE+glasslog-reader-key-v1 a YQ=="):
@@ -393,9 +406,12 @@ def test_share_is_read_as_written_and_checked() -> None:
     assert code_of(check_shares, [one, one]) == "SEAL-11"
     assert code_of(check_shares, [one, shares("other")[1]]) == "SEAL-11"
     for broken in (
-        replace(two, share=b"\0" * 32), replace(two, index=3), replace(two, index=9), replace(two, needed=1),
+        replace(two, share=b"\0" * 32),
+        replace(two, index=3),
+        replace(two, index=9),
+        replace(two, needed=1),
         replace(two, needed=4),
-    ):  # fmt: skip
+    ):
         assert code_of(Share.decode, broken.encode()) == "SEAL-10"
     assert "share=" not in repr(one)
 
@@ -460,9 +476,11 @@ def test_unopened_bars_are_counted() -> None:
     log.append(LoggedAttestation(13, LAB, "2027-01-30", {**sealed_bar(3)[1], "subject": announced[0]["subject"]}))
     log.append(LoggedAttestation(14, LAB, "2027-01-30", sample()))
     expected = [
-        (0, ThresholdState.OPENED, 10), (1, ThresholdState.LATE, 11),
-        (2, ThresholdState.OVERDUE, None), (3, ThresholdState.OVERDUE, None),
-    ]  # fmt: skip
+        (0, ThresholdState.OPENED, 10),
+        (1, ThresholdState.LATE, 11),
+        (2, ThresholdState.OVERDUE, None),
+        (3, ThresholdState.OVERDUE, None),
+    ]
     assert states(log) == expected
     assert [state for _, state, _ in states(log, "2027-01-30")][2:] == [ThresholdState.UNOPENED] * 2
 

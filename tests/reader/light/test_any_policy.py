@@ -122,9 +122,12 @@ def test_report_embeds_the_given_policy_and_the_proofs_that_lead_from_it(log, mo
     report, files = write_report(log.site, top / "old", log.policy, *options)
     assert report["log"]["size"] == log.world.state.size
     assert report["policy"] == {
-        "digest": sha256(log.policy.read_bytes()).hexdigest(), "source": "by hand",
-        "validators": 7, "quorum": 5, "confirms": True,
-    }  # fmt: skip
+        "digest": sha256(log.policy.read_bytes()).hexdigest(),
+        "source": "by hand",
+        "validators": 7,
+        "quorum": 5,
+        "confirms": True,
+    }
     assert {"handover/1", "handover/2"} <= {*files}
     known = Counter(key["known_from"] for key in report["keys"] if key["use"].startswith("signs the log"))
     assert known == {"the trust policy": 4, "a transition proof": 7}

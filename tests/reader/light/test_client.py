@@ -346,11 +346,14 @@ def test_processes_that_share_a_state_never_take_it_back(tmp_path: Path) -> None
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
     children = [
         subprocess.Popen(
-            [sys.executable, "-c", CHILD, tmp_path / "seen", *order], text=True, stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE, env=environment,
+            [sys.executable, "-c", CHILD, tmp_path / "seen", *order],
+            text=True,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            env=environment,
         )
         for order in (logs, logs[::-1], logs[2:] + logs[:2])
-    ]  # fmt: skip
+    ]
     for child in children:
         assert child.stdout is not None
         assert child.stdout.readline() == "ready\n"

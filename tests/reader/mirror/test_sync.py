@@ -206,9 +206,16 @@ def test_nothing_that_is_not_of_the_tree_gets_its_name(
     assert result.returncode == status, result.stderr
     assert len(result.stderr.splitlines()) == 1
     code = result.stderr.split()[0]
-    assert code == "MIRROR-01" or (name == "checkpoint" and code.partition("-")[0] in {
-        "NOTE", "CHECKPOINT", "POLICY", "SOURCE",
-    }), result.stderr  # fmt: skip
+    assert code == "MIRROR-01" or (
+        name == "checkpoint"
+        and code.partition("-")[0]
+        in {
+            "NOTE",
+            "CHECKPOINT",
+            "POLICY",
+            "SOURCE",
+        }
+    ), result.stderr
     if mirror.exists():
         assert files_of(mirror).items() <= honest.items()
         assert not (mirror / "checkpoint").exists()
@@ -304,8 +311,10 @@ def test_bundles_are_made_from_a_mirror_and_verify(tmp_path: Path, site: Site, w
     leaf = decode_leaf(world.leaves[index])
     assert isinstance(leaf, StatementEntry)
     sought = {
-        "index": str(index), "statement": sha256(leaf.statement).hexdigest(), "author": f"{leaf.author}/{leaf.seq}",
-    }[entry]  # fmt: skip
+        "index": str(index),
+        "statement": sha256(leaf.statement).hexdigest(),
+        "author": f"{leaf.author}/{leaf.seq}",
+    }[entry]
     made = run_cli("prove", sought, "--in", mirror, "-o", bundle)
     assert made.returncode == 0, made.stderr
     assert bundle.read_bytes() == make_dated_bundle(world.reader(), index)

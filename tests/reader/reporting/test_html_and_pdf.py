@@ -230,12 +230,15 @@ def test_drawing_is_sound_xml_whatever_is_named() -> None:
     assert kinds == {"svg", "title", "desc", "path", "rect", "text"}, "a page forbids style inside it"
 
 
-@pytest.mark.parametrize("name", [
-    "acme-research/Large-4-17B-128E-Instruct-FP8-tuned-for-medical-summaries.v2.1",
-    "W" * 255,
-    "a name of many short words " * 9,
-    "大規模言語モデル" * 12,
-])  # fmt: skip
+@pytest.mark.parametrize(
+    "name",
+    [
+        "acme-research/Large-4-17B-128E-Instruct-FP8-tuned-for-medical-summaries.v2.1",
+        "W" * 255,
+        "a name of many short words " * 9,
+        "大規模言語モデル" * 12,
+    ],
+)
 def test_drawing_of_its_own_has_whole_names_and_its_own_paper(name: str) -> None:
     part = ShownPart("model", "ab" * 32, name, "lab-1.example", 0)
     lineage = ShownLineage("ab" * 32, (part,), 1, (), 0, (), 0)

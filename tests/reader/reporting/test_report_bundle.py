@@ -126,10 +126,17 @@ def compared(name: str) -> Compared:
 @pytest.mark.parametrize(
     "name",
     [
-        "a longer one", "a longer one without tiles", "a shorter one", "a shorter one's note", "a longer one's note",
-        "its own note", "no note", "rubbish", "two",
+        "a longer one",
+        "a longer one without tiles",
+        "a shorter one",
+        "a shorter one's note",
+        "a longer one's note",
+        "its own note",
+        "no note",
+        "rubbish",
+        "two",
     ],
-)  # fmt: skip
+)
 def test_replay_compares_with_other_copies_as_the_audit_does(tmp_path: Path, name: str) -> None:
     first, others, verdict, results = compared(name)
     order = make_order(first.policy.format(), model=None)
@@ -275,11 +282,12 @@ HOSTILE: dict[str, tuple[Callable[[bytes], bytes], str]] = {
     "manifest: many examiners": (lambda data: manifest(data, examiners=["x"] * 100), "is malformed"),
     "manifest: keys of two parts": (lambda data: manifest(data, keys=[["a", "b"]]), "is malformed"),
     "manifest: another copy that is not there": (
-        lambda data: manifest(data, against_sha256=["ab" * 32]), "not the one that its manifest names",
+        lambda data: manifest(data, against_sha256=["ab" * 32]),
+        "not the one that its manifest names",
     ),
     "manifest: many copies": (lambda data: manifest(data, against_sha256=[None] * 17), "is malformed"),
     "manifest: software of none": (lambda data: manifest(data, software=None), "is malformed"),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("name", HOSTILE)

@@ -132,9 +132,23 @@ def test_long_text_without_letters_has_a_direction() -> None:
 
 @pytest.mark.parametrize(
     "text",
-    ["می‌خواهیم", "क्‍ष", "क्‌ष", "ශ්‍රී", "র‍্যাব", "ភាសា\u200bខ្មែរ", "葛\U000e0100城", "❤\ufe0f", "हिन्दी में", "ที่นี่",
-     "الرَّحْمٰنِ", "בְּרֵאשִׁ֖ית", "བསྒྲུབས", "Việt Nam"],
-)  # fmt: skip
+    [
+        "می‌خواهیم",
+        "क्‍ष",
+        "क्‌ष",
+        "ශ්‍රී",
+        "র‍্যাব",
+        "ភាសា\u200bខ្មែរ",
+        "葛\U000e0100城",
+        "❤\ufe0f",
+        "हिन्दी में",
+        "ที่นี่",
+        "الرَّحْمٰنِ",
+        "בְּרֵאשִׁ֖ית",
+        "བསྒྲུབས",
+        "Việt Nam",
+    ],
+)
 def test_orthography_is_left_as_it_is(text: str) -> None:
     assert show(text) == text
 

@@ -76,24 +76,34 @@ COPIES: dict[str, tuple[Script, int, str]] = {
     "a page stands for what is not there": (without(Reply(body=b"<html><title>Page not found")), 2, "Page not found"),
     "a sign-in page": (lambda *_: Reply(body=PAGE), 2, "Sign in to continue"),
     "503 with Retry-After": (
-        but("/tile/0", Reply(503, headers={"retry-after": "3600"})), 2, "asks to retry in 3600 seconds",
+        but("/tile/0", Reply(503, headers={"retry-after": "3600"})),
+        2,
+        "asks to retry in 3600 seconds",
     ),
     "503 that passes": (
-        lambda path, before: answer(path) if before else Reply(503, headers={"retry-after": "0"}), 0, "INTACT",
+        lambda path, before: answer(path) if before else Reply(503, headers={"retry-after": "0"}),
+        0,
+        "INTACT",
     ),
     "403, as buckets answer": (without(Reply(403)), 2, "leaves 256 to 310 are missing"),
     "the connection is cut": (
-        but(LAST, replace(answer(LAST), sent=700)), 2, "the connection broke off",
+        but(LAST, replace(answer(LAST), sent=700)),
+        2,
+        "the connection broke off",
     ),
     "a foreign log": (foreign, 2, "another kind of log"),
     "an empty file": (but("/checkpoint", Reply()), 2, "checkpoint: it is empty"),
     "a redirect to a sign-in page": (
-        lambda path, _: Reply(body=PAGE) if path == "/login" else moved("/login"), 2, "/login",
+        lambda path, _: Reply(body=PAGE) if path == "/login" else moved("/login"),
+        2,
+        "/login",
     ),
     "a redirect to the copy": (
-        lambda path, _: answer(path[4:]) if path.startswith("/new") else moved(f"/new{path}"), 0, "INTACT",
+        lambda path, _: answer(path[4:]) if path.startswith("/new") else moved(f"/new{path}"),
+        0,
+        "INTACT",
     ),
-}  # fmt: skip
+}
 
 
 @pytest.fixture

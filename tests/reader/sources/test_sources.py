@@ -153,9 +153,11 @@ def test_missing_row_of_a_replica_is_never_accepted(tmp_path: Path, database: st
 def start_child(*arguments: object) -> subprocess.Popen[str]:
     return subprocess.Popen(
         [sys.executable, str(CHILD), *map(str, arguments)],
-        stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        text=True,
         env={**os.environ, "PYTHONPATH": str(TESTS)},
-    )  # fmt: skip
+    )
 
 
 def audit_in_child(folder: Path, world: World, targets: Sequence[Path]) -> list[dict[str, Any]]:

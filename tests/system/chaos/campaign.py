@@ -33,12 +33,34 @@ FULL_MINUTES = 30.0
 FULL_KILLS = 500
 # How often each in 30 minutes: 4 validators and a lab make more than 500 kills and 100 partitions of it.
 FULL: Mapping[str, int] = {
-    "kill one": 25, "kill several": 12, "kill all": 26, "kill all, and again": 34,
-    "split": 18, "isolate": 18, "one-way": 16, "ring": 9, "moving": 11, "flapping": 12, "unplug": 14,
+    "kill one": 25,
+    "kill several": 12,
+    "kill all": 26,
+    "kill all, and again": 34,
+    "split": 18,
+    "isolate": 18,
+    "one-way": 16,
+    "ring": 9,
+    "moving": 11,
+    "flapping": 12,
+    "unplug": 14,
     "split and kill": 20,
-    "slow": 2, "lossy": 2, "narrow": 2, "torn": 2, "corrupted": 2, "stalled": 2, "half-open": 2, "foul": 2,
-    "freeze": 8, "disk full": 3, "clock jump": 6, "roll back": 2, "wipe": 1, "stolen key": 1, "new version": 1,
-}  # fmt: skip
+    "slow": 2,
+    "lossy": 2,
+    "narrow": 2,
+    "torn": 2,
+    "corrupted": 2,
+    "stalled": 2,
+    "half-open": 2,
+    "foul": 2,
+    "freeze": 8,
+    "disk full": 3,
+    "clock jump": 6,
+    "roll back": 2,
+    "wipe": 1,
+    "stolen key": 1,
+    "new version": 1,
+}
 assert FULL.keys() == FAULTS.keys()
 EARLY = 0.8  # the part of the schedule in which all that is rare happens
 RECOVERY_SECONDS = 10.0
@@ -198,9 +220,13 @@ class Campaign:
         passed = not self.failures and self.ledger is not None
         seconds = round(self.seconds, 1)
         return {
-            "part": "chaos", "passed": passed, "seconds": seconds, "figures": figures, "tables": tables,
+            "part": "chaos",
+            "passed": passed,
+            "seconds": seconds,
+            "figures": figures,
+            "tables": tables,
             "failures": self.failures,
-        }  # fmt: skip
+        }
 
     def _figures(self, world: World) -> dict[str, object]:
         recovery = world.history.recovery()
@@ -245,8 +271,13 @@ class Campaign:
         counts, growth = self.world.counts, self._growth()[1:]
         p99 = percentile(history.recovery(), 0.99)
         wanted = {
-            "kills": 500, "partitions": 100, "full disks": 3, "clock jumps": 5, "rollbacks": 2, "stolen keys": 1,
-        }  # fmt: skip
+            "kills": 500,
+            "partitions": 100,
+            "full disks": 3,
+            "clock jumps": 5,
+            "rollbacks": 2,
+            "stolen keys": 1,
+        }
         rows: list[list[object]] = [["target", "wanted", "reached", "held"]]
         rows += [[what, f">= {least}", counts[what], _yes(counts[what] >= least)] for what, least in wanted.items()]
         rows.append(["recovery p99 s", f"<= {RECOVERY_SECONDS:g}", round(p99, 2), _yes(p99 <= RECOVERY_SECONDS)])

@@ -196,9 +196,10 @@ async def _storm(
 async def slow(world: World, rng: Random) -> None:
     """Every link has a delay of its own, and connections overtake one another."""
     await _storm(
-        world, rng,
+        world,
+        rng,
         {pair: Weather(delay=rng.uniform(0, 0.15), jitter=0.05, skew=0.1) for pair in _all_pairs(world)},
-    )  # fmt: skip
+    )
 
 
 async def lossy(world: World, rng: Random) -> None:
@@ -237,11 +238,15 @@ async def foul(world: World, rng: Random) -> None:
     """A bit of everything."""
     weather = {
         pair: Weather(
-            delay=rng.uniform(0, 0.05), jitter=0.05, skew=0.05, loss=rng.uniform(0, 0.05),
-            reset=rng.uniform(0, 0.01), corrupt=rng.uniform(0, 0.01),
+            delay=rng.uniform(0, 0.05),
+            jitter=0.05,
+            skew=0.05,
+            loss=rng.uniform(0, 0.05),
+            reset=rng.uniform(0, 0.01),
+            corrupt=rng.uniform(0, 0.01),
         )
         for pair in _all_pairs(world)
-    }  # fmt: skip
+    }
     await _storm(world, rng, weather)
 
 

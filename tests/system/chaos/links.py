@@ -219,9 +219,13 @@ async def open_links(hosts: Hosts, log: Path) -> AsyncIterator[Links]:
     command = [*hosts.inside(MIDDLE), sys.executable, "-m", "system.chaos.links", str(hosts.count)]
     with log.open("ab") as errors:
         process = await trio.lowlevel.open_process(
-            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, start_new_session=True,
+            command,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=errors,
+            start_new_session=True,
             env={**os.environ, "PYTHONPATH": str(TESTS)},
-        )  # fmt: skip
+        )
     try:
         links = Links(process)
         await links.ready()

@@ -111,9 +111,15 @@ class Mallory:
         prev = genesis_hash if seq == 1 else os.urandom(32)
         entry = number_entry(author, seq - 1, statement_of(os.urandom(32)))
         return build_block(
-            [entry], genesis_hash=genesis_hash, author=author, seq=seq, prev=prev, first=seq - 1, time=1,
+            [entry],
+            genesis_hash=genesis_hash,
+            author=author,
+            seq=seq,
+            prev=prev,
+            first=seq - 1,
+            time=1,
             sign=self._author.sign,
-        )  # fmt: skip
+        )
 
     def lies(self, view: int, honest: str) -> dict[str, tuple[Message | bytes, str]]:
         """What breaks a rule whoever says it: the message, and the code that it must be counted under."""
@@ -147,7 +153,7 @@ class Mallory:
             "a block in another's name": (BlockBody(forged.leaf, forged.entries), "BLOCK-05"),
             "a block whose entries are others": (BlockBody(own.leaf, self.block().entries), "BLOCK-07"),
             "a block with torn entries": (BlockBody(own.leaf, own.entries[:-1]), "TILE-03"),
-        }  # fmt: skip
+        }
 
     async def send_frames(self, victim: Node, data: bytes) -> None:
         """Join with a connection of its own, send these bytes on the link, and wait until the victim ends it."""

@@ -88,7 +88,9 @@ def test_backup_of_a_node_under_load_is_intact_and_torn_copies_are_not_believed(
                 replica = read_replica(copy)
                 assert replica.root == root_at(witness, replica.size)
             shutil.rmtree(copy)
-        report(f"torn copies: {verdicts.count(INTACT)} intact at an earlier height, {verdicts.count(BROKEN)} broken, "
-               f"{verdicts.count(UNABLE)} refused")  # fmt: skip
+        report(
+            f"torn copies: {verdicts.count(INTACT)} intact at an earlier height, {verdicts.count(BROKEN)} broken, "
+            f"{verdicts.count(UNABLE)} refused"
+        )
 
     run(test)

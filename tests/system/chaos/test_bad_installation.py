@@ -164,11 +164,25 @@ def data_that_is_a_file(here: Place) -> str:
 
 
 FAULTS: list[Callable[[Place], str]] = [
-    key_missing, key_readable_by_all, keys_folder_open_to_all, key_cut_short, key_of_another_member,
-    token_missing, token_too_short, config_that_is_not_toml, peer_that_is_no_member, name_of_nobody,
-    genesis_missing, genesis_edited, genesis_cut_short, store_of_another_network, store_of_a_newer_schema,
-    store_cut_short, store_that_is_something_else, data_that_is_a_file,
-]  # fmt: skip
+    key_missing,
+    key_readable_by_all,
+    keys_folder_open_to_all,
+    key_cut_short,
+    key_of_another_member,
+    token_missing,
+    token_too_short,
+    config_that_is_not_toml,
+    peer_that_is_no_member,
+    name_of_nobody,
+    genesis_missing,
+    genesis_edited,
+    genesis_cut_short,
+    store_of_another_network,
+    store_of_a_newer_schema,
+    store_cut_short,
+    store_that_is_something_else,
+    data_that_is_a_file,
+]
 
 
 def check_one_line(answer: Answer, code: str, status: int = UNABLE) -> None:

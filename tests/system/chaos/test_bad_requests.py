@@ -99,8 +99,10 @@ def test_bad_submissions_are_refused_in_one_line_and_nothing_of_them_is_kept(tmp
             async with open_client(lab.config, timeout=PATIENCE) as client:
                 for name, content, code in BAD:
                     (tmp_path / name).write_bytes(content)
-                    headers = {"authorization": f"Bearer {read_token(lab.config.token_path)}",
-                               "content-type": MEDIA_TYPES[Path(name).suffix]}  # fmt: skip
+                    headers = {
+                        "authorization": f"Bearer {read_token(lab.config.token_path)}",
+                        "content-type": MEDIA_TYPES[Path(name).suffix],
+                    }
                     answer = await client.post("/v1/submissions", content=content, headers=headers)
                     said = answer.json()
                     line = f"{said['code']} {said['fact']}. Next: {said['next']}"

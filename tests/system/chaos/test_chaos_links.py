@@ -62,7 +62,7 @@ def hosts() -> Iterator[Hosts]:
     with open_hosts(3) as made:
         server = subprocess.Popen(
             [*made.inside(1), sys.executable, "-c", SERVER, address_of(1)], stdout=subprocess.PIPE
-        )  # fmt: skip
+        )
         try:
             assert server.stdout is not None
             assert server.stdout.readline() == b"ready\n"

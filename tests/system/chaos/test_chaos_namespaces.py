@@ -20,8 +20,16 @@ from system.chaos.world import World, open_world
 
 SEED = 1
 IN_SUITE = [
-    "kill all, and again", "split", "one-way", "foul", "corrupted", "freeze", "roll back", "stolen key", "new version",
-]  # fmt: skip
+    "kill all, and again",
+    "split",
+    "one-way",
+    "foul",
+    "corrupted",
+    "freeze",
+    "roll back",
+    "stolen key",
+    "new version",
+]
 
 
 def check_hosts() -> None:

@@ -97,10 +97,16 @@ def unpack_release(folder: Path, commit: str = RELEASE) -> Path | None:
 async def submit(testnet: testnets.Testnet, folder: Path, what: str) -> int:
     """Enter a statement and return its index in the log."""
     statement = folder / "statement.json"
-    statement.write_text(json.dumps({
-        "_type": "https://in-toto.io/Statement/v1", "subject": [{"name": what, "digest": {"sha256": "00" * 32}}],
-        "predicateType": "https://example.org/test", "predicate": {},
-    }))  # fmt: skip
+    statement.write_text(
+        json.dumps(
+            {
+                "_type": "https://in-toto.io/Statement/v1",
+                "subject": [{"name": what, "digest": {"sha256": "00" * 32}}],
+                "predicateType": "https://example.org/test",
+                "predicate": {},
+            }
+        )
+    )
     sent = await glasslog("submit", statement, "--wait", "--json", "--config", testnet.labs[0].config_path)
     assert sent.status == 0, sent.err
     return int(json.loads(sent.out)["runs"][0]["index"])

@@ -68,8 +68,12 @@ class MixedFleet(Fleet):
         with (node.folder / LOG_FILE).open("ab") as log:
             self.processes[node.name] = process = await trio.lowlevel.open_process(
                 [*command, "--config", str(node.config_path)],
-                stdin=subprocess.PIPE, stdout=log, stderr=subprocess.STDOUT, start_new_session=True, env=environment,
-            )  # fmt: skip
+                stdin=subprocess.PIPE,
+                stdout=log,
+                stderr=subprocess.STDOUT,
+                start_new_session=True,
+                env=environment,
+            )
         return process
 
     def inside(self, _node: Node) -> list[str]:

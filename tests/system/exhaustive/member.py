@@ -49,9 +49,15 @@ from system.simulation.suite import CheapNotes, make_block, make_network, signer
 
 NEVER = 10**12
 TIMING = Timing(
-    pace=1, pace_light=1, have_wait=0, fetch_retry=NEVER, standstill=NEVER, inactive=NEVER, status=NEVER,
+    pace=1,
+    pace_light=1,
+    have_wait=0,
+    fetch_retry=NEVER,
+    standstill=NEVER,
+    inactive=NEVER,
+    status=NEVER,
     proof_of_life=NEVER,
-)  # fmt: skip
+)
 ENTRIES = 33  # more than half of the author's quota a height: every height takes one block
 WALL_OF_TWIN = 1_500  # genesis is at 1000 and every height takes 1 ms: what a twin proposes differs by its time
 

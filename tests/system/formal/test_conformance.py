@@ -57,10 +57,21 @@ def follow(quint: Quint, folder: Path, traces: list[Trace]) -> Verdict:
     steps = sum(len(trace.events) + 1 for trace in traces)
     hidden = [f"conformance::consensus::{name}" for name in HIDDEN] + ["recorded::conformance::traces"]
     status, said = quint(
-        "run", str(write_traces(folder, traces)), "--backend=typescript", "--init=begin", "--step=follow", "--seed=1",
-        "--max-samples=1", f"--max-steps={steps}", "--invariant=endsSafe", "--witnesses", "conforms",
-        "--verbosity=2", "--hide", *hidden,
-    )  # fmt: skip
+        "run",
+        str(write_traces(folder, traces)),
+        "--backend=typescript",
+        "--init=begin",
+        "--step=follow",
+        "--seed=1",
+        "--max-samples=1",
+        f"--max-steps={steps}",
+        "--invariant=endsSafe",
+        "--witnesses",
+        "conforms",
+        "--verbosity=2",
+        "--hide",
+        *hidden,
+    )
     reached = re.findall(r"\bat: \((\d+), (\d+)\)", said)
     assert reached, said
     trace, events = map(int, reached[-1])

@@ -48,9 +48,14 @@ def test_scenarios_are_behaviours_of_the_model(quint: Quint, tmp_path: Path, sce
 @pytest.mark.parametrize("network", NETWORKS, ids=lambda network: f"{network.name} {network.step}")
 def test_invariants_hold_with_at_most_f_faulty(quint: Quint, tmp_path: Path, network: Network) -> None:
     status, said = explore(
-        quint, write_module(tmp_path, INSTANCES, network.name), "safe",
-        round(network.samples * SAMPLES), network.steps, network.reached, network.step,
-    )  # fmt: skip
+        quint,
+        write_module(tmp_path, INSTANCES, network.name),
+        "safe",
+        round(network.samples * SAMPLES),
+        network.steps,
+        network.reached,
+        network.step,
+    )
     sys.stdout.write(f"{network.name}: {said}\n")
     assert status == 0, said
     for witness in network.reached:

@@ -89,11 +89,23 @@ def relative(target: Path, folder: Path) -> str:
 
 
 def explore(
-    quint: Quint, module: Path, invariant: str, samples: int, steps: int, witnesses: tuple[str, ...] = (),
+    quint: Quint,
+    module: Path,
+    invariant: str,
+    samples: int,
+    steps: int,
+    witnesses: tuple[str, ...] = (),
     step: str = "step",
-) -> tuple[int, str]:  # fmt: skip
+) -> tuple[int, str]:
     """Sample behaviours of a module, none longer than so many steps, until one breaks the invariant."""
     return quint(
-        "run", str(module), f"--invariant={invariant}", f"--max-samples={samples}", f"--max-steps={steps}",
-        f"--step={step}", *SIMULATOR, "--verbosity=1", *(("--witnesses", *witnesses) if witnesses else ()),
-    )  # fmt: skip
+        "run",
+        str(module),
+        f"--invariant={invariant}",
+        f"--max-samples={samples}",
+        f"--max-steps={steps}",
+        f"--step={step}",
+        *SIMULATOR,
+        "--verbosity=1",
+        *(("--witnesses", *witnesses) if witnesses else ()),
+    )

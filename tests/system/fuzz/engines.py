@@ -111,10 +111,15 @@ def run_atheris(
 
     recorder.findings.mkdir(parents=True, exist_ok=True)
     options = [
-        f"-seed={seed % (1 << 31) or 1}", f"-max_len={target.size_max}", f"-timeout={TIMEOUT_SECONDS}",
-        f"-rss_limit_mb={MEMORY_MIB_MAX}", f"-artifact_prefix={recorder.findings}/{target.name}-",
-        "-print_final_stats=1", "-verbosity=1", "-len_control=0",
-    ]  # fmt: skip
+        f"-seed={seed % (1 << 31) or 1}",
+        f"-max_len={target.size_max}",
+        f"-timeout={TIMEOUT_SECONDS}",
+        f"-rss_limit_mb={MEMORY_MIB_MAX}",
+        f"-artifact_prefix={recorder.findings}/{target.name}-",
+        "-print_final_stats=1",
+        "-verbosity=1",
+        "-len_control=0",
+    ]
     options += [] if seconds is None else [f"-max_total_time={max(1, round(seconds))}"]
     options += [] if runs is None else [f"-runs={runs}"]
     if target.tokens:

@@ -36,10 +36,24 @@ from system.fuzz.targets.http import TOKEN
 Address = tuple[str, int]
 _CLIENTS = 2  # per HTTP server, so that one long poll does not pause the fuzzing
 _PATHS = (
-    "/", "/policy", "/index/head", "/tile/0/000.p/2", "/witnessed/checkpoint", "/dates/list", "/dates/2026-12-18",
-    "/change/0", "/handover/0", "/.well-known/scitt-keys/AAAA", "/entries/4", "/entries/4/statement",
-    "/entries/1.1?size=5", "/v1/consistency/2?size=5", "/v1/submissions/s/bundles/0", "/v1/status", "/v1/epoch",
-)  # fmt: skip
+    "/",
+    "/policy",
+    "/index/head",
+    "/tile/0/000.p/2",
+    "/witnessed/checkpoint",
+    "/dates/list",
+    "/dates/2026-12-18",
+    "/change/0",
+    "/handover/0",
+    "/.well-known/scitt-keys/AAAA",
+    "/entries/4",
+    "/entries/4/statement",
+    "/entries/1.1?size=5",
+    "/v1/consistency/2?size=5",
+    "/v1/submissions/s/bundles/0",
+    "/v1/status",
+    "/v1/epoch",
+)
 _HANDSHAKE = b"\x13/multistream/1.0.0\n\x07/noise\n\x00\x20" + bytes(range(32)) + b"\x00\x40" + bytes(64)
 
 

@@ -88,7 +88,7 @@ class Slice:
         size = corpus or len(read_folder(self.folder / "corpus"))
         return SliceResult(
             self.target.name, executions, accepted, outcomes, self.seconds, edges, features, size, failures
-        )  # fmt: skip
+        )
 
 
 def start(

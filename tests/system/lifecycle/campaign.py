@@ -81,9 +81,13 @@ def run_all(folder: Path, transcript: Path) -> dict[str, object]:
     figures = {"changes": len(life.changes), "commands typed": life.commands, **life.figures}
     head = ["epoch", "change", "validators", "seconds without a new entry", "load of the machine"]
     return {
-        "part": "lifecycle", "passed": not failures, "seconds": time.monotonic() - begun, "figures": figures,
-        "tables": {"changes": [head, *map(list, life.changes)]}, "failures": failures,
-    }  # fmt: skip
+        "part": "lifecycle",
+        "passed": not failures,
+        "seconds": time.monotonic() - begun,
+        "figures": figures,
+        "tables": {"changes": [head, *map(list, life.changes)]},
+        "failures": failures,
+    }
 
 
 def _tell(error: BaseException) -> str:

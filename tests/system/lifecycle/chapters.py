@@ -196,5 +196,13 @@ async def look_back(life: Life) -> None:
 
 
 CHAPTERS: tuple[Callable[[Life], Awaitable[None]], ...] = (
-    upgrade, grow, replace_the_dead, rotate, admit_labs, lower_quota, lose_a_jurisdiction, come_back, look_back,
-)  # fmt: skip
+    upgrade,
+    grow,
+    replace_the_dead,
+    rotate,
+    admit_labs,
+    lower_quota,
+    lose_a_jurisdiction,
+    come_back,
+    look_back,
+)

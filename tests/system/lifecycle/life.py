@@ -88,9 +88,15 @@ class Life:
         begun, folder = time.monotonic(), self.net / where
         with trio.fail_after(COMMAND_SECONDS):
             done = await trio.run_process(
-                [sys.executable, *words], cwd=folder, env={**os.environ, "PYTHONPATH": path, "COLUMNS": "200"},
-                stdin=b"", capture_stdout=True, stderr=subprocess.STDOUT, check=False, start_new_session=True,
-            )  # fmt: skip
+                [sys.executable, *words],
+                cwd=folder,
+                env={**os.environ, "PYTHONPATH": path, "COLUMNS": "200"},
+                stdin=b"",
+                capture_stdout=True,
+                stderr=subprocess.STDOUT,
+                check=False,
+                start_new_session=True,
+            )
         self.commands += 1
         said, old = done.stdout.decode(), ", released software" if sources == self.released else ""
         self.note(f"{folder.name}$ {shown}  # status {done.returncode}, {time.monotonic() - begun:.1f} s{old}\n{said}")

@@ -68,10 +68,16 @@ async def check_old_key_is_void(life: Life, stolen: Path) -> None:
         epochs, tip = store.epochs(), store.tip(LAB)
     assert tip is not None
     block = build_block(
-        [number_entry(LAB, tip.next_entry, statement_of(secrets.token_bytes(32)))], genesis_hash=network.hash,
-        author=LAB, seq=tip.seq + 1, prev=tip.hash, first=tip.next_entry, time=1, term=epochs[-1].members.term,
+        [number_entry(LAB, tip.next_entry, statement_of(secrets.token_bytes(32)))],
+        genesis_hash=network.hash,
+        author=LAB,
+        seq=tip.seq + 1,
+        prev=tip.hash,
+        first=tip.next_entry,
+        time=1,
+        term=epochs[-1].members.term,
         sign=Ed25519Key(read_key(stolen, Purpose.AUTHOR, LAB).seed).sign,
-    )  # fmt: skip
+    )
     transport = make_transport(lab.config, epochs[-1].members.author(LAB), network, epochs)
 
     async def listen() -> None:

@@ -69,9 +69,14 @@ class Journal:
         """Run a command that might wait for ever, or that runs beside others."""
         try:
             done = subprocess.run(
-                [*COMMAND, *map(str, words)], input=stdin, env=self.environment, timeout=self.patience,
-                capture_output=True, text=True, check=False,
-            )  # fmt: skip
+                [*COMMAND, *map(str, words)],
+                input=stdin,
+                env=self.environment,
+                timeout=self.patience,
+                capture_output=True,
+                text=True,
+                check=False,
+            )
         except subprocess.TimeoutExpired:
             return self._record(words, Outcome(TIMED_OUT, "", "the command did not end"))
         return self._record(words, Outcome(done.returncode, done.stdout, done.stderr))

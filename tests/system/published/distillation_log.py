@@ -94,10 +94,23 @@ def make_key(work: Path) -> dict:
         glasslog("node", "beacon", "--node", institute.config_path)
         _await_copies(network)
         command = [
-            *COMMAND, "watermark", "init", "--model", download(TEACHER), "--plan", work / "plan",
-            "--vault", work / "vault", "--institute", institute.name, "--node", network.labs[0].config_path,
-            "-o", work / "coins.key", "--json",
-        ]  # fmt: skip
+            *COMMAND,
+            "watermark",
+            "init",
+            "--model",
+            download(TEACHER),
+            "--plan",
+            work / "plan",
+            "--vault",
+            work / "vault",
+            "--institute",
+            institute.name,
+            "--node",
+            network.labs[0].config_path,
+            "-o",
+            work / "coins.key",
+            "--json",
+        ]
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
             try:
                 said = ""
@@ -123,10 +136,22 @@ def examine(work: Path, key: dict, students: Sequence[str]) -> dict[str, dict]:
             for name in students:
                 glasslog("attest", "model", work / name, "--node", third.config_path, "--wait")
                 glasslog(
-                    "watermark", "measure", work / f"{name}.table", "--plan", work / "plan",
-                    "-o", work / f"{name}.table", "--attest", "--watermark", key["coins"], "--examiner", "Examiner",
-                    "--node", examiner.config_path, "--wait",
-                )  # fmt: skip
+                    "watermark",
+                    "measure",
+                    work / f"{name}.table",
+                    "--plan",
+                    work / "plan",
+                    "-o",
+                    work / f"{name}.table",
+                    "--attest",
+                    "--watermark",
+                    key["coins"],
+                    "--examiner",
+                    "Examiner",
+                    "--node",
+                    examiner.config_path,
+                    "--wait",
+                )
             _await_copies(network)
             opening.unlink(missing_ok=True)
             glasslog("vault", "reveal", key["secret"], "--vault", work / "vault", "-o", opening)

@@ -99,7 +99,7 @@ def trace(network: Network) -> dict[str, bool]:
         f"p <= 1e-12 (z = {found['z']:.1f}, log10 p <= {found['log10_bound']:.0f})": found["log10_bound"] <= -12,
         "the test gives the caveats": has_caveats(told),
         "page 1 of report.pdf gives the caveats": has_caveats(page),
-    }  # fmt: skip
+    }
 
 
 def has_caveats(text: str) -> bool:

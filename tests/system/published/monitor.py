@@ -63,10 +63,22 @@ def measure(folder, network, webhook, names):
     publish(own, "encoder@1", 0)
     publish(used, "embedder@1", 1)
     command = [
-        "monitor", "--log", f"http://{network.validators[0].config.http.bind}", "--policy", network.policy_path,
-        "--state", folder / "state", "--me", LAB, "--depends-on", used / "glasslog.proof", "--ignore", "own-entry",
-        "--webhook-file", webhook.path,
-    ]  # fmt: skip
+        "monitor",
+        "--log",
+        f"http://{network.validators[0].config.http.bind}",
+        "--policy",
+        network.policy_path,
+        "--state",
+        folder / "state",
+        "--me",
+        LAB,
+        "--depends-on",
+        used / "glasslog.proof",
+        "--ignore",
+        "own-entry",
+        "--webhook-file",
+        webhook.path,
+    ]
     with run_monitor(output, *command):
         wait_until(lambda: "Watching for new entries" in output.read_text())
         rows.append((f"{'unrelated model':<29}{len(webhook.received)} alerts", not webhook.received))

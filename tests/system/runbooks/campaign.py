@@ -146,9 +146,13 @@ def run_all(folder: Path, only: str | None, rules: int) -> dict[str, object]:
         rows.append([drill.stem, f"{time.monotonic() - at:.0f}", outcome])
     figures = {"drills that held": sum(row[2] == "held" for row in rows), **figures}
     return {
-        "part": "runbooks", "passed": not failures, "seconds": time.monotonic() - begun, "figures": figures,
-        "tables": {"drills": rows}, "failures": failures,
-    }  # fmt: skip
+        "part": "runbooks",
+        "passed": not failures,
+        "seconds": time.monotonic() - begun,
+        "figures": figures,
+        "tables": {"drills": rows},
+        "failures": failures,
+    }
 
 
 def _tell(error: BaseException) -> str:

@@ -134,9 +134,14 @@ class Forker:
         cluster = self._cluster
         seq, prev, first = cluster.random.choice(self._tips[-4:])
         block = make_block(
-            cluster.network.membership.genesis_hash, "forker", seq + 1, prev,
-            first + (3 if misnumbered and seq else 0), cluster.random.randint(1, 2), salt=salt,
-        )  # fmt: skip
+            cluster.network.membership.genesis_hash,
+            "forker",
+            seq + 1,
+            prev,
+            first + (3 if misnumbered and seq else 0),
+            cluster.random.randint(1, 2),
+            salt=salt,
+        )
         cluster.blocks[block.hash] = block
         self._tips.append((seq + 1, block.hash, block.next_entry))
         return block

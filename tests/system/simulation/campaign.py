@@ -27,10 +27,22 @@ from system.simulation.swarm import DRAWS
 
 # Of all seeds, by validators and what they are about. Large networks cost more and find less.
 SHARES = {
-    (4, "any"): 0.69, (5, "any"): 0.09, (6, "any"): 0.03, (7, "any"): 0.08, (8, "any"): 0.01, (9, "any"): 0.01,
-    (10, "any"): 0.015, (11, "any"): 0.005, (12, "any"): 0.005, (13, "any"): 0.01,
-    (4, "lost"): 0.04, (5, "lost"): 0.005, (7, "lost"): 0.007, (10, "lost"): 0.002, (13, "lost"): 0.001,
-}  # fmt: skip
+    (4, "any"): 0.69,
+    (5, "any"): 0.09,
+    (6, "any"): 0.03,
+    (7, "any"): 0.08,
+    (8, "any"): 0.01,
+    (9, "any"): 0.01,
+    (10, "any"): 0.015,
+    (11, "any"): 0.005,
+    (12, "any"): 0.005,
+    (13, "any"): 0.01,
+    (4, "lost"): 0.04,
+    (5, "lost"): 0.005,
+    (7, "lost"): 0.007,
+    (10, "lost"): 0.002,
+    (13, "lost"): 0.001,
+}
 SHARES_ABOUT = {4: 0.7, 5: 0.05, 7: 0.2, 10: 0.05}  # where all are about one thing: by validators
 SHARES_CHANGING = {4: 0.92, 5: 0.05, 7: 0.03}  # by the validators at first: changes lead to any number from 4 to 7
 SHARES_ONLINE = {4: 0.84, 5: 0.07, 6: 0.03, 7: 0.06}

@@ -418,9 +418,14 @@ class Institutes:
             self._try_forbidden(following, digest, run)
         for following in dict.fromkeys((self.draw_members(), self.draw_members())):
             change = Change(
-                present.genesis_hash, present.epoch, present.membership_hash, following.membership_hash, 2, digest,
+                present.genesis_hash,
+                present.epoch,
+                present.membership_hash,
+                following.membership_hash,
+                2,
+                digest,
                 tokens=tokens,
-            )  # fmt: skip
+            )
             approvals = self._approve(change, 0 if tip is None else tip.view, run)
             decision = Decision(change, tuple(approvals))
             wish = ApplyChange(decision, following.leaves(), run)

@@ -19,17 +19,44 @@ RUNS_MAX = 600
 Run = Callable[[Swarm], str | None]
 
 LINKS_OFF: dict[str, Any] = {
-    "partition": 0.0, "moving": False, "split": "any", "loss": 0.0, "duplicate": 0.0, "late": 0.0, "reorder": 0.0,
-    "bandwidth": 0.0, "cut_off": 0, "uneven": False, "distribution": "exponential", "delay": 30.0,
-}  # fmt: skip
+    "partition": 0.0,
+    "moving": False,
+    "split": "any",
+    "loss": 0.0,
+    "duplicate": 0.0,
+    "late": 0.0,
+    "reorder": 0.0,
+    "bandwidth": 0.0,
+    "cut_off": 0,
+    "uneven": False,
+    "distribution": "exponential",
+    "delay": 30.0,
+}
 NODES_OFF: dict[str, Any] = {
-    "storm": 0.0, "crash": 0.0, "crash_at_boundary": 0.0, "pause": 0.0, "full_disk": 0.0, "slow_disk": 0.0, "sync": 0,
-    "clock_jump": False, "clock_skew": 0, "drift": 0, "astray": 0, "lost": None, "losers": 1, "losses": 1,
-    "disks": 0, "absent": 0,
-}  # fmt: skip
+    "storm": 0.0,
+    "crash": 0.0,
+    "crash_at_boundary": 0.0,
+    "pause": 0.0,
+    "full_disk": 0.0,
+    "slow_disk": 0.0,
+    "sync": 0,
+    "clock_jump": False,
+    "clock_skew": 0,
+    "drift": 0,
+    "astray": 0,
+    "lost": None,
+    "losers": 1,
+    "losses": 1,
+    "disks": 0,
+    "absent": 0,
+}
 MEMBERS_OFF: dict[str, Any] = {
-    "behaviours": (), "forker": None, "authoring_validator": False, "observer": False, "tail": 0,
-}  # fmt: skip
+    "behaviours": (),
+    "forker": None,
+    "authoring_validator": False,
+    "observer": False,
+    "tail": 0,
+}
 OFF = MEMBERS_OFF | NODES_OFF | LINKS_OFF
 SHORTEST = 1_500
 

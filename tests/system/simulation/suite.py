@@ -65,7 +65,7 @@ def make_member(name: str, role: Role, jurisdiction: str, *, author: bool, vote_
     network = public_key(name, "network")
     return Member(
         name, role, jurisdiction, network, vote, log, ed, pq, author_key, governance, QUOTA_ENTRIES, QUOTA_BYTES
-    )  # fmt: skip
+    )
 
 
 @dataclass(frozen=True)
@@ -161,9 +161,17 @@ def make_entries(author: str, first: int, count: int, salt: int = 0) -> list[byt
 
 
 def make_block(
-    genesis_hash: bytes, author: str, seq: int, prev: bytes, first: int, count: int, *, time: int = 5, salt: int = 0,
+    genesis_hash: bytes,
+    author: str,
+    seq: int,
+    prev: bytes,
+    first: int,
+    count: int,
+    *,
+    time: int = 5,
+    salt: int = 0,
     term: EpochRules = FIRST_TERM,
-) -> Block:  # fmt: skip
+) -> Block:
     entries = make_entries(author, first, count, salt)
     return seal_block(genesis_hash, author, seq, prev, first, entries, time=time, term=term)
 
@@ -174,9 +182,16 @@ def make_statement_entry(author: str, number: int, evidence: bytes, fault: str, 
 
 
 def seal_block(
-    genesis_hash: bytes, author: str, seq: int, prev: bytes, first: int, entries: Sequence[bytes], *, time: int = 5,
+    genesis_hash: bytes,
+    author: str,
+    seq: int,
+    prev: bytes,
+    first: int,
+    entries: Sequence[bytes],
+    *,
+    time: int = 5,
     term: EpochRules = FIRST_TERM,
-) -> Block:  # fmt: skip
+) -> Block:
     return build_block(
         entries,
         genesis_hash=genesis_hash,

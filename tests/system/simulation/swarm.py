@@ -23,10 +23,26 @@ CLOSING_LIARS = ("silent", "double-voting", "nullify-and-finalize", "withholding
 # The stages of an online reconfiguration, as one member passes through them.
 STAGES = ("approved", "ready", "proposed", "notarized", "finalized", "crossed", "voted in the next epoch")
 SCENARIOS = (
-    "byzantine first", "disks", "closing", "expiring", "byzantine", "disks", "second crossing",
-    "unready", "closing", "disks", "byzantine first", "expiring", "old tip",
-    "skipped", "disks", "byzantine first", "closing", "disks", "byzantine first",
-)  # fmt: skip
+    "byzantine first",
+    "disks",
+    "closing",
+    "expiring",
+    "byzantine",
+    "disks",
+    "second crossing",
+    "unready",
+    "closing",
+    "disks",
+    "byzantine first",
+    "expiring",
+    "old tip",
+    "skipped",
+    "disks",
+    "byzantine first",
+    "closing",
+    "disks",
+    "byzantine first",
+)
 
 
 @dataclass(frozen=True)

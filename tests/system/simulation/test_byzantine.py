@@ -30,40 +30,52 @@ DEEDS = {
     "silent": ("silent: messages kept back",),
     "equivocating": ("equivocating leader: several proposals in a view", "double-notarize"),
     "double-voting": (
-        "double voter: two notarize votes in a view", "double voter: two finalize votes in a view",
-        "double-notarize", "double-finalize",
+        "double voter: two notarize votes in a view",
+        "double voter: two finalize votes in a view",
+        "double-notarize",
+        "double-finalize",
     ),
     "nullify-and-finalize": ("nullify and finalize of one view", "nullify-and-finalize"),
     "stale-fork": ("stale-fork leader: proposals on an old parent",),
     "withholding": ("withholding: blocks, certificates and runs kept back",),
     "withholding-leader": (
-        "withholding leader: proposals with a block that nobody has", "withholding leader: bodies kept back",
+        "withholding leader: proposals with a block that nobody has",
+        "withholding leader: bodies kept back",
     ),
     "withholding-author": (
-        "withholding author: blocks for the leader only", "withholding author: requests not answered",
+        "withholding author: blocks for the leader only",
+        "withholding author: requests not answered",
     ),
     "forging": (
-        "forging: certificates with wrong signatures", "forging: certificates with too few signers",
-        "forging: certificates with repeated signers, refused unread", "forging: certificates with a foreign epoch",
-        "forging: certificates with mixed claims", "forging: certificates with unknown signers",
-        "forging: proposals of others", "forging: votes of others", "forging: cosignatures of others",
+        "forging: certificates with wrong signatures",
+        "forging: certificates with too few signers",
+        "forging: certificates with repeated signers, refused unread",
+        "forging: certificates with a foreign epoch",
+        "forging: certificates with mixed claims",
+        "forging: certificates with unknown signers",
+        "forging: proposals of others",
+        "forging: votes of others",
+        "forging: cosignatures of others",
     ),
     "replaying": (
-        "replay: messages of earlier", "replay: certificates and votes of another network",
-        "replay: certificates and votes of another epoch", "replay: certificates and votes of another domain",
+        "replay: messages of earlier",
+        "replay: certificates and votes of another network",
+        "replay: certificates and votes of another epoch",
+        "replay: certificates and votes of another domain",
         "replay: signatures as another kind",
     ),
     "flooding": ("flooding: messages",),
     "accusing": ("accusing: false accusations entered", FALSE),
     "twins": ("twins: partitions of a seat", "twins: messages masked", "double-notarize"),
     "everything": (
-        "stale-fork leader: proposals on an old parent", "double voter: two finalize votes in a view",
+        "stale-fork leader: proposals on an old parent",
+        "double voter: two finalize votes in a view",
         "nullify and finalize of one view",
     ),
     "dating": ("dating: lies about its clock", "dating: heights dated back", "dating: heights dated ahead"),
     "asking": ("asking: questions of lost state",),
     "never-final": ("never final: finalize votes not cast",),
-}  # fmt: skip
+}
 
 
 def calm(*behaviours: str, seed: int = 0, validators: int = 4, **changes: object) -> Swarm:
@@ -183,10 +195,12 @@ WEAKNESSES = {
     "another epoch's votes count": ("replaying", "A", (Tally, "verify_vote", accept_signed((GENESIS_HASH, 2)))),
     "votes of another kind count": ("replaying", "A", (Tally, "verify_vote", accept_signed(any_kind=True))),
     "skipped views need no certificate": (
-        "stale-fork", "A2", (Replica, "_is_justified", SkipsUnproven._is_justified),
+        "stale-fork",
+        "A2",
+        (Replica, "_is_justified", SkipsUnproven._is_justified),
     ),
     "blocks are not fetched": ("withholding-author", "LIVENESS", (BlockFetcher, "want_missing", lambda _wants: None)),
-}  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("weakness", WEAKNESSES)

@@ -83,8 +83,11 @@ def test_narrow_link_passes_one_message_after_another_and_its_queue_has_an_end()
     cluster.send("v0", "v2", WORD)
     run_until(cluster, 2_000)
     assert [(at, to) for at, to, _ in arrived] == [
-        (int(takes + 11), "v1"), (int(takes + 11), "v2"), (int(2 * takes + 11), "v1"), (int(3 * takes + 11), "v1"),
-    ]  # fmt: skip
+        (int(takes + 11), "v1"),
+        (int(takes + 11), "v2"),
+        (int(2 * takes + 11), "v1"),
+        (int(3 * takes + 11), "v1"),
+    ]
     for _ in range(1_000):
         cluster.send("v0", "v1", WORD)
     assert cluster.faults["lost from a full queue"] == pytest.approx(1_000 - QUEUE_MAX / takes, abs=2)

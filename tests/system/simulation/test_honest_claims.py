@@ -56,9 +56,11 @@ def honest_history(author: str, random: Random) -> Iterator[Statement]:
         yield bar
         continued = names(TENSORS, parent) if number else None
         trained = {
-            "datasets": (names(RECORDS, data),), "parent": continued, "data_order": fixes(ORDER, data, "order"),
+            "datasets": (names(RECORDS, data),),
+            "parent": continued,
+            "data_order": fixes(ORDER, data, "order"),
             "build_definition": replace(BUILD, resolved_dependencies=(names(RECORDS, data),)),
-        }  # fmt: skip
+        }
         yield say(run(head, parent, **trained)(STORY))
         before, steps = head, 0
         for part in range(1, random.randint(2, 5)):
@@ -71,16 +73,27 @@ def honest_history(author: str, random: Random) -> Iterator[Statement]:
         stated = say(model(weights, **bases)(STORY))
         yield stated
         result = Evaluation(
-            metric="accuracy", value="0.95", comparator="gte", threshold="0.90", passed=True,
-            dataset=names(RECORDS, tests), harness=Resource(digest={"sha256": root("harness")}),
-            bar=Resource(digest={STATEMENT: statement_id(bar)}), assurance_level="self-reported",
-        ).statement(subject(TENSORS, weights))  # fmt: skip
+            metric="accuracy",
+            value="0.95",
+            comparator="gte",
+            threshold="0.90",
+            passed=True,
+            dataset=names(RECORDS, tests),
+            harness=Resource(digest={"sha256": root("harness")}),
+            bar=Resource(digest={STATEMENT: statement_id(bar)}),
+            assurance_level="self-reported",
+        ).statement(subject(TENSORS, weights))
         yield result
         yield Release(
-            purl="pkg:generic/weights@1", version="1", model=Resource(digest={STATEMENT: statement_id(stated)}),
-            runs=(names(HEAD, head),), evaluations=(Resource(digest={STATEMENT: statement_id(result)}),),
-            license="Apache-2.0", placed="2027-02-01", access="weights",
-        ).statement(subject(TENSORS, weights))  # fmt: skip
+            purl="pkg:generic/weights@1",
+            version="1",
+            model=Resource(digest={STATEMENT: statement_id(stated)}),
+            runs=(names(HEAD, head),),
+            evaluations=(Resource(digest={STATEMENT: statement_id(result)}),),
+            license="Apache-2.0",
+            placed="2027-02-01",
+            access="weights",
+        ).statement(subject(TENSORS, weights))
         parent = weights
 
 
@@ -89,9 +102,16 @@ def run_seed(validators: int, seed: int, monkeypatch: pytest.MonkeyPatch) -> Clu
     histories: dict[str, Iterator[Statement]] = {}
 
     def make_block(
-        genesis_hash: bytes, author: str, seq: int, prev: bytes, first: int, count: int, *, salt: int = 0,
+        genesis_hash: bytes,
+        author: str,
+        seq: int,
+        prev: bytes,
+        first: int,
+        count: int,
+        *,
+        salt: int = 0,
         term: EpochRules = FIRST_TERM,
-    ) -> Block:  # fmt: skip
+    ) -> Block:
         if author == "forker":
             return suite.make_block(genesis_hash, author, seq, prev, first, count, salt=salt)
         history = histories.setdefault(author, honest_history(author, Random(f"{author} {seed}")))

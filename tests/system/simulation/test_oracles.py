@@ -70,7 +70,7 @@ PLAN, FIRST = plan_first()
 DIGEST = FIRST.digest
 FINAL = FinalHeight(
     FIRST, DIGEST, len(NETWORK.genesis), (BLOCK.ref,), (3,), PLAN.ending, PLAN.tips, PLAN.tiles, PLAN.state.edge
-)  # fmt: skip
+)
 
 
 def make_oracle() -> Oracle:

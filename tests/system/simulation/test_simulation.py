@@ -22,18 +22,41 @@ HOURS_PER_SEED = 10 / 5_000  # simulated; so 5,000 seeds are ten hours
 # A chunk is a small campaign: every network, seeds about everything, and every fault there is. Larger networks cost
 # more and find less: most seeds go to the smallest that tolerates a fault.
 CHUNK = {
-    (4, "any"): 151, (5, "any"): 30, (6, "any"): 12, (7, "any"): 18,
-    (4, "lost"): 16, (5, "lost"): 4, (7, "lost"): 5,
-    (4, "clocks"): 4, (7, "clocks"): 2, (4, "quiet"): 4, (7, "quiet"): 1,
-    (4, "behind"): 1, (4, "changes"): 2,
-}  # fmt: skip
+    (4, "any"): 151,
+    (5, "any"): 30,
+    (6, "any"): 12,
+    (7, "any"): 18,
+    (4, "lost"): 16,
+    (5, "lost"): 4,
+    (7, "lost"): 5,
+    (4, "clocks"): 4,
+    (7, "clocks"): 2,
+    (4, "quiet"): 4,
+    (7, "quiet"): 1,
+    (4, "behind"): 1,
+    (4, "changes"): 2,
+}
 CHUNKS = max(1, SEEDS // sum(CHUNK.values()))
 FAULTS = {
-    "lost", "duplicated", "reordered", "late", "cut off", "queued for bandwidth", "lost from a full queue",
-    *(f"partition: {split}" for split in SPLITS), "partition moves",
-    "crash", "crash between effects", "everybody crashes", "pause", "slow sync", "full disk stops a node",
-    "unsynced write lost", *(f"lost state: {loss}" for loss in LOSSES), "clock jump",
-}  # fmt: skip
+    "lost",
+    "duplicated",
+    "reordered",
+    "late",
+    "cut off",
+    "queued for bandwidth",
+    "lost from a full queue",
+    *(f"partition: {split}" for split in SPLITS),
+    "partition moves",
+    "crash",
+    "crash between effects",
+    "everybody crashes",
+    "pause",
+    "slow sync",
+    "full disk stops a node",
+    "unsynced write lost",
+    *(f"lost state: {loss}" for loss in LOSSES),
+    "clock jump",
+}
 
 
 def test_default_suite_is_many_seeds_of_four_to_seven_validators() -> None:

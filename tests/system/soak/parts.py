@@ -81,9 +81,13 @@ class Outcome:
 
     def as_json(self) -> dict[str, Any]:
         return {
-            "part": self.part, "passed": self.passed, "seconds": self.seconds,
-            "figures": self.figures, "tables": self.tables, "failures": self.failures,
-        }  # fmt: skip
+            "part": self.part,
+            "passed": self.passed,
+            "seconds": self.seconds,
+            "figures": self.figures,
+            "tables": self.tables,
+            "failures": self.failures,
+        }
 
 
 def run_part(part: Part, out: Path, options: Sequence[str], *, core: Path | None, resume: bool) -> Outcome:

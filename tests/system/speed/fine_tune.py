@@ -33,9 +33,14 @@ def main(size: str, method: str, steps: int, checkpoints: int, tokens: int) -> N
     losses = list[str]()
     model.register_forward_hook(lambda _model, _inputs, output: losses.append(output.loss.item().hex()))
     arguments = TrainingArguments(
-        "out", max_steps=steps, per_device_train_batch_size=1, use_cpu=True, disable_tqdm=True,
-        save_strategy="steps" if checkpoints else "no", save_steps=-(-steps // max(checkpoints, 1)),
-    )  # fmt: skip
+        "out",
+        max_steps=steps,
+        per_device_train_batch_size=1,
+        use_cpu=True,
+        disable_tqdm=True,
+        save_strategy="steps" if checkpoints else "no",
+        save_steps=-(-steps // max(checkpoints, 1)),
+    )
     trainer = Trainer(model, arguments, train_dataset=[{"input_ids": row, "labels": row} for row in rows])
     began = time.process_time()
     trainer.train()

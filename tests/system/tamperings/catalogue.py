@@ -18,8 +18,17 @@ from system.tamperings.seals import SEALS
 from system.tamperings.trainings import TRAININGS
 
 ORIGINALS: tuple[Original[Any], ...] = (
-    *REPLICAS, *EPOCHS, *FORGERIES, *CLOCKS, *FORKS, *HISTORIES, *SHOWN, *SEALS, *TRAININGS, *PUBLISHED,
-)  # fmt: skip
+    *REPLICAS,
+    *EPOCHS,
+    *FORGERIES,
+    *CLOCKS,
+    *FORKS,
+    *HISTORIES,
+    *SHOWN,
+    *SEALS,
+    *TRAININGS,
+    *PUBLISHED,
+)
 
 
 def list_rows() -> Iterator[tuple[Original[Any], Tampering[Any]]]:

@@ -55,9 +55,15 @@ def block_dated(world: World, time: int) -> Block:
     tip = world.state.tip(LAB, world.membership.genesis_hash)
     entries = [number_entry(LAB, tip.next_entry, make_statement(tip.next_entry))]
     return build_block(
-        entries, genesis_hash=world.membership.genesis_hash, author=LAB, seq=tip.seq + 1, prev=tip.hash,
-        first=tip.next_entry, time=time, sign=make_keys(LAB).author.sign,
-    )  # fmt: skip
+        entries,
+        genesis_hash=world.membership.genesis_hash,
+        author=LAB,
+        seq=tip.seq + 1,
+        prev=tip.hash,
+        first=tip.next_entry,
+        time=time,
+        sign=make_keys(LAB).author.sign,
+    )
 
 
 def fast_lab(timed: Timed) -> Timed:
@@ -99,15 +105,36 @@ CLOCKS = (
         honest,
         judge,
         (
-            Tampering("a lab's clock is an hour ahead", "CLOCK-02", f"{LAB}: the clock of {LAB} was ahead", fast_lab,
-                      shown="the lab, with the worst of its blocks"),
-            Tampering("a validator signs the checkpoint while its clock is an hour ahead", "CLOCK-03",
-                      "checkpoint: institute-3.example 60 min", fast_cosigner, shown="the validator"),
-            Tampering("validators downgrade to software that lets leaders backdate, and one does", "CLOCK-02",
-                      f"{LAB}: or the leader gave the height too early a time", gone_back, also=("CLOCK-04",),
-                      shown="the lab whose blocks show it"),
-            Tampering("validators downgrade to software that lets leaders backdate", "CLOCK-04", "dates", gone_back,
-                      also=("CLOCK-02",), shown="the leaves up to which dates have a lower bound"),
+            Tampering(
+                "a lab's clock is an hour ahead",
+                "CLOCK-02",
+                f"{LAB}: the clock of {LAB} was ahead",
+                fast_lab,
+                shown="the lab, with the worst of its blocks",
+            ),
+            Tampering(
+                "a validator signs the checkpoint while its clock is an hour ahead",
+                "CLOCK-03",
+                "checkpoint: institute-3.example 60 min",
+                fast_cosigner,
+                shown="the validator",
+            ),
+            Tampering(
+                "validators downgrade to software that lets leaders backdate, and one does",
+                "CLOCK-02",
+                f"{LAB}: or the leader gave the height too early a time",
+                gone_back,
+                also=("CLOCK-04",),
+                shown="the lab whose blocks show it",
+            ),
+            Tampering(
+                "validators downgrade to software that lets leaders backdate",
+                "CLOCK-04",
+                "dates",
+                gone_back,
+                also=("CLOCK-02",),
+                shown="the leaves up to which dates have a lower bound",
+            ),
         ),
     ),
-)  # fmt: skip
+)

@@ -56,25 +56,61 @@ def sign_with_old_key(_: bytes) -> bytes:
 
 TREE = ("AUDIT-12", "AUDIT-14", "AUDIT-17")
 ROWS = (
-    Row("a reconfiguration is based on a height that the institutes did not approve", "AUDIT-25", f"leaf {CHANGE}",
-        edit_leaf(CHANGE, edit_change(lambda change: replace(change, tip=bytes(32)))), ("AUDIT-24", *TREE)),
-    Row("a reconfiguration produces a membership that was not approved", "AUDIT-25", f"leaf {CHANGE}",
-        edit_leaf(CHANGE, edit_change(lambda change: replace(change, members_after=bytes(32)))), ("AUDIT-21",)),
-    Row("a new member's jurisdiction is changed", "AUDIT-25", f"leaf {CHANGE + 4}",
-        edit_leaf(CHANGE + 4, swap_bytes(b"bIN", b"bFR")), ("AUDIT-21",)),
-    Row("a block is signed with a key that its author rotated out", "AUDIT-06", f"leaf {BLOCK}",
-        edit_leaf(BLOCK, sign_with_old_key), ("AUDIT-21", *TREE)),
-    Row("an institute's approval of a reconfiguration is changed", "AUDIT-24", "approvals of epoch 2, leaf 18",
-        edit_approved(forge_approval)),
-    Row("the approvals are replaced by those of another reconfiguration", "AUDIT-24", "approvals of epoch 2, leaf 18",
-        edit_approved(lambda approved: replace(approved, change=replace(approved.change, by_copies=True)))),
-    Row("an approval is removed, and too few are left", "AUDIT-24", "approvals of epoch 2, leaf 18",
-        edit_approved(lambda approved: replace(approved, approvals=approved.approvals[1:])), status=2),
-)  # fmt: skip
+    Row(
+        "a reconfiguration is based on a height that the institutes did not approve",
+        "AUDIT-25",
+        f"leaf {CHANGE}",
+        edit_leaf(CHANGE, edit_change(lambda change: replace(change, tip=bytes(32)))),
+        ("AUDIT-24", *TREE),
+    ),
+    Row(
+        "a reconfiguration produces a membership that was not approved",
+        "AUDIT-25",
+        f"leaf {CHANGE}",
+        edit_leaf(CHANGE, edit_change(lambda change: replace(change, members_after=bytes(32)))),
+        ("AUDIT-21",),
+    ),
+    Row(
+        "a new member's jurisdiction is changed",
+        "AUDIT-25",
+        f"leaf {CHANGE + 4}",
+        edit_leaf(CHANGE + 4, swap_bytes(b"bIN", b"bFR")),
+        ("AUDIT-21",),
+    ),
+    Row(
+        "a block is signed with a key that its author rotated out",
+        "AUDIT-06",
+        f"leaf {BLOCK}",
+        edit_leaf(BLOCK, sign_with_old_key),
+        ("AUDIT-21", *TREE),
+    ),
+    Row(
+        "an institute's approval of a reconfiguration is changed",
+        "AUDIT-24",
+        "approvals of epoch 2, leaf 18",
+        edit_approved(forge_approval),
+    ),
+    Row(
+        "the approvals are replaced by those of another reconfiguration",
+        "AUDIT-24",
+        "approvals of epoch 2, leaf 18",
+        edit_approved(lambda approved: replace(approved, change=replace(approved.change, by_copies=True))),
+    ),
+    Row(
+        "an approval is removed, and too few are left",
+        "AUDIT-24",
+        "approvals of epoch 2, leaf 18",
+        edit_approved(lambda approved: replace(approved, approvals=approved.approvals[1:])),
+        status=2,
+    ),
+)
 
 EPOCHS = (
     Original(
-        "Reconfigurations", "A log in its second epoch, with the institutes' approvals beside it.",
-        lambda: changed().source(), lambda source: judge_source(source, changed().policy), ROWS,
+        "Reconfigurations",
+        "A log in its second epoch, with the institutes' approvals beside it.",
+        lambda: changed().source(),
+        lambda source: judge_source(source, changed().policy),
+        ROWS,
     ),
-)  # fmt: skip
+)

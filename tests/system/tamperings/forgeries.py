@@ -51,9 +51,10 @@ def forge(forgery: Forgery, blocks: Sequence[Block], **ending: Any) -> Forgery:
     """Make a height of these blocks final and publish it; ``seal`` changes members of its seal."""
     tops = {block.header.author: block.ref for block in blocks}
     forgery.world.forge_height(
-        [leaves_of(block) for block in blocks], [tops[author] for author in sorted(tops)],
+        [leaves_of(block) for block in blocks],
+        [tops[author] for author in sorted(tops)],
         lambda honest: replace(honest, **ending),
-    )  # fmt: skip
+    )
     forgery.world.publish()
     return forgery
 
@@ -61,9 +62,14 @@ def forge(forgery: Forgery, blocks: Sequence[Block], **ending: Any) -> Forgery:
 def sign_block(world: World, entries: Sequence[bytes], **change: Any) -> Block:
     tip = world.state.tip(LAB, world.membership.genesis_hash)
     fields: dict[str, Any] = {
-        "genesis_hash": world.membership.genesis_hash, "author": LAB, "seq": tip.seq + 1, "prev": tip.hash,
-        "first": tip.next_entry, "time": START, "sign": make_keys(LAB).author.sign,
-    }  # fmt: skip
+        "genesis_hash": world.membership.genesis_hash,
+        "author": LAB,
+        "seq": tip.seq + 1,
+        "prev": tip.hash,
+        "first": tip.next_entry,
+        "time": START,
+        "sign": make_keys(LAB).author.sign,
+    }
     return build_block(entries, **{**fields, **change})
 
 
@@ -162,28 +168,60 @@ Row = Tampering[Forgery]
 NEXT = 23  # the first leaf of the forged height: behind two honest ones
 FORGED = (
     Row("a block skips block numbers", "AUDIT-07", f"leaf {NEXT + 1}", one_block(seq=9)),
-    Row("a block names the wrong predecessor", "AUDIT-07", f"leaf {NEXT + 1}",
-        one_block(prev=seed("elsewhere"))),
+    Row("a block names the wrong predecessor", "AUDIT-07", f"leaf {NEXT + 1}", one_block(prev=seed("elsewhere"))),
     Row("a block skips entry numbers", "AUDIT-07", f"leaf {NEXT + 1}", skipped_numbers),
     Row("a block is logged twice", "AUDIT-07", f"leaf {NEXT + 6}", replayed),
-    Row("a block is signed with an attacker's key", "AUDIT-06", f"leaf {NEXT + 1}",
-        one_block(sign=Ed25519Key(seed("thief")).sign), ("author-unadmitted",)),
-    Row("a block was signed for another network", "AUDIT-06", f"leaf {NEXT + 1}",
-        one_block(genesis_hash=seed("another")), ("author-unadmitted",)),
-    Row("a block's author is not a member", "author-unadmitted", f"leaf {NEXT + 1}", stranger,
-        ("AUDIT-06",)),
-    Row("an entry has a trailing byte", "AUDIT-04", f"leaf {NEXT + 1}",
-        middle_entry(lambda world: next_entry(world, skip=1) + b"\0")),
-    Row("an entry is not an attestation", "AUDIT-04", f"leaf {NEXT + 1}",
-        middle_entry(lambda world: next_entry(world, skip=1).replace(b"\x65_type", b"\x65_kind"))),
-    Row("an entry in a block is another author's", "AUDIT-04", f"leaf {NEXT + 1}",
-        middle_entry(partial(next_entry, author=OTHER_LAB))),
-    Row("an entry has the number of an earlier one", "AUDIT-04", f"leaf {NEXT + 1}",
-        middle_entry(lambda _: number_entry(LAB, 0, make_statement(0)))),
-    Row("an entry has an extra field", "AUDIT-04", f"leaf {NEXT + 1}",
-        middle_entry(lambda world: b"\x85" + next_entry(world, skip=1)[1:] + b"\xf6")),
-    Row("a third party's signed statement is malformed", "AUDIT-04", f"leaf {NEXT + 1}",
-        middle_entry(lambda _: b"\xd2\x80")),
+    Row(
+        "a block is signed with an attacker's key",
+        "AUDIT-06",
+        f"leaf {NEXT + 1}",
+        one_block(sign=Ed25519Key(seed("thief")).sign),
+        ("author-unadmitted",),
+    ),
+    Row(
+        "a block was signed for another network",
+        "AUDIT-06",
+        f"leaf {NEXT + 1}",
+        one_block(genesis_hash=seed("another")),
+        ("author-unadmitted",),
+    ),
+    Row("a block's author is not a member", "author-unadmitted", f"leaf {NEXT + 1}", stranger, ("AUDIT-06",)),
+    Row(
+        "an entry has a trailing byte",
+        "AUDIT-04",
+        f"leaf {NEXT + 1}",
+        middle_entry(lambda world: next_entry(world, skip=1) + b"\0"),
+    ),
+    Row(
+        "an entry is not an attestation",
+        "AUDIT-04",
+        f"leaf {NEXT + 1}",
+        middle_entry(lambda world: next_entry(world, skip=1).replace(b"\x65_type", b"\x65_kind")),
+    ),
+    Row(
+        "an entry in a block is another author's",
+        "AUDIT-04",
+        f"leaf {NEXT + 1}",
+        middle_entry(partial(next_entry, author=OTHER_LAB)),
+    ),
+    Row(
+        "an entry has the number of an earlier one",
+        "AUDIT-04",
+        f"leaf {NEXT + 1}",
+        middle_entry(lambda _: number_entry(LAB, 0, make_statement(0))),
+    ),
+    Row(
+        "an entry has an extra field",
+        "AUDIT-04",
+        f"leaf {NEXT + 1}",
+        middle_entry(lambda world: b"\x85" + next_entry(world, skip=1)[1:] + b"\xf6"),
+    ),
+    Row(
+        "a third party's signed statement is malformed",
+        "AUDIT-04",
+        f"leaf {NEXT + 1}",
+        middle_entry(lambda _: b"\xd2\x80"),
+    ),
     Row("authors are not in the order of their names", "AUDIT-08", f"leaf {NEXT + 3}", out_of_order),
     Row("an author's blocks are not adjacent within a height", "AUDIT-08", f"leaf {NEXT + 5}", torn_apart),
     Row("an author exceeds its quota of entries", "AUDIT-09", "leaf 11", over_quota(3, 1 << 20)),
@@ -195,12 +233,15 @@ FORGED = (
     Row("a height-end leaf names an earlier view", "AUDIT-10", f"leaf {NEXT + 2}", other_seal(view=1)),
     Row("a height-end leaf has the wrong block count", "AUDIT-10", f"leaf {NEXT + 2}", other_seal(block_count=2)),
     Row("a height-end leaf names another epoch", "AUDIT-11", f"leaf {NEXT + 2}", other_seal(epoch=2)),
-    Row("a height-end leaf names other members", "AUDIT-11", f"leaf {NEXT + 2}",
-        other_seal(membership_hash=seed("others"))),
-    Row("a member is added without approval", "AUDIT-03", f"leaf {NEXT}",
-        leaves_alone(lambda world: world.genesis[1])),
+    Row(
+        "a height-end leaf names other members",
+        "AUDIT-11",
+        f"leaf {NEXT + 2}",
+        other_seal(membership_hash=seed("others")),
+    ),
+    Row("a member is added without approval", "AUDIT-03", f"leaf {NEXT}", leaves_alone(lambda world: world.genesis[1])),
     Row("an entry is outside any block", "AUDIT-03", f"leaf {NEXT}", leaves_alone(next_entry)),
-)  # fmt: skip
+)
 
 
 def honest() -> Forgery:

@@ -66,15 +66,27 @@ FORKS = (
         agreeing,
         judge,
         (
-            Row("validators publish two logs that diverge after the second height", "AUDIT-22",
+            Row(
+                "validators publish two logs that diverge after the second height",
+                "AUDIT-22",
                 "the other replica, leaf 23",
                 forked(2, (2, 3)),
-                ("AUDIT-23", "split-view")),
-            Row("an auditor is shown a different last height than everybody else", "split-view", "leaf 23",
-                forked(2, (1, 1)), ("AUDIT-22", "AUDIT-23")),
-            Row("validators finalize two conflicting next heights and publish neither", "AUDIT-23", "the other replica",
+                ("AUDIT-23", "split-view"),
+            ),
+            Row(
+                "an auditor is shown a different last height than everybody else",
+                "split-view",
+                "leaf 23",
+                forked(2, (1, 1)),
+                ("AUDIT-22", "AUDIT-23"),
+            ),
+            Row(
+                "validators finalize two conflicting next heights and publish neither",
+                "AUDIT-23",
+                "the other replica",
                 unpublished,
-                ("split-view",)),
+                ("split-view",),
+            ),
         ),
     ),
-)  # fmt: skip
+)

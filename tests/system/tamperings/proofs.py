@@ -71,29 +71,61 @@ PROVEN = FIRST  # the leaf that the bundle is of
 ANOTHER = FIRST + 4  # an entry of the other lab
 SECOND = FIRST + 1  # the next entry of the same block
 BUNDLES = (
-    BundleRow("the attestation's text is changed", "BUNDLE-05", f"leaf {PROVEN}",
-              lambda bundle: replace(bundle, entry=bundle.entry.replace(b"step-000000", b"step-000001"))),
-    BundleRow("the entry is replaced by another of the same block", "BUNDLE-06", f"leaf {PROVEN}",
-              put(SECOND, "entry", "position", "block_path")),
+    BundleRow(
+        "the attestation's text is changed",
+        "BUNDLE-05",
+        f"leaf {PROVEN}",
+        lambda bundle: replace(bundle, entry=bundle.entry.replace(b"step-000000", b"step-000001")),
+    ),
+    BundleRow(
+        "the entry is replaced by another of the same block",
+        "BUNDLE-06",
+        f"leaf {PROVEN}",
+        put(SECOND, "entry", "position", "block_path"),
+    ),
     BundleRow("the log index is changed", "BUNDLE-06", f"leaf {SECOND}", change(index=SECOND)),
     BundleRow("the entry's inclusion proof is changed", "BUNDLE-06", f"leaf {PROVEN}", edit("entry_path", 3)),
-    BundleRow("the signed header is replaced by another author's", "BUNDLE-04", "the block header",
-              put(ANOTHER, "header", "header_path")),
-    BundleRow("the header's signature is changed", "BUNDLE-04", "the block header",
-              lambda bundle: replace(bundle, header=flip(bundle.header, len(bundle.header) - 1))),
-    BundleRow("the author is replaced by another member", "BUNDLE-04", "the block header",
-              put(ANOTHER, "member", "member_path", "member_index")),
-    BundleRow("the header's inclusion proof is another header's", "BUNDLE-06", f"the block header as leaf {FIRST + 3}",
-              put(ANOTHER, "header_path")),
+    BundleRow(
+        "the signed header is replaced by another author's",
+        "BUNDLE-04",
+        "the block header",
+        put(ANOTHER, "header", "header_path"),
+    ),
+    BundleRow(
+        "the header's signature is changed",
+        "BUNDLE-04",
+        "the block header",
+        lambda bundle: replace(bundle, header=flip(bundle.header, len(bundle.header) - 1)),
+    ),
+    BundleRow(
+        "the author is replaced by another member",
+        "BUNDLE-04",
+        "the block header",
+        put(ANOTHER, "member", "member_path", "member_index"),
+    ),
+    BundleRow(
+        "the header's inclusion proof is another header's",
+        "BUNDLE-06",
+        f"the block header as leaf {FIRST + 3}",
+        put(ANOTHER, "header_path"),
+    ),
     BundleRow("the author's leaf is replaced by another member's", "BUNDLE-03", "leaf 5", put(ANOTHER, "member")),
-    BundleRow("the hashes of the genesis leaf's inclusion proof are reordered", "BUNDLE-02", "the genesis leaf",
-              turn_genesis_path),
+    BundleRow(
+        "the hashes of the genesis leaf's inclusion proof are reordered",
+        "BUNDLE-02",
+        "the genesis leaf",
+        turn_genesis_path,
+    ),
     BundleRow("the author's key is changed", "BUNDLE-03", "leaf 5", edit("member", 100)),
     BundleRow("the genesis leaf is changed", "BUNDLE-02", "the genesis leaf", edit("genesis", 12)),
-    BundleRow("an opening is added to an entry that was never sealed", "BUNDLE-08", "was given for an entry",
-              change(opening=StatementOpening(seed("salt"), make_statement(1)))),
+    BundleRow(
+        "an opening is added to an entry that was never sealed",
+        "BUNDLE-08",
+        "was given for an entry",
+        change(opening=StatementOpening(seed("salt"), make_statement(1))),
+    ),
     BundleRow("the checkpoint has only two of four signatures", "POLICY-02", "2 of 4", signed_by(0, 2)),
-)  # fmt: skip
+)
 
 # --- the date in a bundle -------------------------------------------------------------------------------
 
@@ -160,23 +192,40 @@ def later_time(bundle: Bundle) -> Bundle:
 
 
 DATES = (
-    BundleRow("the entry's height-end leaf is replaced by the next one", "BUNDLE-10", "heights 2 and 4",
-              date_by(2, 4)),
-    BundleRow("it is dated by the leaves around a later height", "BUNDLE-10", "a height after the entry's",
-              date_by(3, 4)),
-    BundleRow("it is dated by the leaves around an earlier height", "BUNDLE-10", "a height before the entry's",
-              date_by(1, 2)),
+    BundleRow("the entry's height-end leaf is replaced by the next one", "BUNDLE-10", "heights 2 and 4", date_by(2, 4)),
+    BundleRow(
+        "it is dated by the leaves around a later height", "BUNDLE-10", "a height after the entry's", date_by(3, 4)
+    ),
+    BundleRow(
+        "it is dated by the leaves around an earlier height", "BUNDLE-10", "a height before the entry's", date_by(1, 2)
+    ),
     BundleRow("a height-end leaf is replaced by one of another log", "BUNDLE-10", "the date proof's leaf", other_seal),
     BundleRow("the time in the height-end leaf is changed", "BUNDLE-10", "the date proof's leaf", later_time),
-    BundleRow("a clock-rule declaration is replaced by a lab's", "BUNDLE-10", f"{LAB}, which is not a validator",
-              rest_on(0, 1, 5)),
-    BundleRow("a clock-rule declaration is duplicated", "BUNDLE-10", "a second clock-rule declaration by institute-0",
-              rest_on(0, 1, 4)),
-    BundleRow("a clock-rule declaration comes from the entry's own height", "BUNDLE-10", "not in a height before",
-              rest_on(0, 1, 3)),
-    BundleRow("a clock-rule declaration is replaced by an unrelated entry", "BUNDLE-10",
-              "is not a clock-rule declaration", rest_on(0, 1, 6)),
-)  # fmt: skip
+    BundleRow(
+        "a clock-rule declaration is replaced by a lab's",
+        "BUNDLE-10",
+        f"{LAB}, which is not a validator",
+        rest_on(0, 1, 5),
+    ),
+    BundleRow(
+        "a clock-rule declaration is duplicated",
+        "BUNDLE-10",
+        "a second clock-rule declaration by institute-0",
+        rest_on(0, 1, 4),
+    ),
+    BundleRow(
+        "a clock-rule declaration comes from the entry's own height",
+        "BUNDLE-10",
+        "not in a height before",
+        rest_on(0, 1, 3),
+    ),
+    BundleRow(
+        "a clock-rule declaration is replaced by an unrelated entry",
+        "BUNDLE-10",
+        "is not a clock-rule declaration",
+        rest_on(0, 1, 6),
+    ),
+)
 
 # --- C2SP tlog-proofs -----------------------------------------------------------------------------------
 
@@ -197,11 +246,10 @@ def swap_path(data: bytes) -> bytes:
 
 PROOFS = (
     BytesRow("the index is changed to the next leaf", "PROOF-03", f"leaf {SECOND}", edit_proof(index=SECOND)),
-    BytesRow("the index is beyond the end of the log", "PROOF-01", f"leaf {SIZE + 7}",
-             edit_proof(index=SIZE + 7)),
+    BytesRow("the index is beyond the end of the log", "PROOF-01", f"leaf {SIZE + 7}", edit_proof(index=SIZE + 7)),
     BytesRow("a hash of its path is removed", "PROOF-02", "hashes, but needs 5", cut_path),
     BytesRow("the hashes of its path are reordered", "PROOF-03", f"leaf {PROVEN}", swap_path),
-)  # fmt: skip
+)
 
 
 def check_proof(data: bytes) -> object:
@@ -241,15 +289,31 @@ def extension() -> Extension:
 
 ExtensionRow = Tampering[Extension]
 EXTENSIONS = (
-    ExtensionRow("the older root is changed", "PROOF-03", "the root of [0, 11)",
-                 lambda one: replace(one, older=replace(one.older, root=seed("other")))),
-    ExtensionRow("the newer root is changed", "PROOF-03", "the root at 300",
-                 lambda one: replace(one, newer=replace(one.newer, root=seed("other")))),
-    ExtensionRow("the older size is reduced by one", "PROOF-02", "hashes, but needs 8",
-                 lambda one: replace(one, older=replace(one.older, size=10))),
-    ExtensionRow("a hash of the path is changed", "PROOF-03", "the root of [0, 11)",
-                 lambda one: replace(one, path=(seed("other"), *one.path[1:]))),
-)  # fmt: skip
+    ExtensionRow(
+        "the older root is changed",
+        "PROOF-03",
+        "the root of [0, 11)",
+        lambda one: replace(one, older=replace(one.older, root=seed("other"))),
+    ),
+    ExtensionRow(
+        "the newer root is changed",
+        "PROOF-03",
+        "the root at 300",
+        lambda one: replace(one, newer=replace(one.newer, root=seed("other"))),
+    ),
+    ExtensionRow(
+        "the older size is reduced by one",
+        "PROOF-02",
+        "hashes, but needs 8",
+        lambda one: replace(one, older=replace(one.older, size=10)),
+    ),
+    ExtensionRow(
+        "a hash of the path is changed",
+        "PROOF-03",
+        "the root of [0, 11)",
+        lambda one: replace(one, path=(seed("other"), *one.path[1:])),
+    ),
+)
 
 # --- receipts -------------------------------------------------------------------------------------------
 
@@ -275,17 +339,37 @@ def consistency(receipt: CoseReceipt) -> CoseReceipt:
 
 
 RECEIPTS = (
-    ReceiptRow("its signature is changed", "RECEIPT-05", "institute-0",
-               lambda receipt: replace(receipt, signature=flip(receipt.signature, 9))),
-    ReceiptRow("it is attributed to another validator", "RECEIPT-05", "institute-1",
-               lambda receipt: replace(receipt_of(1), signature=receipt.signature)),
-    ReceiptRow("the path is that of the next entry", "PROOF-03", "leaf 3",
-               lambda receipt: replace(receipt, path=receipt_of(0, 4).path)),
-    ReceiptRow("the tree size is reduced by one", "RECEIPT-04", "299 leaves",
-               lambda receipt: replace(receipt, numbers=(299, 3))),
-    ReceiptRow("the inclusion proof is replaced by a consistency proof", "RECEIPT-04",
-               "inclusion where consistency is asked", consistency),
-)  # fmt: skip
+    ReceiptRow(
+        "its signature is changed",
+        "RECEIPT-05",
+        "institute-0",
+        lambda receipt: replace(receipt, signature=flip(receipt.signature, 9)),
+    ),
+    ReceiptRow(
+        "it is attributed to another validator",
+        "RECEIPT-05",
+        "institute-1",
+        lambda receipt: replace(receipt_of(1), signature=receipt.signature),
+    ),
+    ReceiptRow(
+        "the path is that of the next entry",
+        "PROOF-03",
+        "leaf 3",
+        lambda receipt: replace(receipt, path=receipt_of(0, 4).path),
+    ),
+    ReceiptRow(
+        "the tree size is reduced by one",
+        "RECEIPT-04",
+        "299 leaves",
+        lambda receipt: replace(receipt, numbers=(299, 3)),
+    ),
+    ReceiptRow(
+        "the inclusion proof is replaced by a consistency proof",
+        "RECEIPT-04",
+        "inclusion where consistency is asked",
+        consistency,
+    ),
+)
 
 
 def check_receipt(receipt: CoseReceipt) -> None:
@@ -299,13 +383,25 @@ def older_receipt(number: int) -> bytes:
 
 
 QUORUM = (
-    QuorumRow("one validator's receipt replaces another's", "RECEIPT-06", "2 validators",
-              lambda receipts: [receipts[0], receipts[0], receipts[1]]),
-    QuorumRow("one of three receipts is for an older tree", "RECEIPT-06", "2 validators",
-              lambda receipts: [older_receipt(0), *receipts[1:]]),
-    QuorumRow("one of three receipts is for another entry", "RECEIPT-06", "2 validators",
-              lambda receipts: [receipt_of(0, 4).encode(), *receipts[1:]]),
-)  # fmt: skip
+    QuorumRow(
+        "one validator's receipt replaces another's",
+        "RECEIPT-06",
+        "2 validators",
+        lambda receipts: [receipts[0], receipts[0], receipts[1]],
+    ),
+    QuorumRow(
+        "one of three receipts is for an older tree",
+        "RECEIPT-06",
+        "2 validators",
+        lambda receipts: [older_receipt(0), *receipts[1:]],
+    ),
+    QuorumRow(
+        "one of three receipts is for another entry",
+        "RECEIPT-06",
+        "2 validators",
+        lambda receipts: [receipt_of(0, 4).encode(), *receipts[1:]],
+    ),
+)
 
 
 def check_quorum(receipts: Sequence[bytes]) -> object:
@@ -345,38 +441,89 @@ def check_policy(text: bytes) -> object:
 
 
 POLICIES = (
-    BytesRow("the quorum is lowered from three to two", "POLICY-11", "bft requires 2 of 4",
-             edit_policy(b"group bft 3", b"group bft 2")),
-    BytesRow("a validator's two keys are made to count as two", "POLICY-10", "group institute-0.example@DE",
-             edit_policy(b" any institute-0.example@DE/ed", b" all institute-0.example@DE/ed")),
-    BytesRow("a validator is left out of the quorum's group", "POLICY-10", "bft does not list each validator",
-             edit_policy(b" institute-3.example@BR\nquorum", b"\nquorum")),
-    BytesRow("the quorum line is removed", "POLICY-08", "no quorum line",
-             drop_line(b"quorum")),
-    BytesRow("any one validator is made the quorum", "POLICY-10", "quorum must be its last group, named bft",
-             edit_policy(b"quorum bft", b"quorum institute-0.example@DE")),
-    BytesRow("a validator is moved to another jurisdiction in one of its lines", "POLICY-06", "line 17",
-             edit_policy(b"group institute-0.example@DE any", b"group institute-0.example@FR any")),
+    BytesRow(
+        "the quorum is lowered from three to two",
+        "POLICY-11",
+        "bft requires 2 of 4",
+        edit_policy(b"group bft 3", b"group bft 2"),
+    ),
+    BytesRow(
+        "a validator's two keys are made to count as two",
+        "POLICY-10",
+        "group institute-0.example@DE",
+        edit_policy(b" any institute-0.example@DE/ed", b" all institute-0.example@DE/ed"),
+    ),
+    BytesRow(
+        "a validator is left out of the quorum's group",
+        "POLICY-10",
+        "bft does not list each validator",
+        edit_policy(b" institute-3.example@BR\nquorum", b"\nquorum"),
+    ),
+    BytesRow("the quorum line is removed", "POLICY-08", "no quorum line", drop_line(b"quorum")),
+    BytesRow(
+        "any one validator is made the quorum",
+        "POLICY-10",
+        "quorum must be its last group, named bft",
+        edit_policy(b"quorum bft", b"quorum institute-0.example@DE"),
+    ),
+    BytesRow(
+        "a validator is moved to another jurisdiction in one of its lines",
+        "POLICY-06",
+        "line 17",
+        edit_policy(b"group institute-0.example@DE any", b"group institute-0.example@FR any"),
+    ),
     BytesRow("an attacker's key is listed under a validator's name", "NOTE-04", "institute-0.example", other_key),
-)  # fmt: skip
+)
 
 SHOWN = (
-    Original("Proof bundles", "A proof bundle proves one attestation offline. This one is of the log's first entry.",
-             lambda: bundle_of(PROVEN),
-             lambda bundle: refusal(lambda: verify_bundle(bundle.encode(), every_kind().policy)), BUNDLES),
-    Original("Timestamps in proof bundles", "In version 2, the two height-end leaves around an entry date it. The "
-             "clock-rule declarations of a quorum of validators give the timestamp its lower bound.", dated_bundle,
-             lambda bundle: refusal(lambda: verify_bundle(bundle.encode(), dated_log().policy)), DATES),
-    Original("C2SP tlog-proofs", "An inclusion proof for third-party tools, without the author's signature.",
-             lambda: export_tlog_proof(bundle_of(PROVEN).encode()), lambda data: refusal(lambda: check_proof(data)),
-             PROOFS),
-    Original("Consistency proofs", "A proof that a log of 300 leaves extends an earlier log of 11 leaves.",
-             extension, lambda one: refusal(one.check), EXTENSIONS),
-    Original("COSE receipts", "One validator's signed claim that an entry is in the log.", lambda: receipt_of(0),
-             lambda receipt: refusal(lambda: check_receipt(receipt)), RECEIPTS),
-    Original("A quorum of receipts", "Receipts from three of four validators, where three are required.",
-             lambda: [receipt_of(number).encode() for number in range(3)],
-             lambda receipts: refusal(lambda: check_quorum(receipts)), QUORUM),
-    Original("Trust policies", "The trust policy lists whose signatures count. A proof bundle is verified against it.",
-             policy_text, lambda text: refusal(lambda: check_policy(text)), POLICIES),
-)  # fmt: skip
+    Original(
+        "Proof bundles",
+        "A proof bundle proves one attestation offline. This one is of the log's first entry.",
+        lambda: bundle_of(PROVEN),
+        lambda bundle: refusal(lambda: verify_bundle(bundle.encode(), every_kind().policy)),
+        BUNDLES,
+    ),
+    Original(
+        "Timestamps in proof bundles",
+        "In version 2, the two height-end leaves around an entry date it. The "
+        "clock-rule declarations of a quorum of validators give the timestamp its lower bound.",
+        dated_bundle,
+        lambda bundle: refusal(lambda: verify_bundle(bundle.encode(), dated_log().policy)),
+        DATES,
+    ),
+    Original(
+        "C2SP tlog-proofs",
+        "An inclusion proof for third-party tools, without the author's signature.",
+        lambda: export_tlog_proof(bundle_of(PROVEN).encode()),
+        lambda data: refusal(lambda: check_proof(data)),
+        PROOFS,
+    ),
+    Original(
+        "Consistency proofs",
+        "A proof that a log of 300 leaves extends an earlier log of 11 leaves.",
+        extension,
+        lambda one: refusal(one.check),
+        EXTENSIONS,
+    ),
+    Original(
+        "COSE receipts",
+        "One validator's signed claim that an entry is in the log.",
+        lambda: receipt_of(0),
+        lambda receipt: refusal(lambda: check_receipt(receipt)),
+        RECEIPTS,
+    ),
+    Original(
+        "A quorum of receipts",
+        "Receipts from three of four validators, where three are required.",
+        lambda: [receipt_of(number).encode() for number in range(3)],
+        lambda receipts: refusal(lambda: check_quorum(receipts)),
+        QUORUM,
+    ),
+    Original(
+        "Trust policies",
+        "The trust policy lists whose signatures count. A proof bundle is verified against it.",
+        policy_text,
+        lambda text: refusal(lambda: check_policy(text)),
+        POLICIES,
+    ),
+)

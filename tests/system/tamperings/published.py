@@ -104,16 +104,28 @@ def judge_mirroring(one: Mirroring) -> list[Found]:
 
 Row = Tampering[Mirroring]
 MIRRORS = (
-    Row("an entry in a served bundle is changed", "MIRROR-01", "tile/entries/000",
-        edit_served("tile/entries/000", lambda data: flip(data, 9_000))),
+    Row(
+        "an entry in a served bundle is changed",
+        "MIRROR-01",
+        "tile/entries/000",
+        edit_served("tile/entries/000", lambda data: flip(data, 9_000)),
+    ),
     Row("a served bundle is missing", "MIRROR-01", "tile/entries/001.p/55", edit_served("tile/entries/001.p/55", None)),
-    Row("a hash in a served tile is changed", "MIRROR-01", "tile/0/000",
-        edit_served("tile/0/000", lambda data: flip(data, 9))),
-    Row("the served checkpoint is older than the mirror's", "MIRROR-04", "size 109",
-        lambda one: Mirroring(one.served, one.kept)),
+    Row(
+        "a hash in a served tile is changed",
+        "MIRROR-01",
+        "tile/0/000",
+        edit_served("tile/0/000", lambda data: flip(data, 9)),
+    ),
+    Row(
+        "the served checkpoint is older than the mirror's",
+        "MIRROR-04",
+        "size 109",
+        lambda one: Mirroring(one.served, one.kept),
+    ),
     Row("another log is served", "MIRROR-03", "ledger.example/another", other_log),
     Row("the served log does not extend the mirrored one", "MIRROR-05", "size 158", fork),
-)  # fmt: skip
+)
 
 # --- a light client ------------------------------------------------------------------------------------
 
@@ -132,13 +144,21 @@ def two_signers(one: Mirroring) -> Mirroring:
 
 
 CLIENTS = (
-    Row("the served checkpoint is older than the stored one", "LIGHT-05", "109 leaves, but 311 were seen",
-        lambda one: Mirroring(one.served, one.kept)),
+    Row(
+        "the served checkpoint is older than the stored one",
+        "LIGHT-05",
+        "109 leaves, but 311 were seen",
+        lambda one: Mirroring(one.served, one.kept),
+    ),
     Row("the served log does not extend the stored checkpoint", "LIGHT-06", "at sizes 68 and 158", fork),
-    Row("a served tile does not belong to the log", "LIGHT-07", "at size 109 to the checkpoint at size 311",
-        edit_served("tile/0/000", lambda data: flip(data, 9))),
+    Row(
+        "a served tile does not belong to the log",
+        "LIGHT-07",
+        "at size 109 to the checkpoint at size 311",
+        edit_served("tile/0/000", lambda data: flip(data, 9)),
+    ),
     Row("only two of four validators signed the served checkpoint", "LIGHT-04", "2 of 4", two_signers),
-)  # fmt: skip
+)
 
 # --- the mirror's own files -----------------------------------------------------------------------------
 
@@ -153,19 +173,42 @@ def edit_file(name: str, edit: Callable[[bytes], bytes] | None) -> Callable[[Fil
 
 FileRow = Tampering[Files]
 FILES = (
-    FileRow("text in an entry bundle is changed", "AUDIT-05", "leaf 8",
-            edit_file("tile/entries/000", lambda data: data.replace(b"step-000001", b"step-000002", 1)),
-            ("AUDIT-12", "AUDIT-14")),
-    FileRow("the length of an entry in a bundle is changed", "AUDIT-01", "leaf 256",
-            edit_file("tile/entries/001.p/55", lambda data: flip(data, 0, 0x80)), status=2),
-    FileRow("the length of an entry is changed, so that leaves are cut elsewhere", "AUDIT-01", "leaf 0",
-            edit_file("tile/entries/000", lambda data: flip(data, 1))),
-    FileRow("the last entry bundle is removed", "AUDIT-01", "leaf 256", edit_file("tile/entries/001.p/55", None),
-            ("AUDIT-03", "AUDIT-14"), status=2),
+    FileRow(
+        "text in an entry bundle is changed",
+        "AUDIT-05",
+        "leaf 8",
+        edit_file("tile/entries/000", lambda data: data.replace(b"step-000001", b"step-000002", 1)),
+        ("AUDIT-12", "AUDIT-14"),
+    ),
+    FileRow(
+        "the length of an entry in a bundle is changed",
+        "AUDIT-01",
+        "leaf 256",
+        edit_file("tile/entries/001.p/55", lambda data: flip(data, 0, 0x80)),
+        status=2,
+    ),
+    FileRow(
+        "the length of an entry is changed, so that leaves are cut elsewhere",
+        "AUDIT-01",
+        "leaf 0",
+        edit_file("tile/entries/000", lambda data: flip(data, 1)),
+    ),
+    FileRow(
+        "the last entry bundle is removed",
+        "AUDIT-01",
+        "leaf 256",
+        edit_file("tile/entries/001.p/55", None),
+        ("AUDIT-03", "AUDIT-14"),
+        status=2,
+    ),
     FileRow("a tile is removed", "AUDIT-12", "tile/0/000", edit_file("tile/0/000", None), status=2),
-    FileRow("a hash in a tile is changed", "AUDIT-12", "tile/0/000, leaf 2",
-            edit_file("tile/0/000", lambda data: flip(data, 70))),
-)  # fmt: skip
+    FileRow(
+        "a hash in a tile is changed",
+        "AUDIT-12",
+        "tile/0/000, leaf 2",
+        edit_file("tile/0/000", lambda data: flip(data, 70)),
+    ),
+)
 
 # --- reports --------------------------------------------------------------------------------------------
 
@@ -224,19 +267,36 @@ def judge_report(files: Files) -> list[Found]:
 
 VERDICTS = {"ledger": "intact", "signer": "known", "claims": "inconsistent", "world": "not assessed"}
 REPORTS = (
-    FileRow("a verdict in the report is changed", "replay", "report.json, verdicts",
-            edit_json("report.json", verdicts=VERDICTS)),
-    FileRow("the question is changed in the report's inputs", "replay", "report.json, asked",
-            edit_json("manifest.json", question="Was it trained on nothing else?")),
-    FileRow("an entry of the log in the bundle is changed", "AUDIT-05", "leaf 7",
-            edit_file("tile/entries/000.p/85", lambda data: data.replace(b"corpus", b"campus", 1)),
-            ("AUDIT-12", "AUDIT-14", "replay")),
-    FileRow("the policy in the bundle is changed", "REPORT-03", "does not match the policy or reply",
-            edit_file("policy", lambda data: data.replace(b"bft 3", b"bft 2"))),
-    FileRow("the other side's reply is removed", "REPORT-03", "does not match the policy or reply",
-            edit_file("reply", None)),
+    FileRow(
+        "a verdict in the report is changed",
+        "replay",
+        "report.json, verdicts",
+        edit_json("report.json", verdicts=VERDICTS),
+    ),
+    FileRow(
+        "the question is changed in the report's inputs",
+        "replay",
+        "report.json, asked",
+        edit_json("manifest.json", question="Was it trained on nothing else?"),
+    ),
+    FileRow(
+        "an entry of the log in the bundle is changed",
+        "AUDIT-05",
+        "leaf 7",
+        edit_file("tile/entries/000.p/85", lambda data: data.replace(b"corpus", b"campus", 1)),
+        ("AUDIT-12", "AUDIT-14", "replay"),
+    ),
+    FileRow(
+        "the policy in the bundle is changed",
+        "REPORT-03",
+        "does not match the policy or reply",
+        edit_file("policy", lambda data: data.replace(b"bft 3", b"bft 2")),
+    ),
+    FileRow(
+        "the other side's reply is removed", "REPORT-03", "does not match the policy or reply", edit_file("reply", None)
+    ),
     FileRow("a file is added to the bundle", "REPORT-03", "notes.txt", lambda files: files | {"notes.txt": b"x"}),
-)  # fmt: skip
+)
 
 
 @dataclass(frozen=True)
@@ -266,25 +326,61 @@ def drop_mldsa44(one: Signed) -> Signed:
 
 SignedRow = Tampering[Signed]
 SIGNATURES = (
-    SignedRow("text in a signed report is changed", "REPORT-05", "another report",
-              lambda one: replace(one, report=one.report.replace(b"consistent", b"convincing", 1))),
-    SignedRow("the signature is changed", "REPORT-05", "Ed25519",
-              lambda one: replace(one, signature=one.signature.replace(b'"signature": "', b'"signature": "00', 1))),
-    SignedRow("the report is signed with other keys", "REPORT-05", EXAMINER.public[0].fingerprint[:16],
-              lambda one: replace(one, signature=THIEF.sign(one.report))),
-    SignedRow("the post-quantum signature is removed", "REPORT-05", EXAMINER.public[1].fingerprint[:16],
-              drop_mldsa44),
-)  # fmt: skip
+    SignedRow(
+        "text in a signed report is changed",
+        "REPORT-05",
+        "another report",
+        lambda one: replace(one, report=one.report.replace(b"consistent", b"convincing", 1)),
+    ),
+    SignedRow(
+        "the signature is changed",
+        "REPORT-05",
+        "Ed25519",
+        lambda one: replace(one, signature=one.signature.replace(b'"signature": "', b'"signature": "00', 1)),
+    ),
+    SignedRow(
+        "the report is signed with other keys",
+        "REPORT-05",
+        EXAMINER.public[0].fingerprint[:16],
+        lambda one: replace(one, signature=THIEF.sign(one.report)),
+    ),
+    SignedRow("the post-quantum signature is removed", "REPORT-05", EXAMINER.public[1].fingerprint[:16], drop_mldsa44),
+)
 
 PUBLISHED = (
-    Original("Files of a mirror", "A mirror is a folder of static files, which is audited in place.",
-             lambda: dict(grown()[1]), lambda files: judge_source(ServedFiles(files), grown()[2]), FILES),
-    Original("Responses to a mirror", "A mirror requests new entries, and the server's response is altered.",
-             lambda: Mirroring(*grown()[:2]), judge_mirroring, MIRRORS),
-    Original("Responses to a light client", "A client that stores only one checkpoint requests the latest one.",
-             lambda: Mirroring(*grown()[:2]), judge_client, CLIENTS),
-    Original("Reports", "The zip file from which anybody can reproduce a report and compare it.",
-             lambda: unpack(report_bundle()), judge_report, REPORTS),
-    Original("Signed reports", "Anybody who has the examiner's public keys can verify these signatures.", sign_report,
-             lambda one: refusal(one.check), SIGNATURES),
-)  # fmt: skip
+    Original(
+        "Files of a mirror",
+        "A mirror is a folder of static files, which is audited in place.",
+        lambda: dict(grown()[1]),
+        lambda files: judge_source(ServedFiles(files), grown()[2]),
+        FILES,
+    ),
+    Original(
+        "Responses to a mirror",
+        "A mirror requests new entries, and the server's response is altered.",
+        lambda: Mirroring(*grown()[:2]),
+        judge_mirroring,
+        MIRRORS,
+    ),
+    Original(
+        "Responses to a light client",
+        "A client that stores only one checkpoint requests the latest one.",
+        lambda: Mirroring(*grown()[:2]),
+        judge_client,
+        CLIENTS,
+    ),
+    Original(
+        "Reports",
+        "The zip file from which anybody can reproduce a report and compare it.",
+        lambda: unpack(report_bundle()),
+        judge_report,
+        REPORTS,
+    ),
+    Original(
+        "Signed reports",
+        "Anybody who has the examiner's public keys can verify these signatures.",
+        sign_report,
+        lambda one: refusal(one.check),
+        SIGNATURES,
+    ),
+)

@@ -24,9 +24,11 @@ READER = ReaderKey("auditor.example", b"\x31" * 32, b"\x32" * 64)
 
 def statement() -> Statement:
     value = {
-        "_type": "https://in-toto.io/Statement/v1", "subject": [{"name": "m", "digest": {"sha256": "01" * 32}}],
-        "predicateType": "urn:x:y", "predicate": {"loss": "0.25", "data": {"tokens": 10**12, "notes": ["a", "b"]}},
-    }  # fmt: skip
+        "_type": "https://in-toto.io/Statement/v1",
+        "subject": [{"name": "m", "digest": {"sha256": "01" * 32}}],
+        "predicateType": "urn:x:y",
+        "predicate": {"loss": "0.25", "data": {"tokens": 10**12, "notes": ["a", "b"]}},
+    }
     return from_json(json.dumps(value))
 
 
@@ -77,15 +79,31 @@ def other_loss(opening: FieldOpening) -> FieldOpening:
 Row = Tampering[Disclosure]
 OPENINGS = (
     Row("the value of a disclosed field is changed", "SEAL-04", "leaf 0", edit_opening(other_loss)),
-    Row("the salt of the entry is changed in one opening", "SEAL-04", "the openings are not of one entry",
-        edit_opening(lambda one: replace(one, salt=seed("other")))),
-    Row("a field of another sealed entry is shown in its place", "BUNDLE-08", "the opening",
-        lambda one: replace(one, openings=open_fields(1))),
-    Row("one field is shown twice", "SEAL-04", "/predicate/loss",
-        lambda one: replace(one, openings=(one.openings[0], one.openings[0]))),
-    Row("the bundle is that of another sealed entry", "BUNDLE-08", "the opening",
-        lambda one: replace(one, bundle=make_bundle(sealed()[0].reader(), sealed()[1] + 1))),
-)  # fmt: skip
+    Row(
+        "the salt of the entry is changed in one opening",
+        "SEAL-04",
+        "the openings are not of one entry",
+        edit_opening(lambda one: replace(one, salt=seed("other"))),
+    ),
+    Row(
+        "a field of another sealed entry is shown in its place",
+        "BUNDLE-08",
+        "the opening",
+        lambda one: replace(one, openings=open_fields(1)),
+    ),
+    Row(
+        "one field is shown twice",
+        "SEAL-04",
+        "/predicate/loss",
+        lambda one: replace(one, openings=(one.openings[0], one.openings[0])),
+    ),
+    Row(
+        "the bundle is that of another sealed entry",
+        "BUNDLE-08",
+        "the opening",
+        lambda one: replace(one, bundle=make_bundle(sealed()[0].reader(), sealed()[1] + 1)),
+    ),
+)
 
 
 def check_disclosure(disclosure: Disclosure) -> object:
@@ -101,10 +119,13 @@ def envelope() -> bytes:
     from nacl.public import PublicKey, SealedBox
 
     return make_envelope(
-        READER.public, DISCLOSURE_PURPOSE, disclose().encode(),
+        READER.public,
+        DISCLOSURE_PURPOSE,
+        disclose().encode(),
         encapsulate=MLKEM768PublicKey.from_public_bytes(READER.public.mlkem).encapsulate(),
-        seal=SealedBox(PublicKey(READER.public.x25519)).encrypt, nonce=b"\x01" * 24,
-    )  # fmt: skip
+        seal=SealedBox(PublicKey(READER.public.x25519)).encrypt,
+        nonce=b"\x01" * 24,
+    )
 
 
 @dataclass(frozen=True)
@@ -120,13 +141,25 @@ class Letter:
 
 LetterRow = Tampering[Letter]
 ENVELOPES = (
-    LetterRow("a byte of the ciphertext is changed", "SEAL-07", "the envelope was changed",
-              lambda one: replace(one, data=flip(one.data, 2_000))),
-    LetterRow("the name of its reader is changed", "SEAL-07", "auditer.example",
-              lambda one: replace(one, data=one.data.replace(b"auditor.example", b"auditer.example"))),
-    LetterRow("another key under the same name tries to decrypt it", "SEAL-07", "not for this key",
-              lambda one: replace(one, reader=ReaderKey(READER.name, b"\x41" * 32, b"\x42" * 64))),
-)  # fmt: skip
+    LetterRow(
+        "a byte of the ciphertext is changed",
+        "SEAL-07",
+        "the envelope was changed",
+        lambda one: replace(one, data=flip(one.data, 2_000)),
+    ),
+    LetterRow(
+        "the name of its reader is changed",
+        "SEAL-07",
+        "auditer.example",
+        lambda one: replace(one, data=one.data.replace(b"auditor.example", b"auditer.example")),
+    ),
+    LetterRow(
+        "another key under the same name tries to decrypt it",
+        "SEAL-07",
+        "not for this key",
+        lambda one: replace(one, reader=ReaderKey(READER.name, b"\x41" * 32, b"\x42" * 64)),
+    ),
+)
 
 # --- escrow ---------------------------------------------------------------------------------------------
 
@@ -145,19 +178,43 @@ def check_escrow(shares: Sequence[Share]) -> object:
 
 SharesRow = Tampering[list[Share]]
 ESCROWS = (
-    SharesRow("a custodian's share is changed", "SEAL-10", "share 2",
-              lambda shares: [shares[0], replace(shares[1], share=bytes(32))]),
-    SharesRow("a share of another escrow is supplied", "SEAL-11", "share 2",
-              lambda shares: [shares[0], split("other")[1]]),
-    SharesRow("one custodian supplies its share twice", "SEAL-11", "a share was given twice",
-              lambda shares: [shares[0], shares[0]]),
-)  # fmt: skip
+    SharesRow(
+        "a custodian's share is changed",
+        "SEAL-10",
+        "share 2",
+        lambda shares: [shares[0], replace(shares[1], share=bytes(32))],
+    ),
+    SharesRow(
+        "a share of another escrow is supplied", "SEAL-11", "share 2", lambda shares: [shares[0], split("other")[1]]
+    ),
+    SharesRow(
+        "one custodian supplies its share twice",
+        "SEAL-11",
+        "a share was given twice",
+        lambda shares: [shares[0], shares[0]],
+    ),
+)
 
 SEALS = (
-    Original("Disclosures", "Two fields of a sealed entry, disclosed to one reader, with the entry's proof bundle.",
-             disclose, lambda one: refusal(lambda: check_disclosure(one)), OPENINGS),
-    Original("Envelopes", "An envelope encrypts a disclosure for one reader.", lambda: Letter(envelope(), READER),
-             lambda one: refusal(one.open), ENVELOPES),
-    Original("Escrow", "Two of three shares, which together recover a lab's key.", split,
-             lambda shares: refusal(lambda: check_escrow(shares)), ESCROWS),
-)  # fmt: skip
+    Original(
+        "Disclosures",
+        "Two fields of a sealed entry, disclosed to one reader, with the entry's proof bundle.",
+        disclose,
+        lambda one: refusal(lambda: check_disclosure(one)),
+        OPENINGS,
+    ),
+    Original(
+        "Envelopes",
+        "An envelope encrypts a disclosure for one reader.",
+        lambda: Letter(envelope(), READER),
+        lambda one: refusal(one.open),
+        ENVELOPES,
+    ),
+    Original(
+        "Escrow",
+        "Two of three shares, which together recover a lab's key.",
+        split,
+        lambda shares: refusal(lambda: check_escrow(shares)),
+        ESCROWS,
+    ),
+)

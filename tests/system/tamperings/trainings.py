@@ -36,13 +36,22 @@ def make_run(story: Sequence[Event], cuts: int = 3) -> tuple[Chain, Segments]:
 
 
 EVENTS = [
-    make_step(1), make_step(2), Event(kind=EventKind.SKIP, step=3, reason="overflow"), make_step(3),
-    Event(kind=EventKind.CHECKPOINT, step=3, params=params(3)), make_step(4), make_step(5),
-    Event(kind=EventKind.RESUME, step=4, count=2, params=params(3)), make_step(4), make_step(5),
-    Event(kind=EventKind.ROLLBACK, step=5, count=1, params=params(4)), make_step(5),
-    Event(kind=EventKind.GAP, step=6, count=3), make_step(9),
+    make_step(1),
+    make_step(2),
+    Event(kind=EventKind.SKIP, step=3, reason="overflow"),
+    make_step(3),
+    Event(kind=EventKind.CHECKPOINT, step=3, params=params(3)),
+    make_step(4),
+    make_step(5),
+    Event(kind=EventKind.RESUME, step=4, count=2, params=params(3)),
+    make_step(4),
+    make_step(5),
+    Event(kind=EventKind.ROLLBACK, step=5, count=1, params=params(4)),
+    make_step(5),
+    Event(kind=EventKind.GAP, step=6, count=3),
+    make_step(9),
     Event(kind=EventKind.CLOSE, step=9),
-]  # fmt: skip
+]
 """A run with everything that happens to one: an overflow, a checkpoint, a resume, a rollback, a gap."""
 
 # --- the journal ----------------------------------------------------------------------------------------
@@ -75,19 +84,35 @@ def other_tokens(record: bytes, *, reframe: bool) -> bytes:
 
 JournalRow = Tampering[list[bytes]]
 JOURNALS = (
-    JournalRow("a number in a record is changed", "RECORD-03", "damaged at byte 124",
-               edit_frames(lambda made: made.__setitem__(1, other_tokens(made[1], reframe=False)))),
-    JournalRow("a number in a record is changed and its checksum recomputed", "RECORD-04", "record 1",
-               edit_frames(lambda made: made.__setitem__(1, other_tokens(made[1], reframe=True)))),
-    JournalRow("a record is removed", "RECORD-04", "record 1 where record 0 was expected",
-               edit_frames(lambda made: made.pop(1))),
-    JournalRow("a record is duplicated", "RECORD-04", "record 0 where record 1 was expected",
-               edit_frames(lambda made: made.insert(1, made[1]))),
-    JournalRow("the end of a segment is removed", "RECORD-03", "after record 5",
-               edit_frames(lambda made: made.pop(4))),
-    JournalRow("the start of the run is removed", "RECORD-03", "a run's start record",
-               edit_frames(lambda made: made.pop(0))),
-)  # fmt: skip
+    JournalRow(
+        "a number in a record is changed",
+        "RECORD-03",
+        "damaged at byte 124",
+        edit_frames(lambda made: made.__setitem__(1, other_tokens(made[1], reframe=False))),
+    ),
+    JournalRow(
+        "a number in a record is changed and its checksum recomputed",
+        "RECORD-04",
+        "record 1",
+        edit_frames(lambda made: made.__setitem__(1, other_tokens(made[1], reframe=True))),
+    ),
+    JournalRow(
+        "a record is removed",
+        "RECORD-04",
+        "record 1 where record 0 was expected",
+        edit_frames(lambda made: made.pop(1)),
+    ),
+    JournalRow(
+        "a record is duplicated",
+        "RECORD-04",
+        "record 0 where record 1 was expected",
+        edit_frames(lambda made: made.insert(1, made[1])),
+    ),
+    JournalRow("the end of a segment is removed", "RECORD-03", "after record 5", edit_frames(lambda made: made.pop(4))),
+    JournalRow(
+        "the start of the run is removed", "RECORD-03", "a run's start record", edit_frames(lambda made: made.pop(0))
+    ),
+)
 
 
 def judge_journal(made: Sequence[bytes]) -> list[Found]:
@@ -124,15 +149,26 @@ def other_run(segments: Segments) -> None:
 
 SegmentsRow = Tampering[Segments]
 SEGMENTS = (
-    SegmentsRow("a segment is removed", "STEP-03", "record 6 where record 3 was expected",
-                edit_segments(lambda one: one.pop(1)), ("STEP-11",)),
-    SegmentsRow("two segments are swapped", "STEP-03", "record 6 where record 3 was expected",
-                edit_segments(swap), ("STEP-11",)),
-    SegmentsRow("a segment is duplicated", "STEP-03", "record 3 where record 6 was expected",
-                edit_segments(lambda one: one.insert(1, one[1])), ("STEP-11",)),
+    SegmentsRow(
+        "a segment is removed",
+        "STEP-03",
+        "record 6 where record 3 was expected",
+        edit_segments(lambda one: one.pop(1)),
+        ("STEP-11",),
+    ),
+    SegmentsRow(
+        "two segments are swapped", "STEP-03", "record 6 where record 3 was expected", edit_segments(swap), ("STEP-11",)
+    ),
+    SegmentsRow(
+        "a segment is duplicated",
+        "STEP-03",
+        "record 3 where record 6 was expected",
+        edit_segments(lambda one: one.insert(1, one[1])),
+        ("STEP-11",),
+    ),
     SegmentsRow("a segment claims more steps than its records have", "STEP-10", "segment 0", edit_segments(overstate)),
     SegmentsRow("a segment belongs to another run", "STEP-02", "record 0 and segment 0", edit_segments(other_run)),
-)  # fmt: skip
+)
 
 
 def judge_segments(segments: Segments) -> list[Found]:
@@ -142,8 +178,18 @@ def judge_segments(segments: Segments) -> list[Found]:
 
 
 TRAININGS = (
-    Original("The journal of a training run", "The recorder writes the journal during training, step by step.",
-             lambda: list(frames()), judge_journal, JOURNALS),
-    Original("The segments of a training run", "The logged segments, with the records that a lab gives to an auditor.",
-             lambda: make_run(EVENTS)[1], judge_segments, SEGMENTS),
-)  # fmt: skip
+    Original(
+        "The journal of a training run",
+        "The recorder writes the journal during training, step by step.",
+        lambda: list(frames()),
+        judge_journal,
+        JOURNALS,
+    ),
+    Original(
+        "The segments of a training run",
+        "The logged segments, with the records that a lab gives to an auditor.",
+        lambda: make_run(EVENTS)[1],
+        judge_segments,
+        SEGMENTS,
+    ),
+)

@@ -17,10 +17,17 @@ TRACES = sorted(Path(__file__).parent.glob("*.txt"))
 
 def test_every_story_is_there() -> None:
     stories = {
-        "author-fork", "equivocating-leader-evidence", "happy-path", "lagging-validator-catches-up",
-        "late-notarize-and-nullify-coexist", "leader-silent-nullified", "lost-state-recovers", "observer-follows",
-        "publication", "restart-own-nullify-recounted",
-    }  # fmt: skip
+        "author-fork",
+        "equivocating-leader-evidence",
+        "happy-path",
+        "lagging-validator-catches-up",
+        "late-notarize-and-nullify-coexist",
+        "leader-silent-nullified",
+        "lost-state-recovers",
+        "observer-follows",
+        "publication",
+        "restart-own-nullify-recounted",
+    }
     assert stories <= {path.stem for path in TRACES}
 
 

@@ -95,9 +95,19 @@ def fill(release: str) -> dict[str, Any]:
         glasslog_("opening", sealed, "--vault", "vault", "-o", "opening")
         glasslog_("prove", entry, "-o", "opened.bundle", "--opening", "opening", "--field", "/predicate/accuracy", *lab)
         glasslog_(
-            "disclose", sealed, "--vault", "vault", "--bundle", "sealed.bundle", "--to", "auditor.key.pub",
-            "-o", "disclosure", "--receipt", "disclosed.json"
-        )  # fmt: skip
+            "disclose",
+            sealed,
+            "--vault",
+            "vault",
+            "--bundle",
+            "sealed.bundle",
+            "--to",
+            "auditor.key.pub",
+            "-o",
+            "disclosure",
+            "--receipt",
+            "disclosed.json",
+        )
         signed = glasslog_("submit", "signed.cose", *lab, "--wait", "--json")["runs"][0]["index"]
         nodes = [f"http://{node.config.http.bind}" for node in load_testnet(Path("network")).validators]
         senders = [word for node in nodes for word in ("--from", node)]
@@ -122,10 +132,11 @@ def fill(release: str) -> dict[str, Any]:
     audited = glasslog_("audit", "replica", *trust, "--state", "audit.state", "--json")
     LightClient.open("seen", policy="network/policy").update("replica")
     return {
-        "audit": {name: audited[name] for name in FACTS}, "sealed": sealed,
+        "audit": {name: audited[name] for name in FACTS},
+        "sealed": sealed,
         "places": {"release": placed["release"], "model": placed["model"], "sealed": entry, "signed": signed},
         "waiting": sorted(path.stem for path in Path("spool").glob("*.cbor")),
-    } | more  # fmt: skip
+    } | more
 
 
 def main() -> None:

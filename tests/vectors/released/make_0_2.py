@@ -121,9 +121,19 @@ def _reconfigure(glasslog: Command) -> None:
     approvals = [f"{number}.approval" for number in range(3)]
     for node, approval in zip(VALIDATORS, approvals, strict=False):
         glasslog(
-            *change, "approve", "rules.change", "--fingerprint", fingerprint, "-o", approval,
-            "--governance", f"{node}.governance", "--validator", "closed", "--nothing-above",
-        )  # fmt: skip
+            *change,
+            "approve",
+            "rules.change",
+            "--fingerprint",
+            fingerprint,
+            "-o",
+            approval,
+            "--governance",
+            f"{node}.governance",
+            "--validator",
+            "closed",
+            "--nothing-above",
+        )
     for node in VALIDATORS:
         glasslog(*change, "apply", "rules.change", *approvals, "--config", f"{node}/config.toml")
     Path("unnamed.json").write_text(_statement({"digest": {"sha256": "02" * 32}}))

@@ -44,19 +44,41 @@ _DAY_MS = 86_400_000
 UNKNOWN = "unknown"
 UNKNOWN_TYPE = "unknown type"
 ENTRY_COLUMNS = (
-    "index", "day", "date", "date_basis", "author", "what", "type", "subject", "digest", "subjects", "statement",
-    "outcome", "grade", *CREDIT_FIELDS, "description",
-)  # fmt: skip
+    "index",
+    "day",
+    "date",
+    "date_basis",
+    "author",
+    "what",
+    "type",
+    "subject",
+    "digest",
+    "subjects",
+    "statement",
+    "outcome",
+    "grade",
+    *CREDIT_FIELDS,
+    "description",
+)
 COUNT_COLUMNS = ("author", "what", "type", "count", "first_day", "last_day")
 _WORDS = {
-    "dataset": "data set", "api-usage": "API usage", "evaluation-bar": "bar for an evaluation",
-    "publisher": "admission", "publisher-keys": "key set", "relayed": "envelope", "sealed": "commitment",
+    "dataset": "data set",
+    "api-usage": "API usage",
+    "evaluation-bar": "bar for an evaluation",
+    "publisher": "admission",
+    "publisher-keys": "key set",
+    "relayed": "envelope",
+    "sealed": "commitment",
     "weight-watermark-finding": "finding",
-}  # fmt: skip
+}
 _TEXT_NAMES = {
-    _WORDS["dataset"]: "dataset", _WORDS["evaluation-bar"]: "evaluation threshold", "imprint": "fingerprint",
-    "coins": "watermark", "coins plan": "watermark plan", "coins secret": "watermark secret",
-}  # fmt: skip
+    _WORDS["dataset"]: "dataset",
+    _WORDS["evaluation-bar"]: "evaluation threshold",
+    "imprint": "fingerprint",
+    "coins": "watermark",
+    "coins plan": "watermark plan",
+    "coins secret": "watermark secret",
+}
 """The entry type names in text output, where they differ from the stable names in CSV and JSON."""
 _DIGEST_NAMES = {TENSORS: "tensors", RECORDS: "records", SOURCE: "source"}
 _DIGITS = 8  # hexadecimal digits of a digest in text output
@@ -407,11 +429,15 @@ def describe_entries(rows: Sequence[Row]) -> list[str]:
     """Return one line for each entry, in columns."""
     cells = [
         (
-            str(row["index"]), str(row["day"] or UNKNOWN), str(row["author"]), _text_name(row["what"]),
-            _shorten(row["statement"]), _describe_about(row),
+            str(row["index"]),
+            str(row["day"] or UNKNOWN),
+            str(row["author"]),
+            _text_name(row["what"]),
+            _shorten(row["statement"]),
+            _describe_about(row),
         )
         for row in rows
-    ]  # fmt: skip
+    ]
     return _align(("log index", "day", "author", "type", "attestation", "subject"), cells)
 
 
@@ -419,11 +445,14 @@ def describe_counts(rows: Sequence[Row]) -> list[str]:
     """Return one line for each author and kind, in columns."""
     cells = [
         (
-            str(row["count"]), str(row["author"]), str(row["first_day"] or UNKNOWN), str(row["last_day"] or UNKNOWN),
+            str(row["count"]),
+            str(row["author"]),
+            str(row["first_day"] or UNKNOWN),
+            str(row["last_day"] or UNKNOWN),
             _text_name(row["what"] if row["what"] != UNKNOWN_TYPE else f"{UNKNOWN_TYPE} {row['type']}"),
         )
         for row in rows
-    ]  # fmt: skip
+    ]
     return _align(("count", "author", "first day", "last day", "type"), cells)
 
 

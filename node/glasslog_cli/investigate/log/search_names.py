@@ -61,14 +61,22 @@ def search_names(
         bundles: dict[int | None, Mapping[str, object]] = {index: proof.to_value() for index, proof in written.items()}
         print_json(
             {
-                "sought": {"name": text}, "status": status, "ledger": report.state, "origin": report.origin,
-                "size": report.size, "complete": report.is_audited and report.is_whole,
-                "completeness": completeness, "sealed_entries": sealed, "truncated": search.is_cut,
+                "sought": {"name": text},
+                "status": status,
+                "ledger": report.state,
+                "origin": report.origin,
+                "size": report.size,
+                "complete": report.is_audited and report.is_whole,
+                "completeness": completeness,
+                "sealed_entries": sealed,
+                "truncated": search.is_cut,
                 "found": [{**asdict(row), **bundles.get(row.index, {})} for row in found],
-                "suggestions": [asdict(row) for row in suggested], "trust_policy": used.to_value(),
-                **report.labels.to_value(), **view.describe_limits(),
+                "suggestions": [asdict(row) for row in suggested],
+                "trust_policy": used.to_value(),
+                **report.labels.to_value(),
+                **view.describe_limits(),
             }
-        )  # fmt: skip
+        )
         return status
     count = "1 match" if len(found) == 1 else f"{len(found)} matches"
     lines = [f"found  {count} in {report.origin or 'a log without origin'}, log {name_state(report.state)}"]

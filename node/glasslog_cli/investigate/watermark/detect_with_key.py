@@ -432,24 +432,39 @@ class _TestResult:
         """Return the result as JSON fields."""
         judged, thrown = self.judged, self.thrown
         value: dict[str, Any] = {
-            "outcome": judged.outcome, "grade": judged.grade, "says": judged.says,
-            "does_not_show": judged.does_not_show, "owner": self.case.owner,
+            "outcome": judged.outcome,
+            "grade": judged.grade,
+            "says": judged.says,
+            "does_not_show": judged.does_not_show,
+            "owner": self.case.owner,
             "key_since": format_timestamp(self.case.time),
             "rules": [{"rule": rule.rule, "state": rule.state, "note": rule.note} for rule in judged.rules],
-        }  # fmt: skip
+        }
         value |= {} if self.case.publisher is None else {"publisher": self.case.publisher.hex()}
         value |= self.copy
         if judged.lean is None:
             return value
         tries = count_tries(judged.tries)
         value |= {
-            "z": judged.lean.z, "log10_bound": log10_p_bound(judged.lean.z, tries), "tries": tries,
+            "z": judged.lean.z,
+            "log10_bound": log10_p_bound(judged.lean.z, tries),
+            "tries": tries,
             "factors": [{"what": row.what, "count": int(row.count), "note": row.note} for row in judged.tries],
-        }  # fmt: skip
-        return value if thrown is None else value | {
-            "fresh_keys": {"count": thrown.count, "as_far": thrown.as_far, "mean": thrown.mean,
-                           "deviation": thrown.deviation, "largest": thrown.largest},
-        }  # fmt: skip
+        }
+        return (
+            value
+            if thrown is None
+            else value
+            | {
+                "fresh_keys": {
+                    "count": thrown.count,
+                    "as_far": thrown.as_far,
+                    "mean": thrown.mean,
+                    "deviation": thrown.deviation,
+                    "largest": thrown.largest,
+                },
+            }
+        )
 
     def lines(self) -> list[str]:
         """Return the result as lines of text."""

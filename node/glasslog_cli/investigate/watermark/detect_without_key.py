@@ -46,12 +46,17 @@ class _KeylessResult:
         """Return the result as JSON fields."""
         judged, is_tested = self.judged, self.judged.outcome != "unable"
         return {
-            "outcome": judged.outcome, "grade": judged.grade, "says": judged.says,
-            "does_not_show": judged.does_not_show, "tokens": judged.fit.places,
-            "z": judged.fit.z if is_tested else None, "difference": judged.difference if is_tested else None,
-            "log10_bound": judged.log10_bound if is_tested else None, "tries": judged.tries,
+            "outcome": judged.outcome,
+            "grade": judged.grade,
+            "says": judged.says,
+            "does_not_show": judged.does_not_show,
+            "tokens": judged.fit.places,
+            "z": judged.fit.z if is_tested else None,
+            "difference": judged.difference if is_tested else None,
+            "log10_bound": judged.log10_bound if is_tested else None,
+            "tries": judged.tries,
             "rules": [{"rule": rule.rule, "state": rule.state, "note": rule.note} for rule in judged.rules],
-        }  # fmt: skip
+        }
 
     def lines(self) -> list[str]:
         """Return the result as lines of text."""

@@ -162,10 +162,14 @@ class _DerivedKey:
         """Return the JSON fields, without the key itself."""
         plan = cast("bytes", (self.announced.predicate.plan.digest or {})[STATEMENT])
         return {
-            "coins": self.key.coins.hex(), "index": self.announced.verified.index, "plan": plan.hex(),
-            "secret": self.secret, "institute": self.announced.predicate.institute,
-            "drawn": None if self.drawn is None else self.drawn.first, "quality": self.key.quality,
-        }  # fmt: skip
+            "coins": self.key.coins.hex(),
+            "index": self.announced.verified.index,
+            "plan": plan.hex(),
+            "secret": self.secret,
+            "institute": self.announced.predicate.institute,
+            "drawn": None if self.drawn is None else self.drawn.first,
+            "quality": self.key.quality,
+        }
 
     def describe(self, output: Path, vault: Path, plan: Path, *, is_new: bool) -> list[str]:
         """Return the lines that describe the key and the next steps."""

@@ -186,9 +186,13 @@ def _attest_master(client: Client, node: str, master: Location, root: bytes) -> 
 
 def _make_plan(known: MeasuredMaster, name: str, strength: str, listed: NamedSuspects | None) -> WeightWatermarkPlan:
     return WeightWatermarkPlan(
-        master=Resource(name=name, digest={TENSORS: known.root}), vocabulary=commit_to(known.vocabulary),
-        token_table=known.token_table, method=known.method, strength=strength, suspects=listed,
-    )  # fmt: skip
+        master=Resource(name=name, digest={TENSORS: known.root}),
+        vocabulary=commit_to(known.vocabulary),
+        token_table=known.token_table,
+        method=known.method,
+        strength=strength,
+        suspects=listed,
+    )
 
 
 def _read_root(where: Where) -> bytes:
@@ -228,11 +232,15 @@ def _report(
 ) -> None:
     copies = [
         {
-            "folder": str(folder), "recipient": copy.purpose.group, "number": copy.number, "id": copy.announcement,
-            "content_root": copy.content_root, "delivered": copy.delivered,
+            "folder": str(folder),
+            "recipient": copy.purpose.group,
+            "number": copy.number,
+            "id": copy.announcement,
+            "content_root": copy.content_root,
+            "delivered": copy.delivered,
         }
         for copy, folder in pairs
-    ]  # fmt: skip
+    ]
     lines = [
         f"{folder}: copy {copy.number}, for {quote(copy.purpose.group)}; delivery sealed at log index {copy.delivered}"
         for copy, folder in pairs

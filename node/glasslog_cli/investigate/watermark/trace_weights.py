@@ -119,9 +119,13 @@ def measure_weights(
     elif not to.as_json:
         print_error(f"{output}: residuals of {len(residuals.parts)} matrices. Keep it as confidential as the master")
     shown = {
-        "residuals": None if to.show_public else str(output), "sha256": residuals.digest.hex(),
-        "master": known.root.hex(), "suspect": model.root.hex(), "matrices": len(residuals.parts), "notes": notes,
-    }  # fmt: skip
+        "residuals": None if to.show_public else str(output),
+        "sha256": residuals.digest.hex(),
+        "master": known.root.hex(),
+        "suspect": model.root.hex(),
+        "matrices": len(residuals.parts),
+        "notes": notes,
+    }
     return shown, None if examiner is None else _make_pending(_as_inputs(residuals), other.name, given, examiner)
 
 

@@ -45,9 +45,14 @@ class Quoting:
         if self.escaped:
             lines = _keep_backslashes(lines, separator)
         return csv.reader(
-            lines, delimiter=separator, strict=True, skipinitialspace=self.spaced, quotechar=self.mark or '"',
-            escapechar="\\" if self.escaped else None, quoting=csv.QUOTE_MINIMAL if self.mark else csv.QUOTE_NONE,
-        )  # fmt: skip
+            lines,
+            delimiter=separator,
+            strict=True,
+            skipinitialspace=self.spaced,
+            quotechar=self.mark or '"',
+            escapechar="\\" if self.escaped else None,
+            quoting=csv.QUOTE_MINIMAL if self.mark else csv.QUOTE_NONE,
+        )
 
 
 _DOUBLED = Quoting()

@@ -23,9 +23,24 @@ _PROSE_WORDS = 8
 _PROSE_END = (".", "!", "?", "…", "。")
 
 _TOTALS = {
-    "total", "totals", "grand total", "sum", "summe", "gesamt", "insgesamt", "somme", "suma", "totale", "totaal",
-    "итого", "合計", "合计", "总计", "總計", "합계",
-}  # fmt: skip
+    "total",
+    "totals",
+    "grand total",
+    "sum",
+    "summe",
+    "gesamt",
+    "insgesamt",
+    "somme",
+    "suma",
+    "totale",
+    "totaal",
+    "итого",
+    "合計",
+    "合计",
+    "总计",
+    "總計",
+    "합계",
+}
 
 _COMMA = re.compile(r"-?(?:\d+|\d{1,3}(?:[.\u00a0\u202f ]\d{3})+),\d+")
 _STARTS = frozenset("-0123456789")
@@ -147,10 +162,14 @@ def _compare(text: str, column: Sequence[str]) -> HeaderVerdict:
 
 def has_units_row(below: Sequence[Sequence[str]], width: int) -> bool:
     """Return whether the first row has text where all others have numbers, as a row of units does."""
-    return len(below) > 2 and not all(below[0]) and any(
-        text and not _is_figure(text) and column and all(map(_is_figure, column))
-        for text, column in zip(below[0], _columns(below[1:], width), strict=False)
-    )  # fmt: skip
+    return (
+        len(below) > 2
+        and not all(below[0])
+        and any(
+            text and not _is_figure(text) and column and all(map(_is_figure, column))
+            for text, column in zip(below[0], _columns(below[1:], width), strict=False)
+        )
+    )
 
 
 def is_total(row: Sequence[str]) -> bool:

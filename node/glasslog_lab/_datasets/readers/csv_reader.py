@@ -240,9 +240,13 @@ class _Lines:
         if layout.quoting != Quoting(layout.quoting.mark) or not layout.separator.isascii():
             return None
         regular = RegularRowSyntax(
-            separator=layout.separator, mark=layout.quoting.mark, line_end=layout.line_end, filled=self._filled,
-            flat=self.could_be_unquoted, unspaced=self._spaced is not None,
-        )  # fmt: skip
+            separator=layout.separator,
+            mark=layout.quoting.mark,
+            line_end=layout.line_end,
+            filled=self._filled,
+            flat=self.could_be_unquoted,
+            unspaced=self._spaced is not None,
+        )
         most = max(0, min(_RUN_BYTES_MAX, making.count_safe_bytes()))
         self._fetch(most // 2 - len(self._buffer) + self._at)
         start = self._at

@@ -27,14 +27,41 @@ class FileRole(Enum):
 
 # Whole names in lower case: folders with all their contents, and files at any depth.
 _LEFT_FOLDERS = {
-    "$recycle.bin", ".appledouble", ".documentrevisions-v100", ".dvc", ".fseventsd", ".git", ".hg",
-    ".ipynb_checkpoints", ".spotlight-v100", ".svn", ".temporaryitems", ".trashes", "@eadir", "__macosx", "__pycache__",
+    "$recycle.bin",
+    ".appledouble",
+    ".documentrevisions-v100",
+    ".dvc",
+    ".fseventsd",
+    ".git",
+    ".hg",
+    ".ipynb_checkpoints",
+    ".spotlight-v100",
+    ".svn",
+    ".temporaryitems",
+    ".trashes",
+    "@eadir",
+    "__macosx",
+    "__pycache__",
     "system volume information",
-}  # fmt: skip
+}
 _LEFT_FILES = {
-    ".apdisk", ".directory", ".ds_store", ".git", ".gitkeep", ".keep", ".localized", "_common_metadata", "_metadata",
-    "_success", "desktop.ini", "ehthumbs.db", "ehthumbs_vista.db", "icon\r", "thumbs.db", "thumbs.db:encryptable",
-}  # fmt: skip
+    ".apdisk",
+    ".directory",
+    ".ds_store",
+    ".git",
+    ".gitkeep",
+    ".keep",
+    ".localized",
+    "_common_metadata",
+    "_metadata",
+    "_success",
+    "desktop.ini",
+    "ehthumbs.db",
+    "ehthumbs_vista.db",
+    "icon\r",
+    "thumbs.db",
+    "thumbs.db:encryptable",
+}
 _LEFT = re.compile(
     r"\._.*"  # macOS resource forks
     r"|~\$.*|\.~lock\..*#|\.#.*"  # locks of Office, LibreOffice and Emacs
@@ -65,8 +92,20 @@ _DOCUMENT = re.compile(
 )
 _ROWS = re.compile(r".*\.(?:arrow|csv|feather|jsonl|ndjson|parquet|tsv)(?:\.[a-z0-9]{2,4})?", re.IGNORECASE)
 _BESIDE_ROWS = {
-    ".bib", ".cff", ".cfg", ".ipynb", ".lock", ".md", ".pdf", ".py", ".rst", ".sh", ".toml", ".yaml", ".yml",
-}  # fmt: skip
+    ".bib",
+    ".cff",
+    ".cfg",
+    ".ipynb",
+    ".lock",
+    ".md",
+    ".pdf",
+    ".py",
+    ".rst",
+    ".sh",
+    ".toml",
+    ".yaml",
+    ".yml",
+}
 _HIDDEN = re.compile(r"/\.[^/]")
 _DESCRIBES_FILES = re.compile(r"metadata\.(?:csv|jsonl|parquet)", re.IGNORECASE)  # the ImageFolder convention
 _FOLDERS_KEPT = 1_024  # files of one folder come in sequence, so a small cache is enough

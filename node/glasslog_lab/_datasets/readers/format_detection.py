@@ -60,10 +60,18 @@ _SUFFIXES_V1 = {suffix for suffixes in SUFFIXES.values() for suffix in suffixes}
 Forms: TypeAlias = dict[str, RecordFormat | None]
 
 RECORD_FORMS: Mapping[RecordFormat, str] = {
-    "files": "file:bytes", "json": "jsonl:json", "lines": "line:bytes", "csv": "csv:json", "tsv": "tsv:json",
-    "samples": "tar:sample", "members": "tar:bytes", "parquet": "parquet:json", "arrow": "arrow:json",
-    "unzipped": "zip:bytes", "warc": "warc:bytes",
-}  # fmt: skip
+    "files": "file:bytes",
+    "json": "jsonl:json",
+    "lines": "line:bytes",
+    "csv": "csv:json",
+    "tsv": "tsv:json",
+    "samples": "tar:sample",
+    "members": "tar:bytes",
+    "parquet": "parquet:json",
+    "arrow": "arrow:json",
+    "unzipped": "zip:bytes",
+    "warc": "warc:bytes",
+}
 _WITH_FIELDS = {None, "json", "csv", "tsv", "parquet", "arrow"}
 _TEXT = {"json", "lines", "csv", "tsv"}
 _WHOLE = {None, "files", "unzipped"}

@@ -42,13 +42,17 @@ CHUNK_BYTES = 1 << 20
 _WINDOW_BYTES_MAX = 1 << 31  # the zstd window of `--long=31`; memory is used only as the window fills
 _MEMORY_BYTES_MAX = 1 << 29  # for xz, whose highest preset needs 65 MiB
 _UNREAD = {  # library messages for intact files that exceed a limit
-    "too much memory": "a window of more than 2 GiB, the limit,", "allocation error": "more memory than is free",
-    "memory usage limit": "more than 512 MiB of memory, the limit,", "dictionary mismatch": "a dictionary",
-}  # fmt: skip
+    "too much memory": "a window of more than 2 GiB, the limit,",
+    "allocation error": "more memory than is free",
+    "memory usage limit": "more than 512 MiB of memory, the limit,",
+    "dictionary mismatch": "a dictionary",
+}
 _MAGIC = {
-    ".gz": re.compile(rb"\x1f\x8b\x08"), ".zst": re.compile(rb"\x28\xb5\x2f\xfd|[\x50-\x5f]\x2a\x4d\x18"),
-    ".bz2": re.compile(rb"BZh[1-9](?:1AY&SY|\x17rE8P)"), ".xz": re.compile(rb"\xfd7zXZ\0"),
-}  # fmt: skip
+    ".gz": re.compile(rb"\x1f\x8b\x08"),
+    ".zst": re.compile(rb"\x28\xb5\x2f\xfd|[\x50-\x5f]\x2a\x4d\x18"),
+    ".bz2": re.compile(rb"BZh[1-9](?:1AY&SY|\x17rE8P)"),
+    ".xz": re.compile(rb"\xfd7zXZ\0"),
+}
 
 Buffer: TypeAlias = bytes | memoryview
 

@@ -30,8 +30,14 @@ _HEADERS_BYTES_MAX = 1 << 20
 _PARTS_MAX = 4_096
 _PIECE_BYTES = 1 << 20  # of the archive
 _END = bytes(_BLOCK)
-_LINKS = {b"1": "a hard link", b"2": "a symbolic link", b"3": "a device", b"4": "a device", b"6": "a pipe",
-          b"S": "a sparse file"}  # fmt: skip
+_LINKS = {
+    b"1": "a hard link",
+    b"2": "a symbolic link",
+    b"3": "a device",
+    b"4": "a device",
+    b"6": "a pipe",
+    b"S": "a sparse file",
+}
 _USUAL = re.compile(
     rb".{124}([0-7]{11})[\0 ].{12}([0-7]{6}[\0 ]{2}).{356}", re.DOTALL
 )  # captures the size and the checksum

@@ -22,9 +22,17 @@ _WIDE = tuple(encoding for _, encoding in MARKS[1:])
 _ANY = range(256)
 # Code pages, with the lead bytes of their common characters.
 _LEGACY = {
-    "cp1252": _ANY, "cp1250": _ANY, "cp1251": _ANY, "cp932": range(0x81, 0x98), "gb18030": range(0xA1, 0xD8),
-    "big5": range(0xA1, 0xC7), "cp949": range(0xB0, 0xC9), "cp1253": _ANY, "cp1254": _ANY, "cp850": _ANY,
-}  # fmt: skip
+    "cp1252": _ANY,
+    "cp1250": _ANY,
+    "cp1251": _ANY,
+    "cp932": range(0x81, 0x98),
+    "gb18030": range(0xA1, 0xD8),
+    "big5": range(0xA1, 0xC7),
+    "cp949": range(0xB0, 0xC9),
+    "cp1253": _ANY,
+    "cp1254": _ANY,
+    "cp850": _ANY,
+}
 _SHIFT, _SHIFTED = b"\x1b$", "iso-2022-jp"  # Japanese mail, which looks like ASCII
 _SHOWN_MAX = 4
 _JUDGED_BYTES = 400

@@ -29,8 +29,16 @@ _LINK = 0o120000
 _KIND = 0o170000
 # The exceptions of zipfile on untrusted bytes; RuntimeError for features that it does not support.
 _DAMAGED = (
-    ArithmeticError, BadZipFile, EOFError, LZMAError, OSError, RuntimeError, ValueError, struct.error, zlib.error,
-)  # fmt: skip
+    ArithmeticError,
+    BadZipFile,
+    EOFError,
+    LZMAError,
+    OSError,
+    RuntimeError,
+    ValueError,
+    struct.error,
+    zlib.error,
+)
 _READ = {ZIP_STORED, ZIP_DEFLATED, ZIP_BZIP2, ZIP_LZMA}
 _METHODS = {9: "Deflate64", 93: "zstd", 95: "xz", 97: "WavPack", 98: "PPMd", 99: "AES encryption"}
 

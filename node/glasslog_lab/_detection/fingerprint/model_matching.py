@@ -449,9 +449,14 @@ def match_weights(  # noqa: PLR0913  independent keyword options
     starts = _list_starts(every)
     with show(path) as on_read:
         found = compare_weights(
-            path, [model.matrices for model in every], exhaustive=exhaustive, needs=lambda at: starts.get(at, ()),
-            main=main, follow=follow, on_read=on_read,
-        )  # fmt: skip
+            path,
+            [model.matrices for model in every],
+            exhaustive=exhaustive,
+            needs=lambda at: starts.get(at, ()),
+            main=main,
+            follow=follow,
+            on_read=on_read,
+        )
     matching = [every[at] for at in starts if any(match.holds for match in found.matches[at])]
 
     def compare(weights: Path | Location) -> tuple[ModelMeasurement, dict[int, Sequence[Match]]]:

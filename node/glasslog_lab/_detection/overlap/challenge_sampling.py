@@ -58,9 +58,15 @@ class DataFiles:
         """
         options = replace(self.options, texts=True, order=False, normal=False)
         measured = measure_dataset(
-            self.path, index, options=options, blinding=self.blinding, croissant=self.croissant, apart=self.apart,
-            on_records=on_records, execution=ExecutionOptions(on_steps=self.on_steps),
-        )  # fmt: skip
+            self.path,
+            index,
+            options=options,
+            blinding=self.blinding,
+            croissant=self.croissant,
+            apart=self.apart,
+            on_records=on_records,
+            execution=ExecutionOptions(on_steps=self.on_steps),
+        )
         return measured.records_root
 
 
@@ -149,10 +155,17 @@ class ChallengeSampler:
             public.append(PublicText(name, root, int(excluded.sum())))
             left = left[~excluded]
         return Challenge(
-            owner=owner.root, index=self.index.root, epoch=self.index.epoch, one_in=self.index.one_in, draw=self._draw,
-            examiner=examiner, kept=len(kept), records=tuple(shown), asked=tuple(asked),
+            owner=owner.root,
+            index=self.index.root,
+            epoch=self.index.epoch,
+            one_in=self.index.one_in,
+            draw=self._draw,
+            examiner=examiner,
+            kept=len(kept),
+            records=tuple(shown),
+            asked=tuple(asked),
             public=tuple(public),
-        )  # fmt: skip
+        )
 
 
 def sample_challenge(

@@ -55,19 +55,28 @@ class IndexSummary:
     def describe(self) -> Facts:
         """Return the index's fields for a dataset attestation."""
         return {
-            "root": {"digest": {RECORDS: self.root.hex()}}, "kept": self.kept, "oneIn": self.one_in,
+            "root": {"digest": {RECORDS: self.root.hex()}},
+            "kept": self.kept,
+            "oneIn": self.one_in,
             "epoch": {"digest": {"sha256": self.epoch.hex()}},
             **({} if self.urls is None else {"answerable": True, "urls": self.urls}),
-        }  # fmt: skip
+        }
 
 
 class IndexMaker:
     """A writer for the n-grams that ``measure_dataset`` finds. ``check`` may reject the records root first."""
 
     def __init__(
-        self, path: Path, epoch: bytes, one_in: int, blinding: Blinding | None, check: Callable[[bytes], object],
-        reading: int = PINNED_READING, *, answerable: bool = False,
-    ) -> None:  # fmt: skip
+        self,
+        path: Path,
+        epoch: bytes,
+        one_in: int,
+        blinding: Blinding | None,
+        check: Callable[[bytes], object],
+        reading: int = PINNED_READING,
+        *,
+        answerable: bool = False,
+    ) -> None:
         """Raise OperatingError EXTRA-01 if NumPy is not installed."""
         self._path, self._check = path, check
         from glasslog_lab._detection.overlap.record_texts import SequenceKeying  # lazy: slow, and rarely needed

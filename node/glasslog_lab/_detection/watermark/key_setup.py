@@ -144,9 +144,12 @@ class KeySetup:
 
     @staticmethod
     def announce(
-        setups: Sequence[KeySetup], client: Client, policy: Policy, waive: list[str] | None,
+        setups: Sequence[KeySetup],
+        client: Client,
+        policy: Policy,
+        waive: list[str] | None,
         prove: Callable[[int], bytes],
-    ) -> list[Announcement]:  # fmt: skip
+    ) -> list[Announcement]:
         """Submit each plan, commitment to a secret and announcement, skipping those already logged.
 
         The setups take each step together, because publishing takes seconds and one beacon value should serve all.
@@ -191,9 +194,13 @@ class KeySetup:
         return WatermarkCommitment(**fields)
 
     def await_announcement(
-        self, announcement: Statement, client: Client, policy: Policy, waive: list[str] | None,
+        self,
+        announcement: Statement,
+        client: Client,
+        policy: Policy,
+        waive: list[str] | None,
         prove: Callable[[int], bytes],
-    ) -> Announcement:  # fmt: skip
+    ) -> Announcement:
         """Wait until the announcement is published, and verify its bundle."""
         index = self._enter(_ANNOUNCEMENT, lambda: client.submit([announcement], wait=True, waive=waive)[0])
         announced = read_announcement(prove(index), policy)

@@ -24,9 +24,13 @@ _ROOT = re.compile(rf"(?:{TENSORS}:)?([0-9a-f]{{64}})", re.IGNORECASE)
 _DIGEST = re.compile("(?:sha256:)?([0-9a-f]{64})", re.IGNORECASE)
 _REFERENCES_MAX = 256
 _LEAST_AND_MOST = {
-    "window": (1, 1), "layers": (1, 8), "places": (1, 100_000_000), "length": (1, 100_000), "skipped": (0, 100_000),
+    "window": (1, 1),
+    "layers": (1, 8),
+    "places": (1, 100_000_000),
+    "length": (1, 100_000),
+    "skipped": (0, 100_000),
     "kept": (2, 10_000_000),
-}  # fmt: skip
+}
 
 
 @dataclass(frozen=True, slots=True)

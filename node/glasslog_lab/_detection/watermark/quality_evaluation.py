@@ -141,12 +141,19 @@ class Quality:
         """Return the result as JSON fields, with None for values that were not observed."""
         seen = self.places if self.places.count else None
         return {
-            "model": self.model, "tasks": self.tasks, "rounds": self.rounds, "withKey": self.with_key,
-            "without": self.without, "change": self.change, "margin": self.margin, "lean": self.lean,
+            "model": self.model,
+            "tasks": self.tasks,
+            "rounds": self.rounds,
+            "withKey": self.with_key,
+            "without": self.without,
+            "change": self.change,
+            "margin": self.margin,
+            "lean": self.lean,
             "underKey": self.is_under_key,
-            "entropyBefore": seen and seen.before / seen.count, "entropyAfter": seen and seen.after / seen.count,
+            "entropyBefore": seen and seen.before / seen.count,
+            "entropyAfter": seen and seen.after / seen.count,
             "withoutCoin": seen and seen.unchanged / seen.count,
-        }  # fmt: skip
+        }
 
 
 def read_tasks(path: Path, notes: ReaderNotes) -> list[Task]:

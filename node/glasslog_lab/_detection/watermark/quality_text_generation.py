@@ -51,9 +51,13 @@ class LoadedModel:
             inputs = inputs.to(self._device)
             self._torch.manual_seed(seed)
             found = self._processor.generate(
-                self._model, watermark=watermark, input_ids=inputs.input_ids, attention_mask=inputs.attention_mask,
-                pad_token_id=self._tokenizer.pad_token_id, **self._options,
-            )  # fmt: skip
+                self._model,
+                watermark=watermark,
+                input_ids=inputs.input_ids,
+                attention_mask=inputs.attention_mask,
+                pad_token_id=self._tokenizer.pad_token_id,
+                **self._options,
+            )
             answers += self._tokenizer.batch_decode(found[:, inputs.input_ids.shape[1] :], skip_special_tokens=True)
         return answers
 

@@ -154,9 +154,14 @@ def _parse_header(data: bytes) -> tuple[ResidualHeader, Sequence[codec.Value]] |
         return None
     match value:
         case [
-            str(method), bytes(master), bytes() | None as own, str() | None as table,
-            bytes(suspect), bytes() | None as other, list(parts),
-        ] if len(parts) <= PARTS_MAX:  # fmt: skip
+            str(method),
+            bytes(master),
+            bytes() | None as own,
+            str() | None as table,
+            bytes(suspect),
+            bytes() | None as other,
+            list(parts),
+        ] if len(parts) <= PARTS_MAX:
             if all(digest is None or len(digest) == 32 for digest in (master, own, suspect, other)):
                 return ResidualHeader(method, master, own, table, suspect, other), parts
         case _:

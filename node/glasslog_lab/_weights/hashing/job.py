@@ -244,9 +244,13 @@ class HashingJob:
                 refuse("FILE-05", f"{quote(file.name)} changed while it was read")
             tensors.append(HashedTensor(Tensor(tensor.name, tensor.dtype, tensor.shape, content), tensor.owner))
         return replace(
-            hashed, format=container.format or None, tensors=tuple(tensors), metadata=container.metadata,
-            beside=tuple(sorted(beside)), hints=container.hints,
-        )  # fmt: skip
+            hashed,
+            format=container.format or None,
+            tensors=tuple(tensors),
+            metadata=container.metadata,
+            beside=tuple(sorted(beside)),
+            hints=container.hints,
+        )
 
     def _digest_all(
         self,

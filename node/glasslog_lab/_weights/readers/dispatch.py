@@ -98,10 +98,14 @@ _SUFFIXES = {
     ".cbm": "CatBoost", ".ubj": "XGBoost", ".xgb": "XGBoost", ".lgb": "LightGBM",
 }  # fmt: skip
 _NAMES = {
-    "saved_model.pb": "a TensorFlow SavedModel", "saved_model.pbtxt": "a TensorFlow SavedModel",
-    "_CHECKPOINT_METADATA": "an Orbax checkpoint", "_METADATA": "an Orbax checkpoint",
-    "manifest.ocdbt": "an Orbax checkpoint", ".zarray": "Zarr", "zarr.json": "Zarr",
-}  # fmt: skip
+    "saved_model.pb": "a TensorFlow SavedModel",
+    "saved_model.pbtxt": "a TensorFlow SavedModel",
+    "_CHECKPOINT_METADATA": "an Orbax checkpoint",
+    "_METADATA": "an Orbax checkpoint",
+    "manifest.ocdbt": "an Orbax checkpoint",
+    ".zarray": "Zarr",
+    "zarr.json": "Zarr",
+}
 _VARIABLES = re.compile(r".*\.data-\d{5}-of-\d{5}")
 
 

@@ -23,10 +23,19 @@ BITS = {**SAFETENSORS_BITS, "C128": 128, "I4": 4, "U4": 4, "I2": 2, "U2": 2}
 SWAP = {"C64": 4, "C128": 8}
 
 TORCH_STORAGES = {
-    "DoubleStorage": "F64", "FloatStorage": "F32", "HalfStorage": "F16", "BFloat16Storage": "BF16",
-    "LongStorage": "I64", "IntStorage": "I32", "ShortStorage": "I16", "CharStorage": "I8", "ByteStorage": "U8",
-    "BoolStorage": "BOOL", "ComplexFloatStorage": "C64", "ComplexDoubleStorage": "C128",
-}  # fmt: skip
+    "DoubleStorage": "F64",
+    "FloatStorage": "F32",
+    "HalfStorage": "F16",
+    "BFloat16Storage": "BF16",
+    "LongStorage": "I64",
+    "IntStorage": "I32",
+    "ShortStorage": "I16",
+    "CharStorage": "I8",
+    "ByteStorage": "U8",
+    "BoolStorage": "BOOL",
+    "ComplexFloatStorage": "C64",
+    "ComplexDoubleStorage": "C128",
+}
 TORCH_DTYPES = {
     "float64": "F64", "double": "F64", "float32": "F32", "float": "F32", "float16": "F16", "half": "F16",
     "bfloat16": "BF16", "int64": "I64", "long": "I64", "int32": "I32", "int": "I32", "int16": "I16", "short": "I16",
@@ -44,9 +53,21 @@ ONNX_DTYPES = {
 }  # fmt: skip
 
 NUMPY_DTYPES = {
-    "b1": "BOOL", "i1": "I8", "u1": "U8", "i2": "I16", "u2": "U16", "i4": "I32", "u4": "U32", "i8": "I64", "u8": "U64",
-    "f2": "F16", "f4": "F32", "f8": "F64", "c8": "C64", "c16": "C128",
-}  # fmt: skip
+    "b1": "BOOL",
+    "i1": "I8",
+    "u1": "U8",
+    "i2": "I16",
+    "u2": "U16",
+    "i4": "I32",
+    "u4": "U32",
+    "i8": "I64",
+    "u8": "U64",
+    "f2": "F16",
+    "f4": "F32",
+    "f8": "F64",
+    "c8": "C64",
+    "c16": "C128",
+}
 
 # ggml type -> name, elements of a block, bytes of a block.
 GGML_TYPES = {

@@ -29,8 +29,18 @@ _DIMENSIONS_MAX = 8
 _ITEMS_MAX = 20_000_000  # in all arrays of strings or arrays, which must be walked item by item
 _STRING, _ARRAY = 8, 9
 _SCALARS = {
-    0: "<B", 1: "<b", 2: "<H", 3: "<h", 4: "<I", 5: "<i", 6: "<f", 7: "<?", 10: "<Q", 11: "<q", 12: "<d",
-}  # fmt: skip
+    0: "<B",
+    1: "<b",
+    2: "<H",
+    3: "<h",
+    4: "<I",
+    5: "<i",
+    6: "<f",
+    7: "<?",
+    10: "<Q",
+    11: "<q",
+    12: "<d",
+}
 
 
 def read_gguf(name: str, window: Window) -> Container:

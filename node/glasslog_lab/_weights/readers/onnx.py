@@ -39,12 +39,35 @@ _RAW = 9
 # By TensorProto list field: the fixed element width (0 for varints), and the dtypes that it may hold.
 _LISTS = {
     4: (4, {"F32", "C64"}),
-    5: (0, {"I32", "I16", "I8", "U16", "U8", "BOOL", "F16", "BF16", "F8_E4M3", "F8_E4M3FNUZ", "F8_E5M2",
-            "F8_E5M2FNUZ", "F8_E8M0", "F6_E2M3", "F6_E3M2", "I4", "U4", "F4", "I2", "U2"}),
+    5: (
+        0,
+        {
+            "I32",
+            "I16",
+            "I8",
+            "U16",
+            "U8",
+            "BOOL",
+            "F16",
+            "BF16",
+            "F8_E4M3",
+            "F8_E4M3FNUZ",
+            "F8_E5M2",
+            "F8_E5M2FNUZ",
+            "F8_E8M0",
+            "F6_E2M3",
+            "F6_E3M2",
+            "I4",
+            "U4",
+            "F4",
+            "I2",
+            "U2",
+        },
+    ),
     7: (0, {"I64"}),
     10: (8, {"F64", "C128"}),
     11: (0, {"U32", "U64"}),
-}  # fmt: skip
+}
 
 FindSize = Callable[[str], int]
 

@@ -46,8 +46,11 @@ _SETTINGS = re.compile(r"(^|_)(args|config|cfg|hparams|hyper_parameters|meta|res
 _FITTED = re.compile(r"proj|features|scaler", re.IGNORECASE)  # random_projection, or a scaler of scikit-learn
 _ARRAY_MAKERS = frozenset({"_reconstruct", "_frombuffer", "_mareconstruct", "_reconstruct_array", "ndarray"})
 _PARALLEL_SIZES = (
-    "mp_world_size", "tensor_model_parallel_size", "pipeline_model_parallel_size", "expert_model_parallel_size",
-)  # fmt: skip
+    "mp_world_size",
+    "tensor_model_parallel_size",
+    "pipeline_model_parallel_size",
+    "expert_model_parallel_size",
+)
 
 
 def list_tensors(root: Value) -> tuple[list[tuple[str, TensorValue, Owner]], dict[str, str], Hints]:

@@ -140,11 +140,17 @@ class Loaders:
         size = max(tensor.nbytes for tensor in named.values())
         indices, reason = self._find_indices(iterator, dispatched=dispatched)
         current.batches[current.count] = Loaded(
-            current.count, next(self._times), indices, reason,
-            indices is not None and current.is_shuffled(indices, iterator), digest, frozenset(keys.values()),
+            current.count,
+            next(self._times),
+            indices,
+            reason,
+            indices is not None and current.is_shuffled(indices, iterator),
+            digest,
+            frozenset(keys.values()),
             frozenset(keys[name] for name, tensor in named.items() if tensor.nbytes == size),
-            keys.get("/input_ids"), tuple(map(weakref.ref, named.values())),
-        )  # fmt: skip
+            keys.get("/input_ids"),
+            tuple(map(weakref.ref, named.values())),
+        )
         current.batches.pop(current.count - BATCHES_MAX, None)
         current.count += 1
 

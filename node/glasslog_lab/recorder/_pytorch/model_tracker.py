@@ -304,9 +304,12 @@ class Training:
             place = next(number for number, known in self._list_optimizers() if known is optimizer)
             rates = {f"lr/{place}/{number}": rate for number, rate in enumerate(list_rates(optimizer)[:_GROUPS_MAX])}
             facts |= {
-                **self._take_inputs({**values, **rates}), "gradients": _join(self._gradients), "rng": rng_digest(),
-                "optimizer": self.hash_optimizers() if "optimizer" in self._commits else None, **counters,
-            }  # fmt: skip
+                **self._take_inputs({**values, **rates}),
+                "gradients": _join(self._gradients),
+                "rng": rng_digest(),
+                "optimizer": self.hash_optimizers() if "optimizer" in self._commits else None,
+                **counters,
+            }
             if is_on_device:
                 facts["overflowed"] = partial(_call_with, bool, read_later(overflow))
         except Exception as error:  # noqa: BLE001  a fault of ours costs this step's record: it becomes a gap

@@ -268,11 +268,17 @@ class CommandReplay(Starts):
         ):
             staged, plan = self._stage(route, checkpoint, Path(scratch).resolve())
             folder = Path(plan.folder)
-            environment = launch_environment(staged.environment, {
-                "folder": str(folder), "replay": asdict(plan), "shared_name": "run",
-                "gradients": "gradients" in start.commits, "optimizer_state": "optimizer" in start.commits,
-                "gather": is_shared and start.level is Level.L2,
-            })  # fmt: skip
+            environment = launch_environment(
+                staged.environment,
+                {
+                    "folder": str(folder),
+                    "replay": asdict(plan),
+                    "shared_name": "run",
+                    "gradients": "gradients" in start.commits,
+                    "optimizer_state": "optimizer" in start.commits,
+                    "gather": is_shared and start.level is Level.L2,
+                },
+            )
             staged = replace(staged, environment=environment)
             status, output = _execute(wrap(self.sandbox, staged, hidden=[self.path]), self.timeout)
             if status is None:

@@ -70,10 +70,16 @@ def stage_kit(kit: Kit, supplied: Sequence[Path], scratch: Path, checkpoint: Che
     except OSError as error:
         raise cannot_write(error.filename or scratch, error) from error
     environment = {
-        **kit.environment, **_OFFLINE, **dict.fromkeys(("OMP_NUM_THREADS", "MKL_NUM_THREADS"), str(kit.threads[0])),
-        "PATH": f"{programs}:/usr/local/bin:/usr/bin:/bin", "PYTHONPATH": ":".join(f"{root}{at}" for at in kit.search),
-        "HOME": str(scratch / "home"), "TMPDIR": str(scratch / "tmp"), "USER": "glasslog", "LANG": "C.UTF-8",
-    }  # fmt: skip
+        **kit.environment,
+        **_OFFLINE,
+        **dict.fromkeys(("OMP_NUM_THREADS", "MKL_NUM_THREADS"), str(kit.threads[0])),
+        "PATH": f"{programs}:/usr/local/bin:/usr/bin:/bin",
+        "PYTHONPATH": ":".join(f"{root}{at}" for at in kit.search),
+        "HOME": str(scratch / "home"),
+        "TMPDIR": str(scratch / "tmp"),
+        "USER": "glasslog",
+        "LANG": "C.UTF-8",
+    }
     if hub := next(filter(None, map(HUB_FILE.fullmatch, kit.inputs)), None):
         environment["HF_HUB_CACHE"] = f"{root}{hub['cache']}"
     command = tuple(relocate(word, kit, root, is_program=not place) for place, word in enumerate(kit.command))

@@ -61,8 +61,17 @@ def read_result(folder: Path, salt: bytes) -> Result:
             data = data[size:]
         named, modules = {tensor.name: tensor for tensor in tensors}, tuple(map(str, value["modules"]))
         return Result(journal.chain.start, steps, (before, after), named, read_state(tensors), modules)
-    except (OperatingError, ProtocolError, OSError, ValueError, TypeError, LookupError, AttributeError, RuntimeError,
-            ArithmeticError) as error:  # fmt: skip
+    except (
+        OperatingError,
+        ProtocolError,
+        OSError,
+        ValueError,
+        TypeError,
+        LookupError,
+        AttributeError,
+        RuntimeError,
+        ArithmeticError,
+    ) as error:
         raise UnableError("the replay's results cannot be read", f"{type(error).__name__}: {error}") from error
 
 
@@ -97,9 +106,14 @@ def _list_facts(event: Event) -> dict[str, bytes | None]:
 
     rates = sorted(name for name in event.values if name.startswith("lr/"))
     return {
-        BATCH: event.batch, ROW_COUNT: bits(ROWS), RANDOM_STATE: event.rng, "loss": bits(LOSS),
-        "learning rate": bits(*rates), "gradients": event.gradients, "optimizer state": event.optimizer,
-    }  # fmt: skip
+        BATCH: event.batch,
+        ROW_COUNT: bits(ROWS),
+        RANDOM_STATE: event.rng,
+        "loss": bits(LOSS),
+        "learning rate": bits(*rates),
+        "gradients": event.gradients,
+        "optimizer state": event.optimizer,
+    }
 
 
 def measure_deviation(result: Result, journal_path: Path, root: bytes, checkpoint: Sequence[Path]) -> float:

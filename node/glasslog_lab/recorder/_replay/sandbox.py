@@ -18,13 +18,33 @@ from glasslog_lab.recorder._replay.kit_staging import Staged
 BUBBLEWRAP = "bubblewrap"
 PROBE_SECONDS = 120
 _ISOLATION = (
-    "--unshare-all", "--unshare-user", "--cap-drop", "ALL", "--new-session", "--die-with-parent",
-    "--hostname", "localhost", "--proc", "/proc", "--dev", "/dev", "--dir", "/tmp",  # noqa: S108  in the sandbox's memory
-)  # fmt: skip
+    "--unshare-all",
+    "--unshare-user",
+    "--cap-drop",
+    "ALL",
+    "--new-session",
+    "--die-with-parent",
+    "--hostname",
+    "localhost",
+    "--proc",
+    "/proc",
+    "--dev",
+    "/dev",
+    "--dir",
+    "/tmp",  # noqa: S108  in the sandbox's memory
+)
 _SYSTEM = (
-    "/usr", "/bin", "/sbin", "/lib", "/lib32", "/lib64", "/etc/alternatives", "/etc/ld.so.cache", "/etc/hosts",
+    "/usr",
+    "/bin",
+    "/sbin",
+    "/lib",
+    "/lib32",
+    "/lib64",
+    "/etc/alternatives",
+    "/etc/ld.so.cache",
+    "/etc/hosts",
     "/sys/devices/system/cpu",
-)  # fmt: skip
+)
 _PACKAGES = "glasslog", "glasslog_host", "glasslog_lab", "glasslog_kernel", "blake3"
 _OTHERWISE = "or give your own wrapper with --sandbox COMMAND"
 

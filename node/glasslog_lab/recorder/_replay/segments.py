@@ -137,18 +137,31 @@ def replay_sample(
         worst = _find_worst(verdicts)
         outcomes.append(
             SegmentOutcome(
-                index=index, first_step=segment.first_step, last_step=segment.last_step, state=worst.state,
-                steps=sum(verdict.steps for verdict in verdicts), first_diverged=worst.first_diverged,
+                index=index,
+                first_step=segment.first_step,
+                last_step=segment.last_step,
+                state=worst.state,
+                steps=sum(verdict.steps for verdict in verdicts),
+                first_diverged=worst.first_diverged,
                 bound=max((verdict.bound for verdict in verdicts if verdict.bound is not None), default=None),
-                reason=worst.reason, detail=worst.detail, batches=all(verdict.batches for verdict in verdicts),
+                reason=worst.reason,
+                detail=worst.detail,
+                batches=all(verdict.batches for verdict in verdicts),
             )
-        )  # fmt: skip
+        )
     replayed = sum(outcome.state != "unable" for outcome in outcomes)
     worst, detection = _find_worst(outcomes), detection_probability(eligible, 1, replayed)
     return ReplayOutcome(
-        beacon, len(journal.segments), sampled, worst.state, worst.first_diverged, tolerance, detection,
-        tuple(outcomes), eligible,
-    )  # fmt: skip
+        beacon,
+        len(journal.segments),
+        sampled,
+        worst.state,
+        worst.first_diverged,
+        tolerance,
+        detection,
+        tuple(outcomes),
+        eligible,
+    )
 
 
 def _find_worst(verdicts: Sequence[Verdict]) -> Verdict:

@@ -51,8 +51,11 @@ from glasslog_reader._witnessing.witnessed_log import WITNESSED
 Verdict = Literal["sound", "broken", "incomplete", "unconfirmed"]
 # The worst first.
 _VERDICTS: dict[str, Verdict] = {
-    "SITE-03": "broken", "SITE-05": "broken", "SITE-04": "incomplete", "SITE-06": "unconfirmed",
-}  # fmt: skip
+    "SITE-03": "broken",
+    "SITE-05": "broken",
+    "SITE-04": "incomplete",
+    "SITE-06": "unconfirmed",
+}
 _MISMATCH = "does not match the log's leaves"
 
 

@@ -24,9 +24,13 @@ from glasslog_trials.testnet_runner import Installation
 
 # Large enough for several chunks, and small enough for the earlier release.
 _DATASETS = {
-    "short records": ("jsonl", 100_000, SHORT), "texts": ("jsonl", 10_000, LONG), "CSV": ("csv", 100_000, SHORT),
-    "Parquet": ("parquet", 100_000, SHORT), "tar": ("tar", 5_000, LONG), "folder": ("folder", 5_000, LONG),
-}  # fmt: skip
+    "short records": ("jsonl", 100_000, SHORT),
+    "texts": ("jsonl", 10_000, LONG),
+    "CSV": ("csv", 100_000, SHORT),
+    "Parquet": ("parquet", 100_000, SHORT),
+    "tar": ("tar", 5_000, LONG),
+    "folder": ("folder", 5_000, LONG),
+}
 _MEASURED = ("records", "bytes", "recordsRoot", "orderRoot", "manifest")
 _ABSENT = "a5" * 32
 

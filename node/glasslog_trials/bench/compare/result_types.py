@@ -159,12 +159,20 @@ class Result:
         """Return the result as a JSON object."""
         row, outcome = self.row, self.outcome
         value: dict[str, object] = {
-            "name": row.name, "what": row.what, "beside": row.beside, "unit": row.unit, "at_most": row.at_most,
-            "at_least": row.at_least, "verdict": self.verdict.value,
-        }  # fmt: skip
+            "name": row.name,
+            "what": row.what,
+            "beside": row.beside,
+            "unit": row.unit,
+            "at_most": row.at_most,
+            "at_least": row.at_least,
+            "verdict": self.verdict.value,
+        }
         if isinstance(outcome, Unmeasured):
             return value | {"ratio": None, "why": outcome.why}
         return value | {
-            "ratio": median(outcome.ratios), "pairs": [*map(list, outcome.figures)], "note": outcome.note,
-            "quiet": self.was_quiet, "other_processors": self.others,
-        }  # fmt: skip
+            "ratio": median(outcome.ratios),
+            "pairs": [*map(list, outcome.figures)],
+            "note": outcome.note,
+            "quiet": self.was_quiet,
+            "other_processors": self.others,
+        }

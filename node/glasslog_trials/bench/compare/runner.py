@@ -32,10 +32,17 @@ from glasslog_trials.bench.compare.result_types import (
 )
 
 TRIALS: tuple[Trial, ...] = (
-    *network.TRIALS, *ledger_use.TRIALS, *index_writes.TRIALS, *etcd_baseline.TRIALS, *dataset_benchmarks.TRIALS,
-    *identical_output_checks.TRIALS, *file_hashing.TRIALS, *model_commands.TRIALS, *cli_startup_benchmarks.TRIALS,
+    *network.TRIALS,
+    *ledger_use.TRIALS,
+    *index_writes.TRIALS,
+    *etcd_baseline.TRIALS,
+    *dataset_benchmarks.TRIALS,
+    *identical_output_checks.TRIALS,
+    *file_hashing.TRIALS,
+    *model_commands.TRIALS,
+    *cli_startup_benchmarks.TRIALS,
     *log_scaling_benchmarks.TRIALS,
-)  # fmt: skip
+)
 
 
 def choose(names: Sequence[str], *, slow: bool) -> list[Row]:

@@ -104,8 +104,12 @@ def write_folder(path: Path, records: Iterator[Record]) -> None:
 
 
 WRITERS: dict[str, Callable[[Path, Iterator[Record]], None]] = {
-    "jsonl": write_jsonl, "csv": write_csv, "parquet": write_parquet, "tar": write_tar, "folder": write_folder,
-}  # fmt: skip
+    "jsonl": write_jsonl,
+    "csv": write_csv,
+    "parquet": write_parquet,
+    "tar": write_tar,
+    "folder": write_folder,
+}
 
 
 def make_dataset(folder: Path, form: str, count: int, letters: range) -> Path:

@@ -335,8 +335,11 @@ async def _audit(network: _Network, host: int) -> float | None:
     with trio.move_on_after(network.setup.timeout):
         done = await trio.run_process(
             [*direct, *network.command(host, program_of=CLIENT), *words],
-            stdin=subprocess.DEVNULL, capture_stdout=True, capture_stderr=True, check=False,
-        )  # fmt: skip
+            stdin=subprocess.DEVNULL,
+            capture_stdout=True,
+            capture_stderr=True,
+            check=False,
+        )
         if done.returncode or json.loads(done.stdout).get("verdict") != "intact":
             said = (done.stderr or done.stdout).decode(errors="replace").strip()[:300]
             raise OperatingError("BENCH-02", f"the audit ended with status {done.returncode}: {said}")

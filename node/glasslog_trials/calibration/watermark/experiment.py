@@ -111,9 +111,14 @@ def run_trial(texts: Path, path: Path, only: Part | None, tell: Callable[[dict[s
     """
     read = read_texts(texts)
     about = {
-        "texts": sha256(b"".join(sha256(text).digest() for text in read)).hexdigest(), "vocabulary": VOCABULARY,
-        "tokens": ROW, "learnt_first": LEARNT_FIRST, "learnt_last": LEARNT_LAST, "read": READ, "answered": ANSWERED,
-    }  # fmt: skip
+        "texts": sha256(b"".join(sha256(text).digest() for text in read)).hexdigest(),
+        "vocabulary": VOCABULARY,
+        "tokens": ROW,
+        "learnt_first": LEARNT_FIRST,
+        "learnt_last": LEARNT_LAST,
+        "read": READ,
+        "answered": ANSWERED,
+    }
     results, folder = Results.open(path, about), path.with_suffix(".kept")
     try:
         folder.mkdir(exist_ok=True)

@@ -36,9 +36,16 @@ REWRITTEN = {
     "another model wrote all answers anew": 1.0,
 }
 EVASIONS = (
-    (WASHED, 0.2), (STRIPPED, 0.2), *((evasion, 0.2) for evasion in (*REWRITTEN, *COOLED)), (TOKENIZER, 0.05),
-    (TOKENIZER, 0.2), (TOKENIZER, 1.0), (SECOND, 1.0), (WASHED, 1.0), (STRIPPED, 1.0),
-)  # fmt: skip
+    (WASHED, 0.2),
+    (STRIPPED, 0.2),
+    *((evasion, 0.2) for evasion in (*REWRITTEN, *COOLED)),
+    (TOKENIZER, 0.05),
+    (TOKENIZER, 0.2),
+    (TOKENIZER, 1.0),
+    (SECOND, 1.0),
+    (WASHED, 1.0),
+    (STRIPPED, 1.0),
+)
 ALL_MODELS = 1 << 21  # the multiple-testing factor for a suspect that was not pre-registered
 WAYS = "by_model", "by_text"
 _FILE_BYTES_MAX = 1 << 24

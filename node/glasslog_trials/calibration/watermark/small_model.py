@@ -37,9 +37,14 @@ class SmallModel:
         """Return an untrained model."""
         generator = torch.Generator().manual_seed(seed)
         shapes = {
-            "words": (VOCABULARY, WIDTH), "places": (ROW, WIDTH), "look": (3 * WIDTH, WIDTH), "gather": (WIDTH, WIDTH),
-            "widen": (INNER, WIDTH), "narrow": (WIDTH, INNER), "next": (VOCABULARY, WIDTH),
-        }  # fmt: skip
+            "words": (VOCABULARY, WIDTH),
+            "places": (ROW, WIDTH),
+            "look": (3 * WIDTH, WIDTH),
+            "gather": (WIDTH, WIDTH),
+            "widen": (INNER, WIDTH),
+            "narrow": (WIDTH, INNER),
+            "next": (VOCABULARY, WIDTH),
+        }
         inner = {"look", "widen", "gather", "narrow"}
         sizes = {name: shape[1] ** -0.5 if name in inner else 0.02 for name, shape in shapes.items()}
         return cls({name: sizes[name] * torch.randn(shape, generator=generator) for name, shape in shapes.items()})

@@ -277,32 +277,40 @@ _DOCUMENTATION: Sequence[tuple[str, str, str, Check]] = (
     (
         "data-curation",
         "test and validation data; the data's type, scope, selection and curation; checks for unsuitability and bias",
-        "Annex XI 1(2)(c)", _unassessed,
+        "Annex XI 1(2)(c)",
+        _unassessed,
     ),
     ("training-time", "training time and other computational resources", "Annex XI 1(2)(d)", _unassessed),
     (
-        "downstream", "description, acceptable use, release, architecture, licence and data sources, for integrators",
-        "Article 53(1)(b), Annex XII 1(b), 1(c), 1(f), 1(h), 2(c)", _downstream,
+        "downstream",
+        "description, acceptable use, release, architecture, licence and data sources, for integrators",
+        "Article 53(1)(b), Annex XII 1(b), 1(c), 1(f), 1(h), 2(c)",
+        _downstream,
     ),
     (
         "downstream-integration",
         "tasks, hardware, software versions, inputs and outputs, means of integration, data curation, for integrators",
-        "Annex XII 1(a), 1(d), 1(e), 1(g), 2(a), 2(b), 2(c)", _unassessed,
+        "Annex XII 1(a), 1(d), 1(e), 1(g), 2(a), 2(b), 2(c)",
+        _unassessed,
     ),
-)  # fmt: skip
+)
 _OBLIGATIONS: Sequence[tuple[str, str, str, Check]] = (
     ("content-summary", "a summary of training content", "Article 53(1)(d); template C(2025) 8311", _summary),
     ("copyright", "a copyright policy that respects rights reservations", "Article 53(1)(c)", _copyright),
     (
-        "open-source-exemption", "public information on architecture and usage, to be exempt from Annexes XI and XII",
-        "Article 53(2), Recital 103", _exemption,
+        "open-source-exemption",
+        "public information on architecture and usage, to be exempt from Annexes XI and XII",
+        "Article 53(2), Recital 103",
+        _exemption,
     ),
     ("systemic-risk", "evaluations, for a model with systemic risk", "Article 55(1)(a)", _if_systemic(_evaluations)),
     (
-        "systemic-risk-measures", "adversarial testing, risk mitigation, incident reports and cybersecurity",
-        "Article 55(1), Annex XI section 2", _if_systemic(_unassessed),
+        "systemic-risk-measures",
+        "adversarial testing, risk mitigation, incident reports and cybersecurity",
+        "Article 55(1), Annex XI section 2",
+        _if_systemic(_unassessed),
     ),
-)  # fmt: skip
+)
 PROFILES: dict[str, Requirements] = {
     "eu-gpai": (
         *(Requirement(name, asks, f"{_ACT} {at}", _unless_open_source(by)) for name, asks, at, by in _DOCUMENTATION),

@@ -69,9 +69,12 @@ class Answer:
     def to_value(self) -> dict[str, object]:
         """Return the answer as JSON for a report."""
         return {
-            "question": self.question, "answered": self.is_answered, "answer": self.says, "more": list(self.more),
+            "question": self.question,
+            "answered": self.is_answered,
+            "answer": self.says,
+            "more": list(self.more),
             "indices": list(self.indices),
-        }  # fmt: skip
+        }
 
 
 def answer_about(
@@ -427,9 +430,12 @@ def describe_check(claims: Claims, lineage: Lineage, claim: Claim[Predicate]) ->
 
 def _describe_result(claims: Claims, claim: Claim[Predicate], result: Evaluation) -> str:
     values = {
-        "author": claim.author, "metric": truncate(result.metric), "value": result.value,
-        "data": name_or_digest(result.dataset), "threshold": result.threshold,
-    }  # fmt: skip
+        "author": claim.author,
+        "metric": truncate(result.metric),
+        "value": result.value,
+        "data": name_or_digest(result.dataset),
+        "threshold": result.threshold,
+    }
     if result.passed is None or result.threshold is None:
         return say("model.quality.measured", **values)
     fixed = ".fixed" if is_preregistered(claims, claim, result) else ""

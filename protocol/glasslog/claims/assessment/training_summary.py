@@ -262,10 +262,22 @@ class Training:
             if isinstance(source, NamedSource) or self._lineage.nodes[source.source].kind is PartKind.MODEL
         )
         return ShownStage(
-            self._numbers[head, run.author], truncate(run.predicate.name), head.hex(), run.author, run.index,
-            stage.steps if stage.ends else None, stage.restarts, stage.discarded_steps, stage.other_branches,
-            continues, next(bases, None), self._show_datasets(data), len(data), self._show_datasets(raw), len(raw),
-        )  # fmt: skip
+            self._numbers[head, run.author],
+            truncate(run.predicate.name),
+            head.hex(),
+            run.author,
+            run.index,
+            stage.steps if stage.ends else None,
+            stage.restarts,
+            stage.discarded_steps,
+            stage.other_branches,
+            continues,
+            next(bases, None),
+            self._show_datasets(data),
+            len(data),
+            self._show_datasets(raw),
+            len(raw),
+        )
 
     def _show_datasets(self, sources: Sequence[Source]) -> tuple[ShownDataset, ...]:
         return tuple(self._show_dataset(source) for source in sources[:DATASETS_MAX])

@@ -103,13 +103,21 @@ class Examination:
     def to_value(self) -> dict[str, object]:
         """Return the test result as JSON for a report."""
         return {
-            "index": self.index, "author": self.author, "examiner": self.examiner, "test": self.test,
-            "outcome": self.outcome, "grade": self.grade, "stated_grade": self.stated_grade,
+            "index": self.index,
+            "author": self.author,
+            "examiner": self.examiner,
+            "test": self.test,
+            "outcome": self.outcome,
+            "grade": self.grade,
+            "stated_grade": self.stated_grade,
             "suspect": _to_value(self.suspect, self.suspect_called),
-            "reference": _to_value(self.reference, self.reference_called), "sentence": self.brief,
-            "facts": list(self.facts), "says": self.says, "does_not_show": self.does_not_show,
+            "reference": _to_value(self.reference, self.reference_called),
+            "sentence": self.brief,
+            "facts": list(self.facts),
+            "says": self.says,
+            "does_not_show": self.does_not_show,
             "log10_bound": self.log10_bound,
-        }  # fmt: skip
+        }
 
 
 def list_examinations(claims: Claims, lineage: Lineage | None) -> list[Examination]:
@@ -200,13 +208,30 @@ def examine(claims: Claims, claim: Claim[GradedFinding], test: int | None = None
         short = summarize_link(finding, claim.author, recomputed, suspect.named, reference.named)
         short = short._replace(caveats=(*short.caveats, *interests))
     return Examination(
-        claim.index, claim.time, claim.author, finding.examiner.name, finding.test, finding.outcome,
-        recomputed.grade if counts else "nothing", finding.grade, suspect.node, reference.node, brief,
+        claim.index,
+        claim.time,
+        claim.author,
+        finding.examiner.name,
+        finding.test,
+        finding.outcome,
+        recomputed.grade if counts else "nothing",
+        finding.grade,
+        suspect.node,
+        reference.node,
+        brief,
         (*describe_grade(finding, recomputed), *_describe_aliases(suspect), *_describe_aliases(reference)),
-        truncate(finding.says, _WORDS_MAX), truncate(finding.does_not_show, _WORDS_MAX), test is not None,
-        suspect.called, reference.called, recomputed.log10_bound, not counts, *short, test_name,
-        suspect.named.name, reference.named.name,
-    )  # fmt: skip
+        truncate(finding.says, _WORDS_MAX),
+        truncate(finding.does_not_show, _WORDS_MAX),
+        test is not None,
+        suspect.called,
+        reference.called,
+        recomputed.log10_bound,
+        not counts,
+        *short,
+        test_name,
+        suspect.named.name,
+        reference.named.name,
+    )
 
 
 class _Side(NamedTuple):

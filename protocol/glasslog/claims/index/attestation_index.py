@@ -68,9 +68,14 @@ class Claims(Listener):
     """
 
     def __init__(
-        self, store: ClaimStore, up_to: int | None = None, reader: type[ClaimsReader] = ClaimsReader, *,
-        registry: Registry | None = None, cache: ResultCache | None = None,
-    ) -> None:  # fmt: skip
+        self,
+        store: ClaimStore,
+        up_to: int | None = None,
+        reader: type[ClaimsReader] = ClaimsReader,
+        *,
+        registry: Registry | None = None,
+        cache: ResultCache | None = None,
+    ) -> None:
         self._registry = registry or Registry(store.registry)
         self._publishers: Mapping[str, int | None] | None = {}  # those included, each below a log index; None: all
         self.epoch_history: EpochHistory = ()  # the membership of each epoch

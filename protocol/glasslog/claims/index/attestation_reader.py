@@ -246,10 +246,14 @@ def credit_relayed(batch: Batch, registry: Registry) -> Batch:
         else:
             added.foreign.append(identifier)
     return replace(
-        batch, relayed=[], statements=sorted(batch.statements + added.statements),
-        sealed=sorted(batch.sealed + added.sealed), opened=sorted(batch.opened + added.opened),
-        rejected=sorted(batch.rejected + added.rejected), foreign=batch.foreign + added.foreign,
-    )  # fmt: skip
+        batch,
+        relayed=[],
+        statements=sorted(batch.statements + added.statements),
+        sealed=sorted(batch.sealed + added.sealed),
+        opened=sorted(batch.opened + added.opened),
+        rejected=sorted(batch.rejected + added.rejected),
+        foreign=batch.foreign + added.foreign,
+    )
 
 
 def _add_credited(batch: Batch, rows: Batch, by: Attribution) -> None:

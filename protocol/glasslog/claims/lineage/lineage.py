@@ -105,14 +105,20 @@ class Node:
         """Return the lineage node as JSON for a report."""
         dated = {"date": None, "date_basis": None} if self.leaf is None else date(self.leaf, self.time).to_value()
         return {
-            "kind": self.kind.value, "digest": self.digest.hex(), "name": self.name or None,
-            "author": self.author or None, "index": self.leaf, **dated,
-            "pin": None if self.pin is None else self.pin.to_value(), "resolved_by": self.basis.value,
-            "candidates": list(self.candidates), "cited": self.cited,
+            "kind": self.kind.value,
+            "digest": self.digest.hex(),
+            "name": self.name or None,
+            "author": self.author or None,
+            "index": self.leaf,
+            **dated,
+            "pin": None if self.pin is None else self.pin.to_value(),
+            "resolved_by": self.basis.value,
+            "candidates": list(self.candidates),
+            "cited": self.cited,
             "withdrawals": [describe_withdrawal(withdrawal) for withdrawal in self.withdrawals],
             **({} if self.disowned_at is None else {"disowned_at": self.disowned_at}),
             **({} if self.version is None else {"version": self.version}),
-        }  # fmt: skip
+        }
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,11 +146,16 @@ class Derivation:
     def to_value(self) -> dict[str, object]:
         """Return the lineage edge as JSON for a report."""
         return {
-            "source": self.source.hex(), "target": self.target.hex(), "relation": self.relation, "index": self.index,
-            "author": self.author, "called": self.called or None, "resolved_by": self.basis.value,
+            "source": self.source.hex(),
+            "target": self.target.hex(),
+            "relation": self.relation,
+            "index": self.index,
+            "author": self.author,
+            "called": self.called or None,
+            "resolved_by": self.basis.value,
             "attestation": None if self.attestation is None else self.attestation.index,
             "candidates": list(self.candidates),
-        }  # fmt: skip
+        }
 
 
 @dataclass(frozen=True, slots=True)
@@ -260,9 +271,10 @@ class Lineage:
         """The attested models that declare neither a training run nor a base model."""
         explained = {edge.target for edge in self.edges} | {pin.base.root for pin in self.pins}
         return [
-            self.nodes[root] for root, models in self.models.items()
+            self.nodes[root]
+            for root, models in self.models.items()
             if models and root not in explained and not any(model.predicate.base_model for model in models)
-        ]  # fmt: skip
+        ]
 
     @property
     def indices(self) -> tuple[int, ...]:
@@ -504,9 +516,14 @@ class _Walk:
             yield PartKind.RUN, "trained-by", by, None, replace(run, digest=head)
 
     def _add_edge(
-        self, target: Node, kind: PartKind, key: str, by: Claim[Predicate], reference: Resource | None,
+        self,
+        target: Node,
+        kind: PartKind,
+        key: str,
+        by: Claim[Predicate],
+        reference: Resource | None,
         resolved: Resolution[_Work],
-    ) -> None:  # fmt: skip
+    ) -> None:
         lineage, digest, basis = self._lineage, resolved.digest, resolved.basis
         called = "" if reference is None else name_reference(reference)
         if digest is None:

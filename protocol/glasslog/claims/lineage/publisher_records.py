@@ -76,12 +76,16 @@ class Unweighed:
         """Return the list as JSON for a report."""
         listed = [
             {
-                "index": claim.index, "author": claim.author, "predicate": claim.predicate.NAME,
-                "publisher": claim.credit and claim.credit.publisher.hex(), "disowned_at": claim.disowned_at,
-                "sentence": _describe(claim), **date(claim.index, claim.time).to_value(),
+                "index": claim.index,
+                "author": claim.author,
+                "predicate": claim.predicate.NAME,
+                "publisher": claim.credit and claim.credit.publisher.hex(),
+                "disowned_at": claim.disowned_at,
+                "sentence": _describe(claim),
+                **date(claim.index, claim.time).to_value(),
             }
             for claim in self.listed
-        ]  # fmt: skip
+        ]
         return {"count": self.count, "attestations": listed}
 
 

@@ -44,11 +44,27 @@ class Trait(Enum):
 
 _FREE = frozenset(
     {
-        "0BSD", "AFL-3.0", "Apache-2.0", "Artistic-2.0", "BSD-2-Clause", "BSD-3-Clause", "BSL-1.0", "CC0-1.0",
-        "CDLA-Permissive-1.0", "CDLA-Permissive-2.0", "ISC", "MIT", "MIT-0", "ODC-By-1.0", "PDDL-1.0", "PSF-2.0",
-        "UPL-1.0", "Unlicense", "Zlib",
+        "0BSD",
+        "AFL-3.0",
+        "Apache-2.0",
+        "Artistic-2.0",
+        "BSD-2-Clause",
+        "BSD-3-Clause",
+        "BSL-1.0",
+        "CC0-1.0",
+        "CDLA-Permissive-1.0",
+        "CDLA-Permissive-2.0",
+        "ISC",
+        "MIT",
+        "MIT-0",
+        "ODC-By-1.0",
+        "PDDL-1.0",
+        "PSF-2.0",
+        "UPL-1.0",
+        "Unlicense",
+        "Zlib",
     }
-)  # fmt: skip
+)
 _SHARE_ALIKE = re.compile(
     r"(A?GPL-[123]\.0|LGPL-[23]\.[01]|MPL-[12]\.[01]|EPL-[12]\.0|EUPL-1\.[12]|CDLA-Sharing-1\.0|ODbL-1\.0)(-only|-or-later)?"
 )

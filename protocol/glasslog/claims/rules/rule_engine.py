@@ -27,9 +27,15 @@ if TYPE_CHECKING:
 KEPT_MAX = 100  # instances of one rule that are listed; all are counted
 RULE_SET = "glasslog-custody/1"
 COMPARE: Mapping[str, Callable[[Decimal, Decimal], bool]] = {
-    "eq": operator.eq, "neq": operator.ne, "lt": operator.lt, "lte": operator.le, "lteq": operator.le,
-    "gt": operator.gt, "gte": operator.ge, "gteq": operator.ge,
-}  # fmt: skip
+    "eq": operator.eq,
+    "neq": operator.ne,
+    "lt": operator.lt,
+    "lte": operator.le,
+    "lteq": operator.le,
+    "gt": operator.gt,
+    "gte": operator.ge,
+    "gteq": operator.ge,
+}
 """Comparison operators, by their names in evaluations and in ODRL."""
 
 

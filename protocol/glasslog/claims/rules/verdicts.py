@@ -286,9 +286,13 @@ def standing_sentence(report: Report, *, leaf: int, time: int, author: str, said
     date = report.date(leaf, time)
     by = None if date.is_bounded else report.no_later_than(leaf, date)
     values: dict[str, object] = {
-        "size": report.published, "validators": name_finalizers(report.finalized_by), "author": author, "what": said,
-        "it": said, "date": date,
-    }  # fmt: skip
+        "size": report.published,
+        "validators": name_finalizers(report.finalized_by),
+        "author": author,
+        "what": said,
+        "it": said,
+        "date": date,
+    }
     sentence = (
         say("standing.bounded", **values) if by is None else say("standing.claimed", by=format_timestamp(by), **values)
     )

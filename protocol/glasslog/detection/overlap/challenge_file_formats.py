@@ -137,12 +137,19 @@ class Challenge:
         """Serialize the challenge."""
         return codec.encode(
             [
-                _QUESTIONS, self.owner, self.index, self.epoch, self.one_in, self.draw, self.examiner, self.kept,
+                _QUESTIONS,
+                self.owner,
+                self.index,
+                self.epoch,
+                self.one_in,
+                self.draw,
+                self.examiner,
+                self.kept,
                 [list[Value](item) for item in self.public],
                 [_write_record(item) for item in self.records],
                 [list[Value](item) for item in self.asked],
             ]
-        )  # fmt: skip
+        )
 
     @classmethod
     def decode(cls, data: bytes) -> Challenge:
@@ -166,9 +173,17 @@ class Challenge:
             what = "has no questions" if one_in else "has a sampling rate of 1 in 0"
             raise DecodeError("OVERLAP-01", f"the challenge {what}")
         return cls(
-            owner=owner, index=index, epoch=epoch, one_in=one_in, draw=draw, examiner=examiner, kept=kept,
-            public=public, records=records, asked=asked,
-        )  # fmt: skip
+            owner=owner,
+            index=index,
+            epoch=epoch,
+            one_in=one_in,
+            draw=draw,
+            examiner=examiner,
+            kept=kept,
+            public=public,
+            records=records,
+            asked=asked,
+        )
 
     def verify(self, reading: int = PINNED_READING) -> list[int]:
         """Verify that each queried n-gram is in the owner's dataset, and return the n-gram hashes.

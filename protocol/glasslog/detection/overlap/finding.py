@@ -218,10 +218,14 @@ def _check_significance(matches: int, count: int, pairs: int) -> TestedRule:
 def _describe(asked: ChallengeParties, questions: Challenge, matches: int, bounds: Bounds, *, is_fresh: bool) -> str:
     text = say(
         "finding.overlap.found" if matches else "finding.overlap.none",
-        asked=len(questions.asked), found=matches, owner=asked.owner, other=asked.other,
+        asked=len(questions.asked),
+        found=matches,
+        owner=asked.owner,
+        other=asked.other,
         drawn=say("finding.overlap.drawn") if is_fresh else "",
-        low=format_percent(bounds.low, up=False), high=format_percent(bounds.high, up=True),
-    )  # fmt: skip
+        low=format_percent(bounds.low, up=False),
+        high=format_percent(bounds.high, up=True),
+    )
     if not is_fresh:
         text += " " + say("finding.overlap.prepared")
     if struck := sum(corpus.struck for corpus in questions.public):

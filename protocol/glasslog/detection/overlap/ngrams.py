@@ -34,9 +34,12 @@ _compile = cache(re.compile)  # lazily, because these patterns are slow to compi
 _CHARACTERS = {"east": 6, "south": 24}
 
 _BYTE_ORDER_MARKS = (  # byte order marks; a longer one precedes its own prefix
-    (b"\xef\xbb\xbf", "utf-8"), (b"\xff\xfe\0\0", "utf-32-le"), (b"\xff\xfe", "utf-16-le"),
-    (b"\0\0\xfe\xff", "utf-32-be"), (b"\xfe\xff", "utf-16-be"),
-)  # fmt: skip
+    (b"\xef\xbb\xbf", "utf-8"),
+    (b"\xff\xfe\0\0", "utf-32-le"),
+    (b"\xff\xfe", "utf-16-le"),
+    (b"\0\0\xfe\xff", "utf-32-be"),
+    (b"\xfe\xff", "utf-16-be"),
+)
 _BYTES = "$bytes"  # the key of a bytes value in a `typed` record (specs/protocol/datasets.md, D3)
 # JSON, JSON Lines, or a line cut from either: only strings and other tokens. Each attempt is linear in the text.
 _STRING = r'"(?:[^"\\]++|\\["\\/bfnrt]|\\u[0-9a-fA-F]{4})*+"'

@@ -103,10 +103,15 @@ def read_bundle(data: bytes, policy: Policy) -> CaseAttestation:
     if verified.ending is None:
         return CaseAttestation(verified.statement)
     return CaseAttestation(
-        verified.statement, verified.genesis_hash, verified.author, verified.index, verified.ending.index,
-        None if verified.credit is None else verified.credit.publisher, list_sponsors(data),
+        verified.statement,
+        verified.genesis_hash,
+        verified.author,
+        verified.index,
+        verified.ending.index,
+        None if verified.credit is None else verified.credit.publisher,
+        list_sponsors(data),
         LoggedInput.of(data, verified),
-    )  # fmt: skip
+    )
 
 
 class OverlapCase:

@@ -89,11 +89,16 @@ def list_result_fields(case: VerifiedCase, result: WatermarkResult, measurement:
     """
     key = () if case.key is None else (Resource(name="key", digest={"sha256": sha256(case.key).digest()}),)
     fields = {
-        "outcome": result.outcome, "grade": result.grade, "tries": result.tries, "rules": result.rules, "evidence": key,
+        "outcome": result.outcome,
+        "grade": result.grade,
+        "tries": result.tries,
+        "rules": result.rules,
+        "evidence": key,
         "plan": Resource(digest={STATEMENT: case.plan_envelope or case.plan_id}),
         "measurement": Commitment(digest={"sha256": measurement}),
-        "says": result.says[:_TEXT_MAX], "does_not_show": result.does_not_show,
-    }  # fmt: skip
+        "says": result.says[:_TEXT_MAX],
+        "does_not_show": result.does_not_show,
+    }
     if result.lean is None:
         return fields
     z, count = math.floor(result.lean.z * 10_000) / 10_000, count_tries(result.tries)

@@ -141,9 +141,13 @@ def trace_suspect(
 
 
 def judge(
-    given: _Declared, case: VerifiedCase, counted: LogCounts | None, history: SuspectHistory,
-    own: Iterable[TestedRule], score: Callable[[bytes], Score | None],
-) -> WatermarkResult:  # fmt: skip
+    given: _Declared,
+    case: VerifiedCase,
+    counted: LogCounts | None,
+    history: SuspectHistory,
+    own: Iterable[TestedRule],
+    score: Callable[[bytes], Score | None],
+) -> WatermarkResult:
     """Run the checks that both watermarks share, beside a watermark's ``own``, then score the key and grade the result.
 
     ``score`` returns None if nothing was measured. The caller words every outcome but `unable`.

@@ -109,9 +109,12 @@ def _count_measurements(
     looks = {
         None if entry.predicate.measurement is None else tuple(sorted(entry.predicate.measurement.digest.items()))
         for entry in entries
-        if isinstance(entry.predicate, GradedFinding) and is_for_case(entry.predicate, case)
-        and (end is None or entry.index < end) and not entry.is_sealed and (by_publisher or entry.is_by_member)
-    }  # fmt: skip
+        if isinstance(entry.predicate, GradedFinding)
+        and is_for_case(entry.predicate, case)
+        and (end is None or entry.index < end)
+        and not entry.is_sealed
+        and (by_publisher or entry.is_by_member)
+    }
     found = max(len(looks), tables if named else 0)
     if logged is not None and logged.is_sealed:
         found += max(1, sealed)

@@ -183,9 +183,13 @@ def _precedes(delivery: CaseEntry, history: SuspectHistory, judged: WatermarkRes
 
 
 def make_weight_pending(
-    given: WeightInputs, name: str, master: Resource, source: SuspectSource | None, examiner: Organisation,
+    given: WeightInputs,
+    name: str,
+    master: Resource,
+    source: SuspectSource | None,
+    examiner: Organisation,
     program: Resource,
-) -> Statement:  # fmt: skip
+) -> Statement:
     """Build the `pending` finding that commits to a residual file, for every copy of ``master`` at once (WW8).
 
     Raises:
@@ -193,11 +197,20 @@ def make_weight_pending(
     """
     digests = {TENSORS: given.suspect}
     return WeightWatermarkFinding(
-        test=WEIGHT_WATERMARK_TEST, suspect=Resource(digest=digests), reference=master, access="weights",
-        method=Method(name=given.master.method, program=program), outcome="pending", grade="nothing",
-        measurement=commit_to(given.digest), vocabulary=commit_to(given.vocabulary), source=source, examiner=examiner,
-        says=say("finding.watermark.pending"), does_not_show=say("finding.watermark.does-not-show.unable"),
-    ).statement(Subject(name or "suspect", digests))  # fmt: skip
+        test=WEIGHT_WATERMARK_TEST,
+        suspect=Resource(digest=digests),
+        reference=master,
+        access="weights",
+        method=Method(name=given.master.method, program=program),
+        outcome="pending",
+        grade="nothing",
+        measurement=commit_to(given.digest),
+        vocabulary=commit_to(given.vocabulary),
+        source=source,
+        examiner=examiner,
+        says=say("finding.watermark.pending"),
+        does_not_show=say("finding.watermark.does-not-show.unable"),
+    ).statement(Subject(name or "suspect", digests))
 
 
 def make_weight_finding(
@@ -211,7 +224,14 @@ def make_weight_finding(
     digests, logged = {TENSORS: given.suspect}, result.judged.logged
     master = Resource(name=case.weight_plan.master.name, digest={TENSORS: case.master, STATEMENT: case.announced.cited})
     return WeightWatermarkFinding(
-        test=WEIGHT_WATERMARK_TEST, suspect=Resource(digest=digests), reference=master, access="weights",
-        method=Method(name=given.master.method), vocabulary=commit_to(given.vocabulary), source=_read_source(logged),
-        copy=result.copy, examiner=examiner, **list_result_fields(case, result.judged, given.digest),
-    ).statement(Subject((logged and logged.subjects[0].name) or "suspect", digests))  # fmt: skip
+        test=WEIGHT_WATERMARK_TEST,
+        suspect=Resource(digest=digests),
+        reference=master,
+        access="weights",
+        method=Method(name=given.master.method),
+        vocabulary=commit_to(given.vocabulary),
+        source=_read_source(logged),
+        copy=result.copy,
+        examiner=examiner,
+        **list_result_fields(case, result.judged, given.digest),
+    ).statement(Subject((logged and logged.subjects[0].name) or "suspect", digests))

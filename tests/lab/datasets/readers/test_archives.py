@@ -141,7 +141,7 @@ WHOLE = zipped(ROW)
         (b"", "is empty"),
         (zipped(), "holds no records"),
     ],
-)  # fmt: skip
+)
 def test_archives_that_are_not_whole_or_lead_out_are_refused(tmp_path: Path, data: bytes, fact: str) -> None:
     assert fact in refuse(tmp_path / "a.zip", data)
 
@@ -235,7 +235,7 @@ def test_text_that_begins_like_another_format_is_text(tmp_path: Path, text: byte
         ("a.png", PAGE, "a web page (HTML)"),
         ("a.txt.gz", gzip.compress(b"x", mtime=0), "compressed, and taken as one record; --format lines"),
     ],
-)  # fmt: skip
+)
 def test_file_taken_whole_is_said_to_be(tmp_path: Path, name: str, data: bytes, fact: str) -> None:
     measured = measure(tmp_path / name, data, reading=2 if name == "rows" else 3)  # 3 reads Parquet by its content
     assert measured.records == 1

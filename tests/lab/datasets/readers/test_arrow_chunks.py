@@ -130,15 +130,19 @@ def test_pieces_give_the_same_anywhere(file: tuple[bytes, ReadOptions], keying: 
 def test_usual_columns_are_the_kernel_s() -> None:
     draw = random.Random(1)
     days = range(-719_162, 2_932_897, 1_217)
-    table = arrow.table({
-        "day": arrow.array(days, arrow.date32()),
-        "moment": arrow.array([day * 86_400_000 + draw.randrange(86_400_000) for day in days], arrow.timestamp("ms")),
-        "double": [struct.unpack("d", draw.randbytes(8))[0] for _ in days],
-        "few digits": [float(f"{draw.randrange(10 ** draw.randint(1, 17))}e{draw.randint(-26, 3)}") for _ in days],
-        "tags": [[{"n": day, "word": "\xe9 " * (day % 9)}] * (day % 3) if day % 7 else None for day in days],
-        "language": arrow.array(draw.choices(["en", "de", None], k=len(days))).dictionary_encode(),
-        "picture": [{"bytes": draw.randbytes(day % 5), "path": None} for day in days],
-    })  # fmt: skip
+    table = arrow.table(
+        {
+            "day": arrow.array(days, arrow.date32()),
+            "moment": arrow.array(
+                [day * 86_400_000 + draw.randrange(86_400_000) for day in days], arrow.timestamp("ms")
+            ),
+            "double": [struct.unpack("d", draw.randbytes(8))[0] for _ in days],
+            "few digits": [float(f"{draw.randrange(10 ** draw.randint(1, 17))}e{draw.randint(-26, 3)}") for _ in days],
+            "tags": [[{"n": day, "word": "\xe9 " * (day % 9)}] * (day % 3) if day % 7 else None for day in days],
+            "language": arrow.array(draw.choices(["en", "de", None], k=len(days))).dictionary_encode(),
+            "picture": [{"bytes": draw.randbytes(day % 5), "path": None} for day in days],
+        }
+    )
     data = write(table, "parquet")
     with without_kernel():
         expected = key_all(cut(data), PLAIN)

@@ -62,10 +62,12 @@ def exact(kind: str, value: object) -> bytes:
         (arrow.array([[(date(2024, 5, 1), 1)]], arrow.map_(arrow.date32(), arrow.int8())), {"2024-05-01": 1}),
         (arrow.array(["é"], arrow.string_view()), "é"),
         (arrow.array([[1, None]], arrow.list_view(arrow.int8())), [1, None]),
-        (arrow.array([{"a": [["x"]]}], arrow.struct([("a", arrow.list_view(arrow.list_view(arrow.string())))])),
-         {"a": [["x"]]}),
+        (
+            arrow.array([{"a": [["x"]]}], arrow.struct([("a", arrow.list_view(arrow.list_view(arrow.string())))])),
+            {"a": [["x"]]},
+        ),
     ],
-)  # fmt: skip
+)
 def test_values_that_json_has_are_json(tmp_path: Path, column: Any, value: object) -> None:
     table = arrow.table({"c": column})
     library.write_table(table, tmp_path / "a.parquet")

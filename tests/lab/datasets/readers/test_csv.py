@@ -124,8 +124,9 @@ def test_table_that_proves_later_to_be_otherwise_is_refused_with_its_line(last: 
 def test_index_of_rows_is_in_the_exact_record_and_says_nothing() -> None:
     found, _ = read(",text\n7,a\n8,b\n")
     assert [(record.row, record.meaning) for record in found] == [
-        ({"column 1": "7", "text": "a"}, {"text": "a"}), ({"column 1": "8", "text": "b"}, {"text": "b"}),
-    ]  # fmt: skip
+        ({"column 1": "7", "text": "a"}, {"text": "a"}),
+        ({"column 1": "8", "text": "b"}, {"text": "b"}),
+    ]
 
 
 def test_decimal_comma_is_text_that_means_a_number() -> None:
@@ -169,10 +170,12 @@ FIELDS = st.sampled_from(
 
 @settings(max_examples=few(100))
 @given(
-    st.lists(st.lists(FIELDS, min_size=3, max_size=3), min_size=1, max_size=6), st.sampled_from(",;\t|"),
-    st.sampled_from([csv.QUOTE_MINIMAL, csv.QUOTE_ALL]), st.sampled_from(["\n", "\r\n"]),
+    st.lists(st.lists(FIELDS, min_size=3, max_size=3), min_size=1, max_size=6),
+    st.sampled_from(",;\t|"),
+    st.sampled_from([csv.QUOTE_MINIMAL, csv.QUOTE_ALL]),
+    st.sampled_from(["\n", "\r\n"]),
     st.sampled_from(["utf-8", "utf-8-sig", "utf-16"]),
-)  # fmt: skip
+)
 def test_what_a_library_writes_is_read_or_asked_about(
     table: list[list[str]], separator: str, quoting: Any, end: str, encoding: str
 ) -> None:

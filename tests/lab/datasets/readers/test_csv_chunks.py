@@ -73,10 +73,11 @@ def odd_tables(draw: st.DrawFn) -> tuple[bytes, ReadOptions]:
         header=draw(st.sampled_from([True, True, True, None, False])),
     )
     options = ReadOptions(
-        table=table, reading=draw(st.sampled_from([2, 2, 2, 2, 2, 1])),
+        table=table,
+        reading=draw(st.sampled_from([2, 2, 2, 2, 2, 1])),
         field=draw(st.sampled_from([None, None, None, names[-1] or None])),
         above=draw(st.sampled_from([(), (), (("year", " 2024"), ("text", None))])),
-    )  # fmt: skip
+    )
     return head + (data[: -len(end)] if draw(st.booleans()) else data), options
 
 

@@ -70,12 +70,26 @@ def says_otherwise(measured: DatasetMeasurement) -> bool:
 @pytest.mark.parametrize(
     "name",
     [
-        ".DS_Store", "cat/Thumbs.db", "desktop.ini", "cat/._1.png", "__MACOSX/cat/._1.png", "~$labels.xlsx",
-        ".~lock.a.csv#", ".ipynb_checkpoints/a-checkpoint.csv", ".git/objects/aa/bb", "part/.git", "_SUCCESS",
-        ".part-0.parquet.crc", "_metadata", "_common_metadata", "Icon\r", "a/.nfs00000000a1",
-        ".cache/huggingface/download/a.lock", "cache-0123456789abcdef.arrow",
+        ".DS_Store",
+        "cat/Thumbs.db",
+        "desktop.ini",
+        "cat/._1.png",
+        "__MACOSX/cat/._1.png",
+        "~$labels.xlsx",
+        ".~lock.a.csv#",
+        ".ipynb_checkpoints/a-checkpoint.csv",
+        ".git/objects/aa/bb",
+        "part/.git",
+        "_SUCCESS",
+        ".part-0.parquet.crc",
+        "_metadata",
+        "_common_metadata",
+        "Icon\r",
+        "a/.nfs00000000a1",
+        ".cache/huggingface/download/a.lock",
+        "cache-0123456789abcdef.arrow",
     ],
-)  # fmt: skip
+)
 def test_what_programs_leave_is_no_part_of_a_data_set(name: str) -> None:
     assert classify_files([name, "cat/2.png", "dog/3.png"]) == [FileRole.LEFT, FileRole.DATA, FileRole.DATA]
 
@@ -83,10 +97,21 @@ def test_what_programs_leave_is_no_part_of_a_data_set(name: str) -> None:
 @pytest.mark.parametrize(
     "name",
     [
-        "notice_0001.txt", "changes.csv", "security.jsonl", "authors.parquet", "cat/README.md", "licenses.txt",
-        "a.parts", "._", "metadata", "git/config", "cache-a.arrow", "x~$y.txt", "datasheet.tsv.gz",
+        "notice_0001.txt",
+        "changes.csv",
+        "security.jsonl",
+        "authors.parquet",
+        "cat/README.md",
+        "licenses.txt",
+        "a.parts",
+        "._",
+        "metadata",
+        "git/config",
+        "cache-a.arrow",
+        "x~$y.txt",
+        "datasheet.tsv.gz",
     ],
-)  # fmt: skip
+)
 def test_names_that_data_may_have_are_data(name: str) -> None:
     part = classify_files([name, "cat/2.png", "dog/3.png"])[0]
     assert part is (FileRole.LEFT if name == "._" else FileRole.DATA)

@@ -60,21 +60,38 @@ FRENCH = (
     ("text", "expected"),
     [
         (' { "b" : [ 1 , 2 ] , "a" : null } ', '{"a":null,"b":[1,2]}'),
-        ("1.0", "1"), ("-0", "0"), ("-0.0", "0"), ("1e2", "100"), ("1.5e300", "1.5e+300"), ("1e21", "1e+21"),
-        ("1e20", "100000000000000000000"), ("1e16", "10000000000000000"), ("0.00001", "0.00001"), ("1e-6", "0.000001"),
-        ("1e-7", "1e-7"), ("1.25E-9", "1.25e-9"), ("5e-324", "5e-324"),
+        ("1.0", "1"),
+        ("-0", "0"),
+        ("-0.0", "0"),
+        ("1e2", "100"),
+        ("1.5e300", "1.5e+300"),
+        ("1e21", "1e+21"),
+        ("1e20", "100000000000000000000"),
+        ("1e16", "10000000000000000"),
+        ("0.00001", "0.00001"),
+        ("1e-6", "0.000001"),
+        ("1e-7", "1e-7"),
+        ("1.25E-9", "1.25e-9"),
+        ("5e-324", "5e-324"),
         ("1.7976931348623157e308", "1.7976931348623157e+308"),
-        ("123456789012345680000.0", "123456789012345680000"), ("0.1", "0.1"), ("4.50", "4.5"),
+        ("123456789012345680000.0", "123456789012345680000"),
+        ("0.1", "0.1"),
+        ("4.50", "4.5"),
         ("333333333.33333329", "333333333.3333333"),
-        ("9007199254740993", "9007199254740993"), ("18446744073709551615", "18446744073709551615"),
-        ("-9223372036854775808", "-9223372036854775808"), ("100000000000000000000", "100000000000000000000"),
+        ("9007199254740993", "9007199254740993"),
+        ("18446744073709551615", "18446744073709551615"),
+        ("-9223372036854775808", "-9223372036854775808"),
+        ("100000000000000000000", "100000000000000000000"),
         ('"\\u00e9\\/\\u0000\\u001f\\t\\u007f"', '"é/\\u0000\\u001f\\t\x7f"'),
         ('"\\ud83d\\ude00"', '"\U0001f600"'),
         ('{"\\ud83d\\ude00":1,"\\uffff":2,"a":3}', '{"a":3,"\U0001f600":1,"\uffff":2}'),
         (FRENCH, FRENCH),
-        ("[]", "[]"), ("{}", "{}"), ("true", "true"), ('{"a":[1e30,{"b":{},"c":[]}]}', '{"a":[1e+30,{"b":{},"c":[]}]}'),
+        ("[]", "[]"),
+        ("{}", "{}"),
+        ("true", "true"),
+        ('{"a":[1e30,{"b":{},"c":[]}]}', '{"a":[1e+30,{"b":{},"c":[]}]}'),
     ],
-)  # fmt: skip
+)
 def test_json_has_one_form(text: str, expected: str) -> None:
     assert canonicalize(text.encode()).decode() == expected
     assert canonicalize(expected.encode()).decode() == expected
@@ -96,12 +113,14 @@ def test_sample_of_rfc_8785() -> None:
 
 
 json_values = st.recursive(
-    st.none() | st.booleans() | st.integers(-(1 << 63), (1 << 64) - 1)
+    st.none()
+    | st.booleans()
+    | st.integers(-(1 << 63), (1 << 64) - 1)
     | st.floats(allow_nan=False, allow_infinity=False)
     | st.text(st.characters(exclude_categories=["Cs"])),
     lambda inner: st.lists(inner) | st.dictionaries(st.text(st.characters(exclude_categories=["Cs"])), inner),
     max_leaves=20,
-)  # fmt: skip
+)
 
 
 @given(json_values)
@@ -126,18 +145,32 @@ def means_the_same(one: Any, other: Any) -> bool:
 @pytest.mark.parametrize(
     ("data", "code"),
     [
-        (b"", "DATA-14"), (b"{", "DATA-14"), (b"{} {}", "DATA-14"), (b"{'a':1}", "DATA-14"), (b'"\t"', "DATA-14"),
-        (b'{"a":1,"a":1}', "DATA-14"), (b'[{"a":{"b":1,"b":2}}]', "DATA-14"), (b'"\\ud800"', "DATA-14"),
-        (b'{"\\udc00":1}', "DATA-14"), (b"\xef\xbb\xbf{}", "DATA-14"),
-        (b"NaN", "DATA-15"), (b"[-Infinity]", "DATA-15"), (b"1e999", "DATA-15"), (b"1e-999", "DATA-15"),
-        (b"18446744073709551616", "DATA-15"), (b"-9223372036854775809", "DATA-15"), (b"9" * 5000, "DATA-15"),
+        (b"", "DATA-14"),
+        (b"{", "DATA-14"),
+        (b"{} {}", "DATA-14"),
+        (b"{'a':1}", "DATA-14"),
+        (b'"\t"', "DATA-14"),
+        (b'{"a":1,"a":1}', "DATA-14"),
+        (b'[{"a":{"b":1,"b":2}}]', "DATA-14"),
+        (b'"\\ud800"', "DATA-14"),
+        (b'{"\\udc00":1}', "DATA-14"),
+        (b"\xef\xbb\xbf{}", "DATA-14"),
+        (b"NaN", "DATA-15"),
+        (b"[-Infinity]", "DATA-15"),
+        (b"1e999", "DATA-15"),
+        (b"1e-999", "DATA-15"),
+        (b"18446744073709551616", "DATA-15"),
+        (b"-9223372036854775809", "DATA-15"),
+        (b"9" * 5000, "DATA-15"),
         (b"1000000000000000000000", "DATA-15"),
-        (b"[" * 129 + b"]" * 129, "DATA-16"), (b"[" * 100_000, "DATA-16"),
+        (b"[" * 129 + b"]" * 129, "DATA-16"),
+        (b"[" * 100_000, "DATA-16"),
         (b'{"a":' * 129 + b"1" + b"}" * 129, "DATA-16"),
         (b"[" + b"1," * 1_000_001 + b"1]", "DATA-16"),
-        (b'"\xff"', "DATA-17"), (b'"\xed\xa0\x80"', "DATA-17"),
+        (b'"\xff"', "DATA-17"),
+        (b'"\xed\xa0\x80"', "DATA-17"),
     ],
-)  # fmt: skip
+)
 def test_json_that_has_no_form_is_refused(data: bytes, code: str) -> None:
     with pytest.raises(JsonError) as caught:
         canonicalize(data)
@@ -316,7 +349,7 @@ PLAIN = tar_of(("a.txt", b"content"))
         (resum(PLAIN[:156] + b"5" + PLAIN[157:]), "gives the folder"),
         (resum(b"\xff" + PLAIN[1:]), "not UTF-8"),
     ],
-)  # fmt: skip
+)
 def test_hostile_archives_are_refused(tmp_path: Path, data: bytes, fact: str) -> None:
     said = refuse_bytes(tmp_path, "a.tar", data)
     assert said.startswith("DATA-19 'a.tar' ")

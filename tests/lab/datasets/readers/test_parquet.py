@@ -132,14 +132,16 @@ def test_dictionaries_and_large_types_are_their_values() -> None:
         (arrow.array([time(0, 0, 1)], arrow.time64("us")), {"$time": "1000000000"}),
         (arrow.array([timedelta(seconds=1)], arrow.duration("ms")), {"$duration": "1000000000"}),
         (arrow.array([datetime(1970, 1, 1, 0, 0, 1)], arrow.timestamp("ms")), {"$local": "1000000000"}),  # noqa: DTZ001  that is the case
-        (arrow.array([datetime(1970, 1, 1, 0, 0, 1, tzinfo=UTC)], arrow.timestamp("us", "UTC")),
-         {"$instant": "1000000000"}),
+        (
+            arrow.array([datetime(1970, 1, 1, 0, 0, 1, tzinfo=UTC)], arrow.timestamp("us", "UTC")),
+            {"$instant": "1000000000"},
+        ),
         (arrow.array([[b"x", None]]), [{"$bytes": "eA=="}, None]),
         (arrow.array([{"$k": b"x"}]), {"$$k": {"$bytes": "eA=="}}),
         (arrow.array([[("k", b"x")]], arrow.map_(arrow.string(), arrow.binary())), {"k": {"$bytes": "eA=="}}),
         (arrow.array([[date(1970, 1, 2)]], arrow.list_(arrow.date32())), [{"$day": 1}]),
     ],
-)  # fmt: skip
+)
 def test_values_that_json_has_not_are_written_with_their_type(column: Any, expected: object) -> None:
     table = arrow.table({"$c": column, "n": [1]})
     assert digests(table) == [typed({"$$c": expected, "n": 1})]

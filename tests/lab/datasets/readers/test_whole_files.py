@@ -29,9 +29,25 @@ from support.native_switch import needs_kernel
 
 CONTENTS = st.one_of(TEXTS.map(str.encode), st.binary(max_size=8), TEXTS.map(lambda text: text.encode("utf-16")))
 PARTS = st.sampled_from(
-    ["text", "id", "year", "", "TRUE", "true", "1.50", "a b", "a  b", '"', "e\u0301", "\xe9", "\uffff", "\U0001f600",
-     "x" * 24, "y" * 256]
-)  # fmt: skip
+    [
+        "text",
+        "id",
+        "year",
+        "",
+        "TRUE",
+        "true",
+        "1.50",
+        "a b",
+        "a  b",
+        '"',
+        "e\u0301",
+        "\xe9",
+        "\uffff",
+        "\U0001f600",
+        "x" * 24,
+        "y" * 256,
+    ]
+)
 POINTER = b"version https://git-lfs.github.com/spec/v1\noid sha256:00\nsize 1\n"
 
 
@@ -99,9 +115,16 @@ def test_small_files_are_taken_as_each_would_be(tmp_path: Path, monkeypatch: pyt
     folder = tmp_path / "data"
     (folder / "sub").mkdir(parents=True)
     files = {
-        "a.txt": b"text", "b.gz": b"x", "c.png": b"<html>", "d": b"", "e.bin": bytes(SMALL_BYTES), "README": b"about",
-        "sub/f.dat": b"SQLite format 3\0", "sub/.DS_Store": b"", "sub/g.txt": last,
-    }  # fmt: skip
+        "a.txt": b"text",
+        "b.gz": b"x",
+        "c.png": b"<html>",
+        "d": b"",
+        "e.bin": bytes(SMALL_BYTES),
+        "README": b"about",
+        "sub/f.dat": b"SQLite format 3\0",
+        "sub/.DS_Store": b"",
+        "sub/g.txt": last,
+    }
     for name, data in files.items():
         (folder / name).write_bytes(data)
     (folder / "link").symlink_to("a.txt")

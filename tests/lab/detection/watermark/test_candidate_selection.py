@@ -65,16 +65,20 @@ def test_labels(tmp_path: Path) -> None:
 def versions(tmp_path: Path) -> tuple[Path, Path]:
     """Every fourth record is the same in both, and the last one stands there twice, its versions exchanged."""
     one: list[dict[str, Any]] = [{"id": at, "question": f"q {at}", "answer": f"one {at}"} for at in range(RECORDS)]
-    other = [{**row, "answer": row["answer"].replace("one", "other") if at % 4 else row["answer"]}
-             for at, row in enumerate(one)]  # fmt: skip
+    other = [
+        {**row, "answer": row["answer"].replace("one", "other") if at % 4 else row["answer"]}
+        for at, row in enumerate(one)
+    ]
     return write(tmp_path / "a.jsonl", [*one, other[-1]]), write(tmp_path / "b.jsonl", [*other, one[-1]])
 
 
 def test_versions_of_a_data_set(tmp_path: Path, versions: tuple[Path, Path]) -> None:
     plan, output = tmp_path / "plan", tmp_path / "published.jsonl"
     assert told(*versions, "--plan", plan) == {
-        "inputs": f"{plan}/inputs.jsonl", "records": RECORDS + 1, "choices": RECORDS * 3 // 4,
-    }  # fmt: skip
+        "inputs": f"{plan}/inputs.jsonl",
+        "records": RECORDS + 1,
+        "choices": RECORDS * 3 // 4,
+    }
     choices = read_plan(plan).inputs
     assert choices[0] == Choice("q 1", ("one 1", "other 1"))
     assert "FILE-10" in refused(*versions, "--plan", plan)
@@ -129,9 +133,14 @@ def test_tables_and_plain_text(tmp_path: Path) -> None:
         assert len(lines) == 2
         assert lines[1] == same
     assert "not a single line of text" in refused(
-        *(tmp_path / f"{name}.csv" for name in ("one", "other")), "--plan", tmp_path / "csv", "--key", key,
-        "-o", tmp_path / "published.txt",
-    )  # fmt: skip
+        *(tmp_path / f"{name}.csv" for name in ("one", "other")),
+        "--plan",
+        tmp_path / "csv",
+        "--key",
+        key,
+        "-o",
+        tmp_path / "published.txt",
+    )
 
 
 @pytest.mark.parametrize(
@@ -140,11 +149,13 @@ def test_tables_and_plain_text(tmp_path: Path) -> None:
         ("a", "b", Choice("", ("a", "b"))),
         ("a", "a", None),
         ({"a": "x", "n": 1}, {"a": "x", "n": 2}, None),
-        ([{"role": "user", "content": "q"}, {"role": "model", "content": "a"}],
-         [{"role": "user", "content": "q"}, {"role": "model", "content": "b"}],
-         Choice("user\nq\nmodel", ("a", "b"))),
+        (
+            [{"role": "user", "content": "q"}, {"role": "model", "content": "a"}],
+            [{"role": "user", "content": "q"}, {"role": "model", "content": "b"}],
+            Choice("user\nq\nmodel", ("a", "b")),
+        ),
         ({"a": "x"}, {"a": "x", "b": "more"}, Choice("x", ("", "more"))),
     ],
-)  # fmt: skip
+)
 def test_what_two_versions_share(first: Any, second: Any, choice: Choice | None) -> None:
     assert find_difference(first, second) == choice

@@ -115,9 +115,10 @@ def test_a_student_of_the_group_is_found_and_others_are_not() -> None:
 
 
 @pytest.mark.parametrize(
-    "served", [change(TEACHER, heat=1.1), change(TEACHER, heat=0.9), change(TEACHER, levels=1.0)],
+    "served",
+    [change(TEACHER, heat=1.1), change(TEACHER, heat=0.9), change(TEACHER, levels=1.0)],
     ids=["hotter", "colder", "rounded weights"],
-)  # fmt: skip
+)
 def test_chances_that_did_not_serve_void_it(served: Scores) -> None:
     group, others = serve(served, 200, 1), serve(served, 200, 2)
     judged = look(teach(group), group, others, SERVER)

@@ -152,21 +152,48 @@ def test_no_coin_on_what_is_written_on_to_a_name_or_number(name: str) -> None:
 
 @pytest.mark.parametrize(
     ("text", "is_word"),
-    [(" walk", True), ("ing", True), (" größer", True), ("今天", True), ("लिए", True), (" É", False), ("3", False),
-     (" a1", False), (".", False), ("\n", False), (" ", False), ("", False), ("\ufffd", False), ("_x", False),
-     ("  so", False), (" don't", False)],
-)  # fmt: skip
+    [
+        (" walk", True),
+        ("ing", True),
+        (" größer", True),
+        ("今天", True),
+        ("लिए", True),
+        (" É", False),
+        ("3", False),
+        (" a1", False),
+        (".", False),
+        ("\n", False),
+        (" ", False),
+        ("", False),
+        ("\ufffd", False),
+        ("_x", False),
+        ("  so", False),
+        (" don't", False),
+    ],
+)
 def test_coins_fall_on_words_in_lower_case(text: str, is_word: bool) -> None:
     assert Vocabulary([text]).words == bytes([is_word])
 
 
 @pytest.mark.parametrize(
     ("line", "closed"),
-    [("„Ja“, sagte sie", False), ("Er sagte: „Ja", True), ("« Oui", True), ("彼は「はい", True), ("> so", True),
-     ("| a | b", True), ("<function=get_rain> now", True), ("so <function=get> x </function> and", False),
-     ("it's so", False), ("see [1] and", False), ("<|tool_call_end|> ok", True), ("use `ls", True),
-     ("we <|tool_calls_begin|> a <|tool_calls_end|> b", False), ("[TOOL_CALLS] so", True)],
-)  # fmt: skip
+    [
+        ("„Ja“, sagte sie", False),
+        ("Er sagte: „Ja", True),
+        ("« Oui", True),
+        ("彼は「はい", True),
+        ("> so", True),
+        ("| a | b", True),
+        ("<function=get_rain> now", True),
+        ("so <function=get> x </function> and", False),
+        ("it's so", False),
+        ("see [1] and", False),
+        ("<|tool_call_end|> ok", True),
+        ("use `ls", True),
+        ("we <|tool_calls_begin|> a <|tool_calls_end|> b", False),
+        ("[TOOL_CALLS] so", True),
+    ],
+)
 def test_closed_lines(line: str, closed: bool) -> None:
     text = SequenceState(Vocabulary([line]))
     text.extend([0])

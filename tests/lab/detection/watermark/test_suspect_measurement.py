@@ -129,8 +129,10 @@ def test_a_measurement_is_logged_before_the_secret_is_opened(plan: Path, tmp_pat
     said = read_statement(from_json((tmp_path / "table.finding.json").read_bytes()))
     assert isinstance(said, GradedFinding)
     assert (said.outcome, said.grade, said.measurement and said.measurement.digest) == (
-        "pending", "nothing", {"sha256": sha256(before).digest()},
-    )  # fmt: skip
+        "pending",
+        "nothing",
+        {"sha256": sha256(before).digest()},
+    )
     assert said.suspect.digest == {"sha256": sha256(suspect.read_bytes()).digest()}
     assert said.reference.digest == {STATEMENT: bytes.fromhex(COINS)}
     assert f"watermark reveal {COINS} --log LOG" in logged.output

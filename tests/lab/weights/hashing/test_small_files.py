@@ -69,10 +69,19 @@ def find(model: Path, **how: Any) -> object:
 
 
 ODD = {
-    "pointer": POINTER, "page": b"<html>", "page.md": b"<html>", "said.json": b'{"error": "no"}', "empty.pkl": b"",
-    "packed": pack(POINTER), "plain.tar": pack(b"1"), "large": bytes(SMALL_BYTES), "bad.safetensors": b"123",
-    "w.npy": make_npy(Given("U8", (2,), b"12")), "m.safetensors.index.json": b"{}", "checkpoint_1": b"",
-}  # fmt: skip
+    "pointer": POINTER,
+    "page": b"<html>",
+    "page.md": b"<html>",
+    "said.json": b'{"error": "no"}',
+    "empty.pkl": b"",
+    "packed": pack(POINTER),
+    "plain.tar": pack(b"1"),
+    "large": bytes(SMALL_BYTES),
+    "bad.safetensors": b"123",
+    "w.npy": make_npy(Given("U8", (2,), b"12")),
+    "m.safetensors.index.json": b"{}",
+    "checkpoint_1": b"",
+}
 
 
 @pytest.mark.parametrize("name", ODD)
@@ -119,8 +128,10 @@ def test_file_that_changes_while_it_is_read_is_not_given(
     path.write_bytes(b"1")
     other.write_bytes(b"1")
     changes: dict[str, Callable[[], object]] = {
-        "grow": lambda: path.write_bytes(b"12"), "replace": lambda: other.replace(path), "remove": path.unlink,
-    }  # fmt: skip
+        "grow": lambda: path.write_bytes(b"12"),
+        "replace": lambda: other.replace(path),
+        "remove": path.unlink,
+    }
 
     def disturb(descriptor: int, count: int) -> bytes:
         data = read(descriptor, count)

@@ -255,7 +255,7 @@ NAMES = ("/abs", "../up", "m/../../up", "m//x", "m/\\x", "m/./x")
         ("WEIGHTS-23", patch(PLAIN, b"PK\x01\x02", 20, b"\x01\x00\x00\x00")),
         ("WEIGHTS-24", patch(PLAIN, b"PK\x05\x06", 12, b"\xff\xff\xff\x7f")),
     ],
-)  # fmt: skip
+)
 def test_zip_that_contradicts_itself(tmp_path: Path, code: str, data: bytes) -> None:
     found = refuse(tmp_path, "m.pt", data).code
     assert found == code or (code, found) == ("WEIGHTS-20", "WEIGHTS-24")

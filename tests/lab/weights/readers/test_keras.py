@@ -20,8 +20,12 @@ ONE = make_given("F32", (2, 3), 5)
 
 
 def test_keras_keeps_weights_alone_with_an_optimizer_or_in_an_archive(tmp_path: Path) -> None:
-    model = {"dense/kernel:0": ONE, "dense/bias": make_given("F16", (3,)), "n": make_given("I64", ()),
-             "none": make_given("F32", (0, 3))}  # fmt: skip
+    model = {
+        "dense/kernel:0": ONE,
+        "dense/bias": make_given("F16", (3,)),
+        "n": make_given("I64", ()),
+        "none": make_given("F32", (0, 3)),
+    }
     alone = make_hdf5(model)
     whole = make_hdf5({f"model_weights/{name}": one for name, one in model.items()} | {"optimizer_weights/m": ONE})
     assert read(tmp_path / "m.weights.h5", alone) == read(tmp_path / "m.h5", whole) == expect(**model)

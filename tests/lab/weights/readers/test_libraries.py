@@ -71,9 +71,16 @@ def test_pytorch_and_safetensors_agree(tmp_path: Path) -> None:
     torch.save(turned, tmp_path / "f.pt")
     torch.save({"state_dict": state, "epoch": 1}, tmp_path / "g.ckpt")
     names = {
-        torch.float32: "F32", torch.bfloat16: "BF16", torch.float16: "F16", torch.float64: "F64", torch.int64: "I64",
-        torch.uint8: "U8", torch.bool: "BOOL", torch.complex64: "C64", torch.float8_e4m3fn: "F8_E4M3",
-    }  # fmt: skip
+        torch.float32: "F32",
+        torch.bfloat16: "BF16",
+        torch.float16: "F16",
+        torch.float64: "F64",
+        torch.int64: "I64",
+        torch.uint8: "U8",
+        torch.bool: "BOOL",
+        torch.complex64: "C64",
+        torch.float8_e4m3fn: "F8_E4M3",
+    }
     roots = {path.name: measure(path).content_root for path in tmp_path.iterdir()}
     assert set(roots.values()) == {root_of(torch, state, names)}, roots
     state["layers.3.mlp"].view(torch.uint8)[0, 0] ^= 1
@@ -172,9 +179,12 @@ def test_hdf5_files(tmp_path: Path, options: dict[str, Any]) -> None:
     h5py, numpy = need("h5py"), need("numpy")
     arrays = {f"g{number % 3}/sub/w{number}": numpy.full((number % 4, 3), number, "<f4") for number in range(400)}
     arrays |= {
-        "truth": numpy.array([True, False]), "scalar": numpy.float64(3), "long": numpy.arange(3, dtype="u8"),
-        "complex": numpy.array([1 + 2j, 3]), "big": numpy.arange(4, dtype=">i4"),
-    }  # fmt: skip
+        "truth": numpy.array([True, False]),
+        "scalar": numpy.float64(3),
+        "long": numpy.arange(3, dtype="u8"),
+        "complex": numpy.array([1 + 2j, 3]),
+        "big": numpy.arange(4, dtype=">i4"),
+    }
     with h5py.File(tmp_path / "m.h5", "w", **options) as file:
         for name, one in arrays.items():
             file[name] = one

@@ -99,40 +99,77 @@ def _bundles() -> list[bytes]:
 
 def _documents() -> Sequence[bytes]:
     statement = {
-        "_type": "https://in-toto.io/Statement/v1", "subject": [{"name": "m", "digest": {"sha256": "0" * 64}}],
-        "predicateType": "https://slsa.dev/provenance/v1", "predicate": {
-            "buildDefinition": {"buildType": "urn:x:y", "externalParameters": {"lr": "0.1"}, "resolvedDependencies": [
-                {"uri": "git+https://example.org/c", "digest": {"gitCommit": "0" * 40}}]},
+        "_type": "https://in-toto.io/Statement/v1",
+        "subject": [{"name": "m", "digest": {"sha256": "0" * 64}}],
+        "predicateType": "https://slsa.dev/provenance/v1",
+        "predicate": {
+            "buildDefinition": {
+                "buildType": "urn:x:y",
+                "externalParameters": {"lr": "0.1"},
+                "resolvedDependencies": [{"uri": "git+https://example.org/c", "digest": {"gitCommit": "0" * 40}}],
+            },
             "runDetails": {"builder": {"id": "urn:x:b"}, "metadata": {"startedOn": "2026-01-01T00:00:00Z"}},
         },
-    }  # fmt: skip
+    }
     bom = {
-        "bomFormat": "CycloneDX", "specVersion": "1.6",
-        "metadata": {"component": {
-            "type": "machine-learning-model", "name": "m", "bom-ref": "m",
-            "modelCard": {"quantitativeAnalysis": {"performanceMetrics": [{"type": "f1", "value": "0.5"}]}},
-            "components": [{"type": "file", "name": "f", "hashes": [{"alg": "SHA-256", "content": "0" * 64}]}],
-            "pedigree": {"ancestors": [{"type": "machine-learning-model", "name": "b", "purl": "pkg:x/y"}]},
-        }},
+        "bomFormat": "CycloneDX",
+        "specVersion": "1.6",
+        "metadata": {
+            "component": {
+                "type": "machine-learning-model",
+                "name": "m",
+                "bom-ref": "m",
+                "modelCard": {"quantitativeAnalysis": {"performanceMetrics": [{"type": "f1", "value": "0.5"}]}},
+                "components": [{"type": "file", "name": "f", "hashes": [{"alg": "SHA-256", "content": "0" * 64}]}],
+                "pedigree": {"ancestors": [{"type": "machine-learning-model", "name": "b", "purl": "pkg:x/y"}]},
+            }
+        },
         "components": [{"type": "data", "name": "d", "data": [{"type": "dataset", "contents": {"url": "urn:d:1"}}]}],
         "dependencies": [{"ref": "m", "dependsOn": ["d"]}],
-    }  # fmt: skip
-    spdx = {"@context": "https://spdx.org/rdf/3.0.1/spdx-context.jsonld", "@graph": [
-        {"type": "ai_AIPackage", "spdxId": "urn:x:1", "name": "m", "ai_metric": [{"key": "f1 on d", "value": "0.5"}]},
-        {"type": "dataset_DatasetPackage", "spdxId": "urn:x:2", "name": "d"},
-        {"type": "software_File", "spdxId": "urn:x:3", "name": "f", "verifiedUsing": [
-            {"type": "Hash", "algorithm": "sha256", "hashValue": "0" * 64}]},
-        {"type": "Relationship", "spdxId": "urn:x:4", "from": "urn:x:1", "relationshipType": "contains",
-         "to": ["urn:x:3"]},
-    ]}  # fmt: skip
+    }
+    spdx = {
+        "@context": "https://spdx.org/rdf/3.0.1/spdx-context.jsonld",
+        "@graph": [
+            {
+                "type": "ai_AIPackage",
+                "spdxId": "urn:x:1",
+                "name": "m",
+                "ai_metric": [{"key": "f1 on d", "value": "0.5"}],
+            },
+            {"type": "dataset_DatasetPackage", "spdxId": "urn:x:2", "name": "d"},
+            {
+                "type": "software_File",
+                "spdxId": "urn:x:3",
+                "name": "f",
+                "verifiedUsing": [{"type": "Hash", "algorithm": "sha256", "hashValue": "0" * 64}],
+            },
+            {
+                "type": "Relationship",
+                "spdxId": "urn:x:4",
+                "from": "urn:x:1",
+                "relationshipType": "contains",
+                "to": ["urn:x:3"],
+            },
+        ],
+    }
     croissant = {
-        "@context": {}, "@type": "sc:Dataset", "name": "d", "license": "MIT", "url": "https://example.org",
-        "distribution": [{"@type": "cr:FileObject", "@id": "f", "sha256": "0" * 64, "contentSize": "5 B"},
-                         {"@type": "cr:FileSet", "@id": "s", "includes": "*.csv", "containedIn": {"@id": "f"}}],
+        "@context": {},
+        "@type": "sc:Dataset",
+        "name": "d",
+        "license": "MIT",
+        "url": "https://example.org",
+        "distribution": [
+            {"@type": "cr:FileObject", "@id": "f", "sha256": "0" * 64, "contentSize": "5 B"},
+            {"@type": "cr:FileSet", "@id": "s", "includes": "*.csv", "containedIn": {"@id": "f"}},
+        ],
         "prov:wasDerivedFrom": [{"@id": "urn:x:y"}],
-    }  # fmt: skip
-    run = {"run": {"info": {"run_id": "r", "start_time": 1}, "data": {
-        "params": [{"key": "a", "value": "1"}], "metrics": [{"key": "m", "value": 0.5}]}}}  # fmt: skip
+    }
+    run = {
+        "run": {
+            "info": {"run_id": "r", "start_time": 1},
+            "data": {"params": [{"key": "a", "value": "1"}], "metrics": [{"key": "m", "value": 0.5}]},
+        }
+    }
     card = (
         b"---\nlicense: mit\nbase_model: a/b\nmodel-index:\n- name: m\n  results:\n  - dataset: {name: d}\n"
         b"    metrics: [{type: f1, value: 0.5}]\n---\n# m\n"
@@ -177,4 +214,4 @@ TARGETS = (
         tokens=(b"&a ", b"*a", b"<<: ", b"!!python/name:", b"? ", b"---\n", b"%YAML 1.1\n", b"\t"),
         size_max=512,
     ),
-)  # fmt: skip
+)

@@ -237,9 +237,17 @@ def _request_seeds() -> list[bytes]:
         for kind, body in kinds.items()
     ]
     paths = (
-        "/checkpoint", "/tile/0/000.p/32", "/tile/entries/000.p/32", "/v1/entries/8", "/v1/bundles/8", "/health",
-        "/v1/submissions/s/bundles/1", "/v1/status", "/ready", "/metrics",
-    )  # fmt: skip
+        "/checkpoint",
+        "/tile/0/000.p/32",
+        "/tile/entries/000.p/32",
+        "/v1/entries/8",
+        "/v1/bundles/8",
+        "/health",
+        "/v1/submissions/s/bundles/1",
+        "/v1/status",
+        "/ready",
+        "/metrics",
+    )
     waits = [_request("GET", "/v1/submissions/s", "wait=published&timeout=0")]
     return [
         *posts,

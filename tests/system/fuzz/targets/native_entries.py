@@ -52,9 +52,25 @@ from system.fuzz.targets.values import CBOR_TOKENS
 AUTHOR, NUMBER = "lab", 7  # of the generated entries
 ENTRY_STARTS = STATEMENT_START, SEALED_START
 KEYS = (
-    "_type", "subject", "predicateType", "predicate", "name", "digest", "purl", "identifier", "organisation", "domain",
-    "format", "statement", "glasslogStatementV1", "", "a", "é", "ab", "z" * 24,
-)  # fmt: skip
+    "_type",
+    "subject",
+    "predicateType",
+    "predicate",
+    "name",
+    "digest",
+    "purl",
+    "identifier",
+    "organisation",
+    "domain",
+    "format",
+    "statement",
+    "glasslogStatementV1",
+    "",
+    "a",
+    "é",
+    "ab",
+    "z" * 24,
+)
 TEXTS = (*TYPES, ENVELOPE_TYPE, "restated", "urn:glasslog:predicate:model:v2", "urn:glasslog:predicate::v1", "")
 PLACEHOLDER = "\0placeholder\0"
 

@@ -215,10 +215,29 @@ url = "https://w.example/1"
 keys = ["w.example+d8eae1e6+BCvCgAszFuAJIJ/9dX2rGczwroS8eukGVOHoFxLScPZT"]
 """
 CONFIG_WORDS = (
-    "name", "[http]", "[network.peers]", "allow_remote", "true", "1979-05-27T07:32:00Z", "inf", "nan", "[[http]]",
-    "1e9", '"""', "'''", '"\\uD800"', "{}", "[]", "0x" + "f" * 5_000, "1" * 5_000, "[" * 400, '"[::1]:1"', '"unix:"',
-    "=", ".",
-)  # fmt: skip
+    "name",
+    "[http]",
+    "[network.peers]",
+    "allow_remote",
+    "true",
+    "1979-05-27T07:32:00Z",
+    "inf",
+    "nan",
+    "[[http]]",
+    "1e9",
+    '"""',
+    "'''",
+    '"\\uD800"',
+    "{}",
+    "[]",
+    "0x" + "f" * 5_000,
+    "1" * 5_000,
+    "[" * 400,
+    '"[::1]:1"',
+    '"unix:"',
+    "=",
+    ".",
+)
 
 
 def _network() -> NetworkGenesis:

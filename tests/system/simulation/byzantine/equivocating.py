@@ -50,7 +50,14 @@ class Equivocating(Byzantine):
         if plan is None:
             return None
         forged = Proposal(
-            own.epoch, own.view, place.height, parent_view, parent_digest, time, own.advance,
-            plan.state.size, plan.state.root,
-        )  # fmt: skip
+            own.epoch,
+            own.view,
+            place.height,
+            parent_view,
+            parent_digest,
+            time,
+            own.advance,
+            plan.state.size,
+            plan.state.root,
+        )
         return SignedProposal(forged, self.vote(own.view, VoteKind.NOTARIZE, forged.digest).signature)

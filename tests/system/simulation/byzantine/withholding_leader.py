@@ -41,9 +41,7 @@ class WithholdingLeader(Equivocating):
             return message
         others = [ref for ref in own.advance if ref.author != self._own.author]
         advance = tuple(sorted([*others, self._own], key=lambda ref: ref.author))
-        forged = self.propose(
-            replace(own, advance=advance), own.parent_view, own.parent_digest, own.time, parent.state
-        )  # fmt: skip
+        forged = self.propose(replace(own, advance=advance), own.parent_view, own.parent_digest, own.time, parent.state)
         if forged is None or self._own not in forged.proposal.advance:
             return message
         self.did("withholding leader: proposals with a block that nobody has")

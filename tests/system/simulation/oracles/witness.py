@@ -66,9 +66,16 @@ def digest_of(proposal: Proposal) -> bytes:
     """A17, worked out anew."""
     refs: list[codec.Value] = [[ref.author, ref.seq, ref.hash] for ref in proposal.advance]
     fields: list[codec.Value] = [
-        proposal.epoch, proposal.view, proposal.height, proposal.parent_view, proposal.parent_digest,
-        proposal.time, refs, proposal.size, proposal.root,
-    ]  # fmt: skip
+        proposal.epoch,
+        proposal.view,
+        proposal.height,
+        proposal.parent_view,
+        proposal.parent_digest,
+        proposal.time,
+        refs,
+        proposal.size,
+        proposal.root,
+    ]
     if proposal.change is not None:
         fields.append(proposal.change.encode())  # RC4
     return sha256(b"glasslog/proposal/v1\0" + codec.encode(fields)).digest()
