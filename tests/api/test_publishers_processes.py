@@ -165,7 +165,7 @@ def under_load(network):
             running.result()
 
 
-def test_acceptance_1_two_commands_admit_a_publisher_under_load_and_every_reader_names_it(network, tmp_path):
+def test_two_commands_admit_a_publisher_under_load_and_every_reader_names_it(network, tmp_path):
     (url, sponsor), _ = network.relays.items()
     name, reader = f"acme@{sponsor.name}", Machine(tmp_path / "reader")
     trust = ("--log", url, "--policy", network.policy_path)
@@ -300,7 +300,7 @@ def list_failures(audited, first):
     return failures
 
 
-def test_acceptance_2_releases_find_no_failure_in_a_members_use_of_publishers_work(
+def test_releases_find_no_failure_in_a_members_use_of_publishers_work(
     network, publishers, member, releases, monkeypatch, test_label
 ):
     founder, tuner, _ = publishers

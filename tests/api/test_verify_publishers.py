@@ -97,7 +97,7 @@ def test_a_release_verifies_by_name_or_id_and_never_as_its_sponsors(scene, onlin
     assert scene.run(scene.model).returncode == 2, "nobody is trusted by default"
 
 
-def test_acceptance_5_an_envelope_after_a_revocation_passes_offline_with_the_caveat_and_fails_with_the_log(scene):
+def test_an_envelope_after_a_revocation_passes_offline_with_the_caveat_and_fails_with_the_log(scene):
     (before,) = scene.log.relay(scene.acme, plan(save_model(Path("other"), "other"))[0])
     scene.log.add(OTHER_LAB, scene.acme.key_set(keys=[1]))
     released = scene.release()

@@ -186,7 +186,7 @@ def test_a_used_up_quota_and_a_suspension_are_errors_that_lose_nothing(network, 
     assert numbered(network, machine) == list(enumerate(map(id_of, [1, 2, 3])))
 
 
-def test_acceptance_5_a_revocation_through_another_member_takes_effect_at_its_index(network, tmp_path):
+def test_a_revocation_through_another_member_takes_effect_at_its_index(network, tmp_path):
     machine, (sponsor, other) = Machine.admitted(tmp_path, network, "key-stolen"), network.relays.items()
     before, folder, key = submit(machine, 1).index(0), PublisherFolder.read(machine.folder), own_key(machine)
     stolen = folder.read_key()
@@ -214,7 +214,7 @@ def test_acceptance_5_a_revocation_through_another_member_takes_effect_at_its_in
     assert numbered(network, machine) == [(0, id_of(1)), (0, id_of(3))]
 
 
-def test_acceptance_8_two_machines_publish_at_once_and_one_is_revoked(network, tmp_path):
+def test_two_machines_publish_at_once_and_one_is_revoked(network, tmp_path):
     first, second = Machine.admitted(tmp_path / "first", network, "twins"), Machine(tmp_path / "second")
     first.run("publisher", "keys", "--add", tmp_path / "secret")
     secret = (tmp_path / "secret").read_text()
@@ -327,7 +327,7 @@ def test_attack_a_sponsors_mark_refuses_the_releases_of_a_thief_of_the_root_key(
     assert "suspended" not in verify("after-theft", 0)
 
 
-def test_acceptance_6_a_publisher_moves_after_its_sponsor_is_gone_and_withdraws_a_model(own_network, tmp_path):
+def test_a_publisher_moves_after_its_sponsor_is_gone_and_withdraws_a_model(own_network, tmp_path):
     """This stops the first sponsor, so it comes last."""
     machine, model = Machine.admitted(tmp_path / "home", own_network, "mover"), save_model(tmp_path / "model", "mover")
     machine.run("publish", model, "--name", "mover@1", "--license", "MIT")

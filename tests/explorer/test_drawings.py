@@ -86,7 +86,7 @@ def test_each_kind_of_reference_is_told_apart(reader: Reader, drawn: Host) -> No
     assert find_box(reader, "rumour").get_by_role("link").count() == 0
 
 
-def test_acceptance_5_a_family_of_500_is_counted_and_read_on_request(reader: Reader, drawn: Host) -> None:
+def test_a_family_of_500_is_counted_and_read_on_request(reader: Reader, drawn: Host) -> None:
     def count_bundles() -> int:
         return len({target for target in drawn.asked if "/entries/" in target})
 

@@ -148,7 +148,7 @@ def test_both_work_findings_out_to_the_same_grades_and_words() -> None:
     assert {("evidence", "evidence"), ("evidence", "lead"), ("evidence", "nothing"), ("lead", "lead")} <= lowered
 
 
-def test_acceptance_11_the_explorer_gives_a_leaks_caveats_in_every_language() -> None:
+def test_the_explorer_gives_a_leaks_caveats_in_every_language() -> None:
     folder = files("glasslog.text.sentences")
     catalogues = {
         file.name[:-5]: json.loads(file.read_text("utf-8")) for file in folder.iterdir() if file.name.endswith(".json")

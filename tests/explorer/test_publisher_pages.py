@@ -72,7 +72,7 @@ def test_a_publishers_pages_say_what_a_members_say(work, tmp_path):
 
 
 @pytest.mark.parametrize("is_member", [True, False])
-def test_acceptance_7_hostile_publishers_change_no_other_authors_page(work, tmp_path, is_member):
+def test_hostile_publishers_change_no_other_authors_page(work, tmp_path, is_member):
     log = PublisherLog()
     acme = log.admit("acme", OTHER_LAB)
     strangers = [log.admit(f"stranger-{number}") for number in range(40)]
@@ -189,7 +189,7 @@ def test_attack_a_thiefs_withdrawal_stops_counting_once_disowned(tmp_path):
     ]
 
 
-def test_acceptance_6_a_publisher_moves_and_withdraws_an_earlier_model(tmp_path):
+def test_a_publisher_moves_and_withdraws_an_earlier_model(tmp_path):
     log, statement, moved = PublisherLog(), attest(model("tuned")), f"acme@{LAB}"
     acme = log.admit("acme", OTHER_LAB)
     log.relay(acme, statement)
@@ -200,7 +200,7 @@ def test_acceptance_6_a_publisher_moves_and_withdraws_an_earlier_model(tmp_path)
     assert [(page["thing"]["author"], len(page["warnings"])) for page in pages] == [(ACME, 1)] * 4
 
 
-def test_acceptance_1_the_browser_shows_a_publishers_name(reader, work, tmp_path):
+def test_the_browser_shows_a_publishers_name(reader, work, tmp_path):
     log = PublisherLog()
     acme, rival = log.admit("acme", OTHER_LAB), log.admit("rival")
     index = dict(zip(work, log.relay(acme, *work.values()), strict=True))["tuned"]

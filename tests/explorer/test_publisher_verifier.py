@@ -26,7 +26,7 @@ def inner(number):
     return {**decode_statement(make_statement(number)), "predicate": {"rate": 1.0, "steps": 2**60}}
 
 
-def test_acceptance_3_bundles_give_the_results_and_codes_of_python():
+def test_bundles_give_the_results_and_codes_of_python():
     vectors = read_vectors()
     policy, cases = read_policy(vectors["policy"].encode()), vectors["cases"]
     answers = ask_library([("bundle", bytes.fromhex(case["bundle"]), vectors["policy"], None) for case in cases])
@@ -54,7 +54,7 @@ def spell_credit(credit):
     }
 
 
-def test_acceptance_3_every_altered_field_gives_the_code_of_python():
+def test_every_altered_field_gives_the_code_of_python():
     acme, chance, cases = FakePublisher("acme@a.example", GENESIS), random.Random(1), []
     valid = [acme.admission(), acme.key_set((0, 1), disowned=[(2, 5)]), acme.envelope(inner(1), seq=2**63)]
     doubled = {**valid[0], "subject": [{"name": acme.name, "digest": {PUBLISHER: acme.id, "sha256": GENESIS}}]}
@@ -110,7 +110,7 @@ def draw_history(log, chance):
 
 
 @pytest.mark.parametrize(("seed", "indexed"), [(1, False), (2, True), (3, False)])
-def test_acceptance_3_the_explorer_credits_what_an_audit_credits(tmp_path, seed, indexed):
+def test_the_explorer_credits_what_an_audit_credits(tmp_path, seed, indexed):
     log = PublisherLog()
     registry, verdicts = draw_history(log, random.Random(seed))
     site, policy = log.write(tmp_path, indexed=indexed)

@@ -76,7 +76,7 @@ def list_indices(path: Path) -> list[list[int] | None]:
 
 
 @pytest.mark.parametrize("workers", [0, 2])
-def test_acceptance_8_packed_batches_are_rebuilt_from_their_indices(tmp_path: Path, workers: int) -> None:
+def test_packed_batches_are_rebuilt_from_their_indices(tmp_path: Path, workers: int) -> None:
     rows = [{"input_ids": [row, *range(1, 2 + row % 5)]} for row in range(24)]
     pack = transformers.DataCollatorWithFlattening()
     config = transformers.LlamaConfig(
@@ -114,7 +114,7 @@ def test_acceptance_8_packed_batches_are_rebuilt_from_their_indices(tmp_path: Pa
     assert [step.values[LOSS] for step in steps] == pytest.approx(logged, abs=1e-4)
 
 
-def test_acceptance_8_swapping_two_rows_or_one_label_changes_the_commitment(tmp_path: Path) -> None:
+def test_swapping_two_rows_or_one_label_changes_the_commitment(tmp_path: Path) -> None:
     relabelled = [(DATA[0][0], DATA[0][1] + 1), *DATA[1:]]
     runs = [(DATA, [0, 1]), (DATA, [0, 1]), (DATA, [1, 0]), ([DATA[1], DATA[0]], [0, 1]), (relabelled, [0, 1])]
     for number, (data, order) in enumerate(runs):

@@ -123,7 +123,7 @@ def unrecorded() -> Run:
 
 
 @pytest.mark.parametrize("options", [{}, {"budget": 2}], ids=str)
-def test_acceptance_5_steps_never_synchronise(tmp_path: Path, unrecorded: Run, options: dict[str, Any]) -> None:
+def test_recorded_steps_never_synchronise_the_device(tmp_path: Path, unrecorded: Run, options: dict[str, Any]) -> None:
     run = train(tmp_path, **options)
     assert run.synchronisations == unrecorded.synchronisations == []
     assert (run.losses, run.roots) == (unrecorded.losses, unrecorded.roots)
@@ -228,7 +228,7 @@ def capture(folder: Path | None, replays: int = 3) -> tuple[list[str], list[str]
         return gpu.captured, synchronisations, find_model_root(model)
 
 
-def test_acceptance_5_a_capture_has_no_operation_of_the_recorder(tmp_path: Path) -> None:
+def test_a_capture_has_no_operation_of_the_recorder(tmp_path: Path) -> None:
     captured, synchronisations, root = capture(tmp_path)
     assert (captured, synchronisations, root) == capture(None)
     assert "aten._fused_sgd_.default" in captured

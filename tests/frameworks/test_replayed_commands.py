@@ -137,7 +137,7 @@ def tuned(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return record(folder, TRAINER, "--budget", "2", "--data", "rows.jsonl", "--", sys.executable, "train.py")
 
 
-def test_acceptance_9_three_segments_are_exact_and_the_falsified_one_diverges(tuned: Path) -> None:
+def test_three_segments_are_exact_and_the_falsified_one_diverges(tuned: Path) -> None:
     found = replay(tuned, "--data", tuned.parents[1] / "rows.jsonl", "--count", 4)
     assert [segment["outcome"] for segment in found["sampled"]] == ["exact", "exact", "exact", "diverged"], found
     assert found["sampled"][3]["divergedAt"] in (11, 12), "the budget may leave step 11 without a commitment"

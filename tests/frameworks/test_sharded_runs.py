@@ -105,7 +105,7 @@ def read_seen(folder: Path, rank: int = 0) -> Any:
     "name",
     ["fsdp2", "hsdp", "fsdp1", "fsdp1-original", "ddp", "fsdp2-budget", "ddp-budget", "fsdp2-gather", "columns-gather"],
 )
-def test_acceptance_4_two_ranks_commit_to_the_root_of_the_saved_file(runs: Path, name: str) -> None:
+def test_two_ranks_commit_to_the_root_of_the_saved_file(runs: Path, name: str) -> None:
     folder = runs / name
     assert [event.params for event in list_events(folder, EventKind.CHECKPOINT)] == [read_root(folder, "checkpoint")]
     assert read_last_root(folder) == read_root(folder, "close")
@@ -114,7 +114,7 @@ def test_acceptance_4_two_ranks_commit_to_the_root_of_the_saved_file(runs: Path,
 
 
 @pytest.mark.parametrize("name", ["fsdp2-budget", "ddp-budget"])
-def test_acceptance_4_shared_steps_send_under_4_kib_per_tensor_and_rank(runs: Path, name: str) -> None:
+def test_shared_steps_send_under_4_kib_per_tensor_and_rank(runs: Path, name: str) -> None:
     folder = runs / name
     sent = {int(tag.split("/")[0]): size for tag, size in read_seen(folder, 1)["sent"].items() if "/step/" in tag}
     assert len(sent) >= 2
@@ -124,7 +124,7 @@ def test_acceptance_4_shared_steps_send_under_4_kib_per_tensor_and_rank(runs: Pa
         assert roots[step] == read_root(folder, f"step-{step}")
 
 
-def test_acceptance_4_a_stopped_hashing_thread_stalls_no_step(runs: Path) -> None:
+def test_a_stopped_hashing_thread_stalls_no_step(runs: Path) -> None:
     folder = runs / "stopped"
     assert read_seen(folder, 1)["released"] is True
     waiting = read_seen(folder)["waiting"]  # the threads that waited for rank 1, in order

@@ -138,9 +138,7 @@ def test_steps_hash_trained_tensors_once_and_frozen_ones_not_at_all(
 
 
 @pytest.mark.parametrize("budget", [None, NOTHING])
-def test_acceptance_3_an_in_place_write_to_a_frozen_tensor_is_declared_within_a_step(
-    tmp_path: Path, budget: float | None
-) -> None:
+def test_an_in_place_write_to_a_frozen_tensor_is_declared_within_a_step(tmp_path: Path, budget: float | None) -> None:
     trained = Trained()
     attached = attach(tmp_path, trained.model, strict=True, budget=budget)
     trained.fit(2)
@@ -154,7 +152,7 @@ def test_acceptance_3_an_in_place_write_to_a_frozen_tensor_is_declared_within_a_
 
 @pytest.mark.parametrize(("rereads", "step", "within"), [(True, 6, 3), (False, 9, 8)], ids=["segment end", "close"])
 @pytest.mark.parametrize("background", [False, True])
-def test_acceptance_3_a_write_through_data_is_declared_by_the_next_reread(
+def test_a_write_through_data_is_declared_by_the_next_reread(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, rereads: bool, step: int, within: int, background: bool
 ) -> None:
     monkeypatch.setattr(_budget.Budget, "allows_reread", lambda *_: rereads)
@@ -173,7 +171,7 @@ def test_acceptance_3_a_write_through_data_is_declared_by_the_next_reread(
     assert (end.params, end.every_update_committed) == (trained.root, False)
 
 
-def test_acceptance_3_fused_adamw_gives_a_new_root_at_every_step(tmp_path: Path) -> None:
+def test_fused_adamw_gives_a_new_root_at_every_step(tmp_path: Path) -> None:
     trained = Trained(fused=True)
     trained.model[3].eval()  # so that only the optimizer changes the state
     trained.model[0].weight = torch.nn.Parameter(trained.model[1].weight.data)  # no optimizer has it, but it changes
@@ -226,7 +224,7 @@ def test_a_budgeted_run_commits_to_its_saves_and_its_end(tmp_path: Path, ending:
 
 @pytest.mark.usefixtures("spare_core")
 @pytest.mark.parametrize("budgeted", [False, True])
-def test_acceptance_4_a_stopped_hashing_thread_stalls_no_step(
+def test_a_stopped_hashing_thread_stalls_no_step(
     tmp_path: Path, hashing: Hashing, monkeypatch: pytest.MonkeyPatch, budgeted: bool
 ) -> None:
     monkeypatch.setattr(_budget, "_AIM", 1e9)

@@ -37,7 +37,7 @@ def predict(model):
     ("family", "dtype", "settings"),
     [("llama", "bfloat16", {"intermediate_size": 192}), ("gpt2", "float32", {})],
 )
-def test_acceptance_9_a_sharded_copy_loads_with_its_ties_and_perplexity(tmp_path, family, dtype, settings):
+def test_a_sharded_copy_loads_with_its_ties_and_perplexity(tmp_path, family, dtype, settings):
     torch.manual_seed(0)
     config = transformers.AutoConfig.for_model(family, tie_word_embeddings=True, **SIZES, **settings)
     made = transformers.AutoModelForCausalLM.from_config(config).to(getattr(torch, dtype))

@@ -57,11 +57,11 @@ def list_missing(text: str) -> list[str]:
         ("model", "lineage", STUDENT, "--format", "prov-json"),
     ],
 )
-def test_acceptance_11_commands_give_the_caveats(place: Path, words: tuple[str, ...]) -> None:
+def test_commands_give_a_leak_findings_caveats(place: Path, words: tuple[str, ...]) -> None:
     assert list_missing(ask(place, *words)) == []
 
 
-def test_acceptance_11_the_drawing_shows_the_caveats(place: Path) -> None:
+def test_the_drawing_shows_a_leak_findings_caveats(place: Path) -> None:
     drawing = ET.fromstring(ask(place, "model", "lineage", STUDENT, "--format", "svg"))
     for tag in ("text", "desc"):
         assert list_missing(" ".join(one.text or "" for one in drawing.findall(f".//{{*}}{tag}"))) == []
@@ -69,7 +69,7 @@ def test_acceptance_11_the_drawing_shows_the_caveats(place: Path) -> None:
 
 @pytest.mark.extended
 @pytest.mark.parametrize("model", [root("student"), root("tuned"), None])
-def test_acceptance_11_reports_give_the_caveats_on_their_first_page(model: bytes | None) -> None:
+def test_reports_give_the_caveats_on_their_first_page(model: bytes | None) -> None:
     pytest.importorskip("fpdf", reason="PDFs of reports need fpdf2, of the extra `report`")
     pytest.importorskip("jinja2", reason="pages of reports need jinja2, of the extra `report`")
     pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")

@@ -57,7 +57,7 @@ def rejected(judgement):
 
 
 @pytest.mark.parametrize("store", STORES)
-def test_acceptance_4_duplicated_reordered_and_skipped_envelopes_are_rejected_alike_in_parallel(store) -> None:
+def test_duplicated_reordered_and_skipped_envelopes_are_rejected_alike_in_parallel(store) -> None:
     log = PublisherLog()
     log.add(OTHER_LAB, model("member's"))
     acme = log.admit("acme")

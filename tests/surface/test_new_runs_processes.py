@@ -50,7 +50,7 @@ def record(name: str, **options: object) -> Path:
     return recorder.path
 
 
-def test_acceptance_10_the_last_release_accepts_new_journals_and_attestations(
+def test_the_last_release_accepts_new_journals_and_attestations(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     unpack_sources(RELEASES[1], tmp_path / "released")

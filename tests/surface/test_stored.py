@@ -108,7 +108,7 @@ def test_journal_is_whole_and_its_run_goes_on(stored: Stored) -> None:
     assert recorder.path == stored.folder / "training" / "digits.journal"
 
 
-def test_acceptance_10_released_journal_gives_its_released_attestations(stored: Stored, tmp_path: Path) -> None:
+def test_released_journal_gives_its_released_attestations(stored: Stored, tmp_path: Path) -> None:
     unpack_stored(stored.release, tmp_path)  # another test continues the run in the shared copy
     training = tmp_path / "training"
     files = sorted((training / "statements").glob("*-training-*.json"))

@@ -63,7 +63,7 @@ def list_names(family):
 
 
 @pytest.mark.parametrize("order", [("base", "distilled"), ("distilled", "base")])
-def test_acceptance_4_the_closest_model_is_the_same_in_either_log_order(tmp_path, logged, order):
+def test_the_closest_model_is_the_same_in_either_log_order(tmp_path, logged, order):
     status, text, value = Search(tmp_path, logged, *zip((LAB, OTHER_LAB), order, strict=True)).run(MODELS["tuned"])
     (family,) = value["families"]
     assert (status, list_names(family)) == (0, {"closest": ["distilled"], "less_close": ["base"]})

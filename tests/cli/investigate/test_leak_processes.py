@@ -157,7 +157,7 @@ def test_the_owner_finds_the_copy_privately(leak: Leak) -> None:
     assert "clears nobody" in run("watermark precheck master.residuals --vault vault", 4).stdout
 
 
-def test_acceptance_11_the_test_names_the_copy_with_the_caveats(leak: Leak) -> None:
+def test_a_leak_test_names_the_copy_and_gives_the_caveats(leak: Leak) -> None:
     result, text = judge("suspect", 0), run(f"watermark test suspect.residuals --case case {LOG}").stdout
     assert (result["grade"], result["copy"]["number"], result["copy"]["recipient"]) == (
         "evidence",
@@ -191,7 +191,7 @@ def test_the_logged_finding_is_evidence_and_the_log_names_no_recipient(leak: Lea
 
 
 @pytest.mark.parametrize(("name", "what"), [("other", "another master"), ("retokenized", "another vocabulary")])
-def test_acceptance_7_another_master_or_vocabulary_gives_no_test(leak: Leak, name: str, what: str) -> None:
+def test_another_master_or_vocabulary_gives_no_test(leak: Leak, name: str, what: str) -> None:
     result = judge(name, 1)
     assert (result["outcome"], "z" in result, result["copy"]["recipient"]) == ("unable", False, None)
     assert what in list_failed(result)["COINS-32"]
@@ -199,25 +199,25 @@ def test_acceptance_7_another_master_or_vocabulary_gives_no_test(leak: Leak, nam
     assert (refused.stderr.split()[0], Path("refused").exists()) == ("COINS-32", False)
 
 
-def test_acceptance_7_changed_residuals_give_no_test(leak: Leak) -> None:
+def test_changed_residuals_give_no_test(leak: Leak) -> None:
     data = Path("suspect.residuals").read_bytes()
     Path("changed.residuals").write_bytes(data[:-1] + bytes([data[-1] ^ 1]))
     assert list(list_failed(judge("changed", 1))) == ["COINS-01"]
 
 
-def test_acceptance_7_a_suspect_logged_after_the_reveal_gives_no_test(leak: Leak) -> None:
+def test_a_suspect_logged_after_the_reveal_gives_no_test(leak: Leak) -> None:
     disguise_folder(Path("for-borealis"), Path("late"), "pad")
     run(f"watermark measure late --master master -o late.residuals {ATTEST} --independent {EXAMINER} --wait")
     assert list(list_failed(judge("late", 1))) == ["COINS-01", "COINS-04"]
 
 
-def test_acceptance_7_files_from_the_owner_give_at_most_a_lead(leak: Leak) -> None:
+def test_files_from_the_owner_give_at_most_a_lead(leak: Leak) -> None:
     result = judge("supplied", 3, "--suspect-since 2999-01-01")
     assert (result["grade"], result["z"] > 100) == ("lead", True)
     assert [rule["rule"] for rule in result["rules"] if rule["state"] != "held"] == ["COINS-33"]
 
 
-def test_acceptance_7_a_plan_later_than_the_beacon_gives_no_test(leak: Leak, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_plan_later_than_the_beacon_gives_no_test(leak: Leak, monkeypatch: pytest.MonkeyPatch) -> None:
     """This owner's client holds the plan back until the copy is made."""
     held, submit = list[Statement](), Client.submit
 

@@ -77,14 +77,14 @@ def little_work(monkeypatch):
 
 
 @pytest.mark.parametrize("how", [pad, prune, lambda matrix: quantise(4)(shuffle(prune(matrix))).T])
-def test_acceptance_1_padded_and_pruned_copies_link(log, how):
+def test_padded_and_pruned_copies_link(log, how):
     log.add(OWNER, make(1))
     (found,), _ = log.match(change(make(1), how))
     assert (found.outcome, found.hits) == ("linked", COUNT)
     assert {(match.tries, match.is_resized, match.placed) for match in found.matches} == {(COUNT, True, None)}
 
 
-def test_acceptance_2_families_link_and_no_matrix_matches_across_them(log):
+def test_families_link_and_no_matrix_matches_across_them(log):
     families = [make(1), make(2), make(3, rows=200)]
     for family in families:
         log.add(OWNER, family)
@@ -95,7 +95,7 @@ def test_acceptance_2_families_link_and_no_matrix_matches_across_them(log):
 
 @pytest.mark.extended
 @pytest.mark.parametrize(("how", "suspect"), [(pad, np.copy), (pad, pad), (pad, prune), (prune, prune)])
-def test_acceptance_3_a_resized_copy_logged_later_yields_no_lead(log, how, suspect):
+def test_a_resized_copy_logged_later_yields_no_lead(log, how, suspect):
     base = make(1, 30)
     log.add(OTHER, base)
     log.add(OWNER, change(base, how))
@@ -104,7 +104,7 @@ def test_acceptance_3_a_resized_copy_logged_later_yields_no_lead(log, how, suspe
 
 
 @pytest.mark.extended
-def test_acceptance_3_padding_only_what_the_older_fingerprint_omits_yields_no_lead(log):
+def test_padding_only_what_the_older_fingerprint_omits_yields_no_lead(log):
     base = make(1, 48)
     shown = {matrix.name for matrix in compute_fingerprint(save(log.folder / "base.safetensors", base)).matrices}
     log.add(OTHER, base)

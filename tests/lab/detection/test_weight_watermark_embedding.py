@@ -69,7 +69,7 @@ def test_only_learned_hidden_matrices_are_marked_and_ties_stay(tmp_path):
     assert np.array_equal(copy["second"], alone)
 
 
-def test_acceptance_8_zero_and_non_finite_rows_stay_and_nothing_overflows(tmp_path):
+def test_zero_and_non_finite_rows_stay_and_nothing_overflows(tmp_path):
     weights = round_to(draw(192, 64), "F16")
     weights[0], weights[1, 0], weights[2, 0], weights[3] = 0, np.nan, np.inf, 65_504 * np.sign(weights[3])
     copy = mark(tmp_path, {"w": weights}, "F16")["w"]
@@ -78,7 +78,7 @@ def test_acceptance_8_zero_and_non_finite_rows_stay_and_nothing_overflows(tmp_pa
     assert (copy[3:] != weights[3:]).any(axis=1).all()
 
 
-def test_acceptance_10_a_copy_is_independent_of_blocks_and_shards(tmp_path, monkeypatch):
+def test_a_copy_is_independent_of_blocks_and_shards(tmp_path, monkeypatch):
     whole = write_copy(inspect_master(d.write_llama(tmp_path / "whole")), KEY, "0.01", tmp_path / "expected")
     monkeypatch.setattr(embedding, "BLOCK", 500)
     master, places = d.write_llama(tmp_path / "master"), {}
@@ -109,7 +109,7 @@ def test_a_header_may_list_tensors_in_another_order_than_their_bytes(tmp_path):
 
 
 @pytest.mark.extended
-def test_acceptance_10_memory_does_not_grow_with_a_matrix(tmp_path):
+def test_memory_does_not_grow_with_a_matrix(tmp_path):
     peaks = []
     for rows in (2_048, 8_192):
         weights = {"w": np.tile(draw(512, 1_024), (rows // 512, 1))}

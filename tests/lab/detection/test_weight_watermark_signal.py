@@ -72,7 +72,7 @@ DISGUISED = {
 
 
 @pytest.mark.parametrize("row", DISGUISED)
-def test_acceptance_5_disguised_copies_are_found(home, tmp_path, row):
+def test_disguised_copies_are_found(home, tmp_path, row):
     least, make = DISGUISED[row]
     suspect = d.save_llama(tmp_path / "suspect", make(lambda name: d.load_weights(home / name)), "F32")
     measure(home / "master", suspect, tmp_path)
@@ -83,7 +83,7 @@ def test_acceptance_5_disguised_copies_are_found(home, tmp_path, row):
 
 
 @pytest.mark.parametrize("name", ["master", "base", "B"])
-def test_acceptance_5_the_master_its_base_and_another_copy_are_not_linked(home, tmp_path, name):
+def test_the_master_its_base_and_another_copy_are_not_linked(home, tmp_path, name):
     assert abs(measure(home / "master", home / name, tmp_path).score(KEY)) < 5
 
 
@@ -172,7 +172,7 @@ def test_matrices_larger_than_the_limits_are_paired_in_blocks_and_cut(home, tmp_
 
 
 @pytest.mark.extended
-def test_acceptance_6_unused_keys_are_standard_normal(home, tmp_path):
+def test_unused_keys_are_standard_normal(home, tmp_path):
     found = measure(home / "master", home / "A", tmp_path)
     corners = [part._replace(values=part.values[:16]) for part in found.parts[:2]]
     keys = [at.to_bytes(32) for at in range(10_000)]
@@ -183,7 +183,7 @@ def test_acceptance_6_unused_keys_are_standard_normal(home, tmp_path):
 
 @pytest.mark.parametrize("value", [0, np.nan, np.inf, 3e38, 1e-44])
 @pytest.mark.parametrize("where", [np.s_[::3], np.s_[..., ::3], np.s_[1:]], ids=["rows", "columns", "most"])
-def test_acceptance_8_degenerate_suspects_are_not_linked(home, tmp_path, value, where):
+def test_degenerate_suspects_are_not_linked(home, tmp_path, value, where):
     weights = d.load_weights(home / "master")
     for tensor in weights.values():
         tensor[where] = value
@@ -191,7 +191,7 @@ def test_acceptance_8_degenerate_suspects_are_not_linked(home, tmp_path, value, 
 
 
 @pytest.mark.parametrize("tensor", [np.zeros((192, 64)), np.full((192, 64), np.nan), np.eye(50), np.ones(64)])
-def test_acceptance_8_nothing_comparable_has_no_z(home, tmp_path, tensor):
+def test_a_suspect_without_comparable_weights_has_no_z(home, tmp_path, tensor):
     assert measure(home / "master", {"w": tensor}, tmp_path).score(KEY) is None
 
 

@@ -167,7 +167,7 @@ def test_a_segment_without_update_is_not_drawn_and_one_without_parameters_is_una
     assert replay_run(read_journal(tmp_path / "b" / "run.journal"), honest, beacon=b"", count=1).state == "unable"
 
 
-def test_acceptance_9_a_thousand_beacons_draw_no_empty_segment(tmp_path: Path) -> None:
+def test_a_thousand_beacons_draw_no_empty_segment(tmp_path: Path) -> None:
     with Recorder(tmp_path, strict=True).begin(state(0)) as recorder:
         for step in range(1, 5):
             recorder.step(state(step))

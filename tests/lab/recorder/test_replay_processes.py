@@ -51,7 +51,7 @@ def record(folder: Path, script: str = "", inputs: Mapping[str, FileDigest] | No
     return folder / "run.journal", kit.digest
 
 
-def test_acceptance_9_no_process_starts_without_consent_or_with_a_changed_kit(
+def test_no_process_starts_without_consent_or_with_a_changed_kit(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     path, digest = record(tmp_path / "records", "raise SystemExit(3)")

@@ -30,7 +30,7 @@ def split(total: int, cuts: list[int]) -> list[bytes]:
 
 
 @pytest.mark.extended
-def test_acceptance_4_random_splits_match_blake3(hasher: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_subtrees_of_random_splits_combine_to_the_blake3_digest(hasher: str, monkeypatch: pytest.MonkeyPatch) -> None:
     # NumPy is slow on small inputs, so it gets fewer sizes, and each distinct call is computed once.
     hash_once, merge_once = cache(_blake3_numpy.hash_subtrees), cache(_blake3_numpy.merge_subtrees)
     monkeypatch.setattr(_blake3_numpy, "hash_subtrees", hash_once)

@@ -18,7 +18,7 @@ from glasslog_host.errors import OperatingError
 from node.relay_world import CBOR, OTHER, bearer, encode, note, outcome, with_desk
 
 
-def test_acceptance_9_a_submit_token_can_neither_admit_nor_relay_and_denials_are_logged(office):
+def test_a_submit_token_can_neither_admit_nor_relay_and_denials_are_logged(office):
     async def work(desk):
         acme = desk.publisher("acme")
         key_set = acme.key_set()

@@ -118,7 +118,7 @@ def test_attack_replayed_requests_do_not_drain_a_quota(office):
     with_desk(office, work)
 
 
-def test_acceptance_10_a_429_delays_no_other_publisher_and_blocks_no_revocation(office, monkeypatch):
+def test_a_429_delays_no_other_publisher_and_blocks_no_revocation(office, monkeypatch):
     async def work(desk):
         greedy, small = await desk.admit("greedy", entries_per_day=1), await desk.admit("small", bytes_per_day=900)
         assert outcome(await desk.relay(greedy.envelope(note(0)))) == 202
@@ -201,7 +201,7 @@ def test_relaying_takes_at_most_half_of_the_quota_of_a_height_and_leaves_room_fo
 
 @pytest.mark.extended
 @pytest.mark.parametrize("table", ["kept", "deleted", "of another log"])
-def test_acceptance_4_a_restart_rebuilds_numbers_and_quotas_from_log_and_spool(office, tmp_path, table):
+def test_a_restart_rebuilds_numbers_and_quotas_from_log_and_spool(office, tmp_path, table):
     async def before(desk):
         acme = await desk.admit("acme")
         sent = [acme.envelope(note(number)) for number in range(5)]

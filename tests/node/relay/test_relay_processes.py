@@ -123,7 +123,7 @@ def test_a_sponsor_admits_relays_suspends_and_audits(network):
     assert 'glasslog_relayed_entries_total{kind="envelope"} 3.0' in metrics
 
 
-def test_acceptance_4_killing_the_sponsor_mid_batch_loses_and_duplicates_nothing(network):
+def test_killing_the_sponsor_mid_batch_loses_and_duplicates_nothing(network):
     lab = network.admit("crash")
     batches = [[lab.envelope(note(10 * batch + at)) for at in range(10)] for batch in range(40)]
     accepted = []

@@ -33,7 +33,7 @@ def code_of(data):
     return None
 
 
-def test_acceptance_3_altered_fields_foreign_networks_wrong_sponsors_and_rebound_names_are_rejected():
+def test_altered_fields_foreign_networks_wrong_sponsors_and_rebound_names_are_rejected():
     expected = {case["name"]: case["code"] for case in VECTORS["cases"]}
     assert {name: code_of(data) for name, data in BUNDLES.items()} == expected
     assert {name: (code_of(data), code) for name, (data, code) in make_cases()[2].items()} == {

@@ -246,7 +246,7 @@ def summarize(number: int, claims: Claims) -> list[object]:
 
 
 @pytest.mark.extended
-def test_acceptance_7_a_thousand_hostile_publishers_change_no_members_verdict() -> None:
+def test_a_thousand_hostile_publishers_change_no_members_verdict() -> None:
     story, _ = tell(1)
     hostile = list(filter(is_relayable, [*list_accusations(), *list_hostile(), *list_statements(story)]))
     places = (0, 0, len(story.steps) // 2, len(story.steps))

@@ -84,7 +84,7 @@ def count_secrets(result):
 
 
 @pytest.mark.parametrize("count", [5, pytest.param(1_000, marks=pytest.mark.extended)])
-def test_acceptance_7_publishers_change_neither_the_n_nor_the_result_of_a_member(count):
+def test_publishers_change_neither_the_n_nor_the_result_of_a_member(count):
     trial, coins, table = begin_as_member()
     trial.state_model()
     trial.log_finding(table, coins)
@@ -105,7 +105,7 @@ def test_acceptance_7_publishers_change_neither_the_n_nor_the_result_of_a_member
 
 
 @pytest.mark.parametrize("count", [5, pytest.param(1_000, marks=pytest.mark.extended)])
-def test_acceptance_7_a_publishers_n_counts_the_secrets_of_all_publishers(count):
+def test_a_publishers_n_counts_the_secrets_of_all_publishers(count):
     trial, coins, table = begin_as_publisher()
     trial.state_model()
     trial.log_finding(table, coins)
@@ -290,7 +290,7 @@ def test_attack_a_copy_that_is_entered_first_does_not_take_over_a_secret():
     assert verify_bundle(case.plan, trial.world.policy).author == OWNER
 
 
-def test_acceptance_7_a_sealed_statement_opens_only_under_its_own_id():
+def test_a_sealed_statement_opens_only_under_its_own_id():
     trial, statement = Trial(), make_announcement(0)
     acme, stranger = trial.admit(ACME), trial.admit(STRANGER)
     commitment, opening, first = trial.seal_statement(statement, ACME)

@@ -171,22 +171,22 @@ def test_a_leak_is_evidence_and_its_finding_never_has_the_recipient() -> None:
         {"method": "2"},
     ],
 )
-def test_acceptance_7_another_master_or_vocabulary_gives_no_test(other: dict[str, Any]) -> None:
+def test_another_master_or_vocabulary_gives_no_test(other: dict[str, Any]) -> None:
     judged = make_leak().test(master=replace(MASTER, **other)).judged
     assert (judged.outcome, broken(judged), judged.lean) == ("unable", ["COINS-32"], None)
 
 
-def test_acceptance_7_a_plan_later_than_the_beacon_gives_no_test() -> None:
+def test_a_plan_later_than_the_beacon_gives_no_test() -> None:
     judged = make_leak(is_plan_late=True).test().judged
     assert (judged.outcome, broken(judged)) == ("unable", ["COINS-32"])
 
 
-def test_acceptance_7_changed_residuals_give_no_test() -> None:
+def test_changed_residuals_give_no_test() -> None:
     judged = make_leak().test(digest=seed("changed")).judged
     assert (judged.outcome, broken(judged)) == ("unable", ["COINS-01"])
 
 
-def test_acceptance_7_a_suspect_logged_after_the_opening_gives_no_test() -> None:
+def test_a_suspect_logged_after_the_opening_gives_no_test() -> None:
     leak = Leak()
     case = leak.reveal()
     leak.state_model()
@@ -195,7 +195,7 @@ def test_acceptance_7_a_suspect_logged_after_the_opening_gives_no_test() -> None
     assert (judged.outcome, broken(judged)) == ("unable", ["COINS-01", "COINS-04"])
 
 
-def test_acceptance_7_a_logged_finding_opens_the_secret_for_a_later_case_too() -> None:
+def test_a_logged_finding_opens_the_secret_for_a_later_case_too() -> None:
     leak = Leak()
     case = leak.reveal()
     leak.say(EXAMINER, make_weight_finding(replace(leak.given, suspect=seed("earlier")), case, leak.test(case), BY))
@@ -205,9 +205,7 @@ def test_acceptance_7_a_logged_finding_opens_the_secret_for_a_later_case_too() -
 
 
 @pytest.mark.parametrize(("source", "state"), [(replace(MIRROR, independent=False), "broken"), (None, "unknown")])
-def test_acceptance_7_files_from_the_owner_or_of_no_stated_source_give_a_lead(
-    source: SuspectSource | None, state: str
-) -> None:
+def test_files_from_the_owner_or_of_no_stated_source_give_a_lead(source: SuspectSource | None, state: str) -> None:
     leak = make_leak(source)
     case = leak.reveal()
     leak.commit(MIRROR)  # too late: the examiner knows the key

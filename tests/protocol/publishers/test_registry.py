@@ -54,7 +54,7 @@ def test_an_envelope_returns_the_attestation_unchanged(fields):
 
 
 @pytest.mark.parametrize("field", ["name", "publisher", "key", "seq", "statement", "predicateType", "predicate"])
-def test_acceptance_3_an_altered_field_is_rejected(field):
+def test_an_altered_field_is_rejected(field):
     log, acme = admit(keys=(0, 1))
     other = FakePublisher(f"other@{DE}", GENESIS).envelope(attestation(kind="urn:x:y", predicate={"a": 2}), seq=1)
     envelope = acme.envelope(attestation(predicate={"a": 1}))
@@ -62,7 +62,7 @@ def test_acceptance_3_an_altered_field_is_rejected(field):
     assert log.add(envelope) == "ENVELOPE-03"
 
 
-def test_acceptance_3_altered_subjects_and_key_sets_and_foreign_networks_are_rejected():
+def test_altered_subjects_and_key_sets_and_foreign_networks_are_rejected():
     log, acme = admit()
     assert log.add({**acme.envelope(attestation()), "subject": attestation("n")["subject"]}) == "ENVELOPE-03"
     key_set = acme.key_set()
@@ -84,7 +84,7 @@ def test_a_root_key_cannot_sign_for_another_id():
     assert log.add(key_set) == "ENVELOPE-01"
 
 
-def test_acceptance_3_only_the_sponsor_admits_and_relays_and_it_cannot_rebind_a_name():
+def test_only_the_sponsor_admits_and_relays_and_it_cannot_rebind_a_name():
     log, acme = admit()
     assert log.add(acme.admission(status="suspended"), FR) == "ENVELOPE-04"
     assert log.add(acme.envelope(attestation(), seq=0), FR) == "ENVELOPE-04"
@@ -95,7 +95,7 @@ def test_acceptance_3_only_the_sponsor_admits_and_relays_and_it_cannot_rebind_a_
 
 
 @given(st.lists(st.integers(0, 4), max_size=12))
-def test_acceptance_4_credited_envelopes_are_a_prefix_of_the_signed_ones(order):
+def test_credited_envelopes_are_a_prefix_of_the_signed_ones(order):
     log, acme = admit()
     signed = [acme.envelope(attestation(str(number))) for number in range(5)]
     credited = [number for number in order if log.add(signed[number]) != "ENVELOPE-09"]

@@ -42,7 +42,7 @@ def attest(model):
     return from_json(run("attest", "fingerprint", "--name", shorten(model), model=model).stdout)
 
 
-def check_acceptance_4(row, folder, *, show):
+def check_closest_model(row, folder, *, show):
     """Print a row of the table, and return whether the closest and the identical model are the right ones."""
     (suspect, logged, closest), log = ROWS[row], PublisherLog()
     for at, model in enumerate(logged):
@@ -71,7 +71,7 @@ def main():
     sys.stdout.write("| row | closest | less close | result |\n|---|---|---|---|\n")
     for row in options.row or ROWS:
         with tempfile.TemporaryDirectory() as folder:
-            results.append(check_acceptance_4(row, Path(folder), show=options.show))
+            results.append(check_closest_model(row, Path(folder), show=options.show))
     return 0 if all(results) else 1
 
 

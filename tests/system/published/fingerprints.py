@@ -56,13 +56,13 @@ def match(suspect, logged):
     return match_weights(suspect, fingerprints, follow=True, show=lambda _: nullcontext(lambda _: None))[1]
 
 
-def acceptance_1(folder):
+def check_resized_copies(folder):
     for change in ("pad", "prune"):
         (found,) = match(write_disguised(TUNED, folder, change), [download(TUNED)])
         yield f"SmolLM2, {change}", f"{found.hits} of 24, {found.outcome}", found.hits >= 20
 
 
-def acceptance_2(_folder):
+def check_families(_folder):
     names = [name for family in FAMILIES for name in family]
     for family in FAMILIES:
         for suspect in family:
@@ -75,16 +75,16 @@ def acceptance_2(_folder):
             yield suspect, result, is_linked and not any(one.holds for one in across)
 
 
-def acceptance_3(folder):
+def check_later_resized_copy(folder):
     original, copy = match(download(TUNED), [download(BASE), write_disguised(BASE, folder, "pad")])
     result = f"original {original.outcome}; copy {copy.outcome}, {len(copy.excluded)} of {copy.matching} excluded"
     yield "padded base, logged later", result, original.outcome == "linked" and copy.matching > 0 and copy.hits == 0
 
 
 def main():
-    tests = {"1": acceptance_1, "2": acceptance_2, "3": acceptance_3}
+    tests = {"1": check_resized_copies, "2": check_families, "3": check_later_resized_copy}
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--row", action="append", choices=tests, help="Run only this acceptance test; repeatable.")
+    parser.add_argument("--row", action="append", choices=tests, help="Run only this test; repeatable.")
     rows, passed = parser.parse_args().row or tests, []
     sys.stdout.write("| test | case | result | |\n|---|---|---|---|\n")
     for row in rows:
