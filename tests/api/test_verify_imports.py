@@ -1,6 +1,7 @@
 """The code that a verdict rests on: the modules that `glasslog.verify` may import, which verify_imports.toml lists."""
 
 import json
+import ast
 import subprocess
 import sys
 import tomllib
@@ -50,8 +51,9 @@ def is_package(module):
 
 def test_total_of_the_offline_modules_is_within_its_limit():
     """The list of names alone would let the trusted base grow without bound, as long as no module is added."""
-    lines = sum(Path(find_spec(name).origin).read_bytes().count(b"\n") for name in ALLOWED["offline"])
-    assert lines <= ALLOWED["offline_lines_max"]
+    trees = [ast.parse(Path(find_spec(name).origin).read_bytes()) for name in ALLOWED["offline"]]
+    syntax_nodes = sum(1 for tree in trees for _ in ast.walk(tree))
+    assert syntax_nodes <= ALLOWED["offline_syntax_nodes_max"]
 
 
 @pytest.mark.usefixtures("published")
