@@ -419,7 +419,7 @@ def _root_paths(table: Mapping[str, Any], base: Path) -> dict[str, Any]:
             rooted[key] = base / value
     http = rooted.get("http")
     if isinstance(http, dict):
-        section: dict[str, Any] = dict(http)  # pyright: ignore[reportUnknownArgumentType] - TOML; pydantic validates it
+        section: dict[str, Any] = dict(http)
         token = section.get("token_file", "token")
         if isinstance(token, str):
             section["token_file"] = str(base / token)
@@ -433,7 +433,7 @@ def _root_paths(table: Mapping[str, Any], base: Path) -> dict[str, Any]:
         rooted["http"] = section
     explorer = rooted.get("explorer")
     if isinstance(explorer, dict):
-        section = dict(explorer)  # pyright: ignore[reportUnknownArgumentType] - as above
+        section = dict(explorer)
         if isinstance(copies := section.get("copies"), str):
             section["copies"] = str(base / copies)
         rooted["explorer"] = section

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import BinaryIO, TypeAlias
 
 import lmdb
-from lmdb import _Database as Handle  # pyright: ignore[reportPrivateUsage] - the stubs have no other name for it
+from lmdb import _Database as Handle
 
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import StoreError

@@ -23,7 +23,7 @@ RETIRED_IN_MANUAL = re.compile(
 )
 CODE_OR_LINK_TARGET = re.compile(r"(`+).+?\1|\]\([^)\s]+\)|<!--.*?-->", re.DOTALL)
 DIRECTIVE = re.compile(
-    r"#\s*(?:noqa|(?:type|pyright):\s*ignore|pragma: no \w+|fmt: \w+)(?::\s*[A-Z]+\d+(?:,\s*[A-Z]+\d+)*|\[[\w\-, ]*\])?"
+    r"#\s*(?:noqa|type:\s*ignore|pragma: no \w+|fmt: \w+)(?::\s*[A-Z]+\d+(?:,\s*[A-Z]+\d+)*|\[[\w\-, ]*\])?"
 )
 OPTIONAL_PLURAL = re.compile(r"[}\d] (?:[a-z]+ )?[a-z]+\(e?s\)")
 WORD = re.compile(r"[A-Za-z]{2,}")
@@ -146,7 +146,6 @@ def test_modules_are_named_for_what_they_do() -> None:
         (find_optional_plurals, 'x = f"{count} file(s)"\n'),
         (find_unreasoned, "import os  # noqa: F401\n"),
         (find_unreasoned, "x: int = ''  # type: ignore[assignment]\n"),
-        (find_unreasoned, "x: int = ''  # pyright: ignore[reportAssignmentType]\n"),
         (find_asserting_judge, "def _decode_it(data):\n    assert data\n"),
     ],
 )

@@ -13,7 +13,7 @@ import numpy as np
 
 from glasslog_lab._weights.readers.dtypes import BITS
 
-Array: TypeAlias = Any  # mypy and pyright disagree about NumPy's own array types
+Array: TypeAlias = Any  # a NumPy array of any dtype and shape
 Interval: TypeAlias = tuple[Array, Array]
 
 ROUNDOFF = {"F64": 2.0**-53, "F32": 2.0**-24, "F16": 2.0**-11, "BF16": 2.0**-8}

@@ -27,7 +27,7 @@ class CoinsProcessor(WatermarkProcessor):
         return self.coins
 
     @watermarker.setter
-    def watermarker(self, watermarker: Watermarker) -> None:  # pyright: ignore[reportIncompatibleVariableOverride] - it can be read, set and deleted alike
+    def watermarker(self, watermarker: Watermarker) -> None:
         self.coins = watermarker
 
     @watermarker.deleter

@@ -30,7 +30,7 @@ def callback(folder: Path | str, **options: Any) -> Any:
     """
     transformers: Any = import_module("transformers")
 
-    class RecorderCallback(transformers.TrainerCallback):  # type: ignore[misc]  # pyright: ignore[reportUntypedBaseClass]  # not installed where types are checked
+    class RecorderCallback(transformers.TrainerCallback):  # type: ignore[misc]  # not installed where types are checked
         """A callback that attaches the recorder during training and reports epochs, losses and checkpoints."""
 
         attached: Attached | None = None

@@ -21,7 +21,7 @@ def callback(folder: Path | str, **options: Any) -> Any:
     """
     lightning: Any = import_module("lightning.pytorch")
 
-    class RecorderCallback(lightning.Callback):  # type: ignore[misc]  # pyright: ignore[reportUntypedBaseClass]  # not installed where types are checked
+    class RecorderCallback(lightning.Callback):  # type: ignore[misc]  # not installed where types are checked
         """A callback that attaches the recorder during training and reports epochs and checkpoints."""
 
         attached: Attached | None = None

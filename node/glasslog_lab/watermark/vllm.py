@@ -64,7 +64,7 @@ class _Request:
         return known == len(new)
 
 
-class WatermarkProcessor(*_list_interfaces()):  # type: ignore[misc]  # pyright: ignore[reportUntypedBaseClass]  # not installed where types are checked
+class WatermarkProcessor(*_list_interfaces()):  # type: ignore[misc]  # not installed where types are checked
     """A vLLM logits processor that applies the watermark. vLLM instantiates it and calls all of its methods.
 
     Args:

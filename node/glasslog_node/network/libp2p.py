@@ -47,7 +47,7 @@ from glasslog_node.network.transport import (
 from glasslog_node.network.yamux import StreamEnded, YamuxStream
 
 if TYPE_CHECKING:
-    from libp2p.peer.id import ID  # pyright: ignore[reportMissingTypeStubs]  # untyped subpackage
+    from libp2p.peer.id import ID
 
     from glasslog_node.network.gossip import Gossip
     from glasslog_node.network.libp2p_host import MemberConnection, MemberHost

@@ -116,7 +116,7 @@ class ApiEndpoint:
             with suppress(ValueError):
                 if isinstance(response, dict):
                     read_output(prompt, response)
-                    return response  # pyright: ignore[reportUnknownVariableType]  # any JSON
+                    return response
             raise _FailedError("COINS-23", f"{shown} returned a response that is not a completion")
 
         def find_pause(state: tenacity.RetryCallState) -> float | None:

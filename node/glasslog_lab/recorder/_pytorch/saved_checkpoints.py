@@ -349,8 +349,8 @@ class SavedCheckpoints:
     def _record_later(self, checkpoint: _Checkpoint) -> None:
         recorder, done = self._get_recorder(), threading.Event()
         _ = recorder.state  # settles the steps that overflowed
-        writer = recorder._writer  # noqa: SLF001  # pyright: ignore[reportPrivateUsage] - must not become public
-        overflows = recorder._overflows  # noqa: SLF001  # pyright: ignore[reportPrivateUsage] - must not become public
+        writer = recorder._writer  # noqa: SLF001 - must not become public
+        overflows = recorder._overflows  # noqa: SLF001 - must not become public
         if writer is not None:
             self._jobs = [*(job for job in self._jobs if not job.is_set()), done]
             event = Event(kind=EventKind.CHECKPOINT, step=checkpoint.step + overflows, optimizer=checkpoint.optimizer)

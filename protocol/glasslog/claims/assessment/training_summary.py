@@ -351,4 +351,4 @@ def _group(count: int) -> int | str:
 
 
 def _as_json(value: object) -> object:
-    return [*value] if isinstance(value, tuple) else value  # pyright: ignore[reportUnknownVariableType]  # any items
+    return [*value] if isinstance(value, tuple) else value
