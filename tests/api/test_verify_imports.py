@@ -1,7 +1,7 @@
 """The code that a verdict rests on: the modules that `glasslog.verify` may import, which verify_imports.toml lists."""
 
-import json
 import ast
+import json
 import subprocess
 import sys
 import tomllib
