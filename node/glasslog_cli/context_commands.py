@@ -65,7 +65,7 @@ def add(
     """Save a node, a log and a trust policy under a name. The first context becomes the current one."""
     check_name(name)
     if publisher is not None:
-        from glasslog_lab._publisher.folder import PublisherFolder
+        from glasslog_lab._submission.publisher.folder import PublisherFolder
 
         if node is not None or token_file is not None:
             refuse("CONTEXT-05", "a publisher's node is its sponsor", "leave out --node and --token-file")

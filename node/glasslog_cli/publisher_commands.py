@@ -30,8 +30,8 @@ from glasslog_host.files.file_io import read_small, write_atomically
 from glasslog_host.keys.key_files import KeyEncryption, Purpose, key_path
 from glasslog_host.keys.passphrases import FILE_VARIABLE, ask_new_passphrase, read_passphrase
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._publisher.folder import POLICY_FILE, SETTINGS_FILE, PublisherFolder
-from glasslog_lab._publisher.relay import RelayConnection
+from glasslog_lab._submission.publisher.folder import POLICY_FILE, SETTINGS_FILE, PublisherFolder
+from glasslog_lab._submission.publisher.relay import RelayConnection
 from glasslog_lab.client import PATIENCE_SECONDS
 from glasslog_reader._log_view import open_lookup
 from glasslog_reader._lookup import Entry

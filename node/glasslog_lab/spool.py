@@ -39,8 +39,8 @@ from glasslog.sealing.commitments import SEALED_ITEM
 from glasslog_host.entry_preview import AS_IS_ENDING
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import describe_os_error, sync_folder, write_durably
-from glasslog_lab import _spool_files
-from glasslog_lab._spool_files import (
+from glasslog_lab._submission import spool_files
+from glasslog_lab._submission.spool_files import (
     SUBMISSION_NAME,
     describe_invalid,
     encode_record,
@@ -49,12 +49,12 @@ from glasslog_lab._spool_files import (
     read_file,
     writing,
 )
-from glasslog_lab._spool_imports import Imports
-from glasslog_lab._spool_refusals import list_refusals, set_aside
+from glasslog_lab._submission.spool_imports import Imports
+from glasslog_lab._submission.spool_refusals import list_refusals, set_aside
 
 ArtifactError = OperatingError  # the name in 0.1.0, which programs import from here
 
-FILE_BYTES_MAX = _spool_files.FILE_BYTES_MAX
+FILE_BYTES_MAX = spool_files.FILE_BYTES_MAX
 BATCH_BYTES_MAX = 1 << 20
 BATCH_STATEMENTS_MAX = 1_000
 MEDIA_TYPES: Mapping[str, str] = {

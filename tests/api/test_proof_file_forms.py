@@ -25,7 +25,7 @@ from glasslog.weights.tensors import Tensor
 from glasslog_api.publishers.creation import SECRET_PREFIX, decode_secret
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import read_small
-from glasslog_lab._publisher.folder import SETTINGS_FILE, PublisherFolder
+from glasslog_lab._submission.publisher.folder import SETTINGS_FILE, PublisherFolder
 from glasslog_reader._checkpoint_files import read_note_file
 from glasslog_reader._log_view import open_lookup
 from support.audit_ledger import LAB

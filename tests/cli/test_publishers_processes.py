@@ -12,7 +12,7 @@ import pytest
 from glasslog.encoding import codec
 from glasslog.encoding.statement import decode_statement, encode_statement, to_json
 from glasslog.publishers.statements import sign_envelope
-from glasslog_lab._publisher.folder import PublisherFolder
+from glasslog_lab._submission.publisher.folder import PublisherFolder
 from glasslog_lab.client import Client, ClientError
 from glasslog_lab.spool import Spool, pack
 from glasslog_reader._log_view import open_lookup

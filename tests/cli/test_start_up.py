@@ -15,7 +15,7 @@ import pytest
 
 from glasslog._moved_modules import CURRENT_PATHS
 from glasslog_cli.__main__ import run
-from glasslog_lab._node_address import NodeAddress
+from glasslog_lab._submission.node_address import NodeAddress
 from glasslog_lab.client import Client, ClientError
 from glasslog_trials.bench.synthetic_log import make_replica
 from support.waiting import PATIENCE

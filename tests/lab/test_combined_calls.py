@@ -9,7 +9,7 @@ import pytest
 from glasslog.encoding.statement import STATEMENT_TYPE, encode_statement
 from glasslog.predicates.base import statement_id
 from glasslog_host.errors import OperatingError
-from glasslog_lab._combined_calls import Combiner
+from glasslog_lab._submission.combined_calls import Combiner
 from glasslog_lab.client import Client, ClientError, Receipt
 from support.waiting import PATIENCE, wait_until
 

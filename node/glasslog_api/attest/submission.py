@@ -23,7 +23,7 @@ from glasslog_api.attest.attestation_lookup import LookupSources
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._node_address import find_node
+from glasslog_lab._submission.node_address import find_node
 
 if TYPE_CHECKING:
     from glasslog_lab.client import Receipt

@@ -32,7 +32,7 @@ from glasslog_host.contexts import ADDRESS_PREFIXES, OPTION, Setting, resolve_po
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._locations import mask_credentials
-from glasslog_lab._rejected_keys import skip_rejected
+from glasslog_lab._submission.rejected_keys import skip_rejected
 from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab.client import Client, ClientError
 from glasslog_lab.spool import Waiting, pack

@@ -20,10 +20,10 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import write_private
 from glasslog_host.keys.key_files import SEED_BYTES, Purpose, decode_key, key_path, read_private_file
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._publisher.folder import NEXT_KEY, PublisherFolder
-from glasslog_lab._publisher.journal import COUNTER_MAX, open_journal
-from glasslog_lab._publisher.relay_requests import RelayRequests
-from glasslog_lab._publisher.verified_log import poll_log
+from glasslog_lab._submission.publisher.folder import NEXT_KEY, PublisherFolder
+from glasslog_lab._submission.publisher.journal import COUNTER_MAX, open_journal
+from glasslog_lab._submission.publisher.relay_requests import RelayRequests
+from glasslog_lab._submission.publisher.verified_log import poll_log
 from glasslog_lab.client import PATIENCE_SECONDS
 from glasslog_reader._log_view import open_lookup
 

@@ -67,7 +67,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
             )
         address, token = locate(config, url, token_file)
         from glasslog_cli.publish.destination import submit_spool
-        from glasslog_lab._node_address import NodeAddress, find_node
+        from glasslog_lab._submission.node_address import NodeAddress, find_node
 
         target = NodeAddress(address, token) if config is None else find_node(str(config))
         submit_spool(Path(file), target, wait=wait, json=json, as_is=as_is, waive=waivers)
@@ -95,7 +95,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
 
 def _warn_of_subfolders(spool: Path) -> None:
     """Only warn, because a job may keep an archive there, or write files there before it moves them into the spool."""
-    from glasslog_lab._spool_files import list_unsent_subfolders
+    from glasslog_lab._submission.spool_files import list_unsent_subfolders
 
     for path in list_unsent_subfolders(spool):
         print_error(f"Warning: {path} is not sent, because it is in a subfolder. Move it into {spool} to send it.")
@@ -213,9 +213,9 @@ def _preview(file: str, node: Path | str | None, waivers: frozenset[str], *, as_
 
 def _read_all(file: str, rules: Rules, waivers: frozenset[str]) -> list[tuple[Path, list[bytes]]]:
     """Return the items of a file, or those that each file of a spool has yet to send."""
-    from glasslog_lab._spool_files import read_content
-    from glasslog_lab._spool_imports import Imports
-    from glasslog_lab._spool_refusals import list_refusals
+    from glasslog_lab._submission.spool_files import read_content
+    from glasslog_lab._submission.spool_imports import Imports
+    from glasslog_lab._submission.spool_refusals import list_refusals
     from glasslog_lab.spool import Spool, is_ours
 
     folder = Path(file)

@@ -24,8 +24,8 @@ from glasslog_host.contexts import PolicyUsed, resolve_node
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._node_address import NodeAddress as Address
-from glasslog_lab._node_address import find_node, format_node_command
+from glasslog_lab._submission.node_address import NodeAddress as Address
+from glasslog_lab._submission.node_address import find_node, format_node_command
 
 if TYPE_CHECKING:
     from glasslog.encoding.statement import Statement

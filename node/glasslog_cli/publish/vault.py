@@ -48,7 +48,6 @@ from glasslog_host.errors import OperatingError, RequestError, as_operating
 from glasslog_host.files.file_io import make_private_folder, read_small, write_private
 from glasslog_host.shell_commands import format_command, quote_word
 from glasslog_host.text_files import in_utf8
-from glasslog_lab._node_address import format_node_command
 from glasslog_lab._sealing.cited_document_store import erase_original, keep_original, verify_originals
 from glasslog_lab._sealing.encryption_and_escrow import disclose as make_disclosure
 from glasslog_lab._sealing.encryption_and_escrow import (
@@ -60,6 +59,7 @@ from glasslog_lab._sealing.encryption_and_escrow import (
 )
 from glasslog_lab._sealing.periodic_commitments import PERIOD_SECONDS, queue_item, tick
 from glasslog_lab._sealing.vault import Vault, read_private
+from glasslog_lab._submission.node_address import format_node_command
 
 EXIT_DAMAGED = 1
 Store = Annotated[

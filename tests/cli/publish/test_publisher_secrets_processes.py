@@ -18,7 +18,7 @@ from glasslog.sealing.commitments import decode_item
 from glasslog.sealing.sealed_evaluation_thresholds import LoggedAttestation, ThresholdState, list_thresholds
 from glasslog_cli.publish.beacon import list_beacons, open_own_log
 from glasslog_lab._detection.watermark.key_file import ServingKey
-from glasslog_lab._publisher.folder import PublisherFolder
+from glasslog_lab._submission.publisher.folder import PublisherFolder
 from glasslog_lab.client import Client
 from glasslog_reader._log_view import LogView
 from support.running_publishers import Machine

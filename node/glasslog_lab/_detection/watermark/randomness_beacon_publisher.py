@@ -22,7 +22,7 @@ from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, Commitment
 from glasslog.predicates.watermark import Beacon
 from glasslog_host.errors import OperatingError
-from glasslog_lab._rejected_keys import skip_rejected
+from glasslog_lab._submission.rejected_keys import skip_rejected
 from glasslog_lab.client import Client, ClientError, Receipt
 from glasslog_lab.spool import MEDIA_TYPES, Waiting
 

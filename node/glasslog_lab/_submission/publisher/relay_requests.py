@@ -11,9 +11,14 @@ from glasslog.publishers.statements import encode_key
 from glasslog.text.quoting import quote_text
 from glasslog_host.errors import refuse
 from glasslog_host.http.http_messages import HttpResponse
-from glasslog_lab._node_address import NodeAddress
-from glasslog_lab._node_connection import ClientError, ForeignResponseError, NodeConnection, unexpected_response
-from glasslog_lab._publisher.folder import PublisherFolder
+from glasslog_lab._submission.node_address import NodeAddress
+from glasslog_lab._submission.node_connection import (
+    ClientError,
+    ForeignResponseError,
+    NodeConnection,
+    unexpected_response,
+)
+from glasslog_lab._submission.publisher.folder import PublisherFolder
 from glasslog_lab.spool import MEDIA_TYPES
 
 if TYPE_CHECKING:

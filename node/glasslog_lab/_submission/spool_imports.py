@@ -18,7 +18,7 @@ from pathlib import Path
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import hold_lock, write_durably
 from glasslog_host.submission_reader import BATCH_STATEMENTS_MAX, SUFFIXES, split_items
-from glasslog_lab._spool_files import (
+from glasslog_lab._submission.spool_files import (
     SUBMISSION_NAME,
     Content,
     encode_record,

@@ -27,11 +27,11 @@ from glasslog.sealing.commitments import SEALED_ITEM
 from glasslog.sealing.publisher_commitments import attest_item
 from glasslog.text.plurals import count_of
 from glasslog_host.errors import OperatingError, as_operating
-from glasslog_lab._node_connection import ClientError
-from glasslog_lab._publisher.folder import PublisherFolder
-from glasslog_lab._publisher.journal import Batch, Journal, open_journal
-from glasslog_lab._publisher.relay_requests import KeyClaim, ProgressClaim, RelayRequests
-from glasslog_lab._publisher.verified_log import (
+from glasslog_lab._submission.node_connection import ClientError
+from glasslog_lab._submission.publisher.folder import PublisherFolder
+from glasslog_lab._submission.publisher.journal import Batch, Journal, open_journal
+from glasslog_lab._submission.publisher.relay_requests import KeyClaim, ProgressClaim, RelayRequests
+from glasslog_lab._submission.publisher.verified_log import (
     Standing,
     describe_state,
     find_policy,

@@ -21,8 +21,8 @@ from glasslog.publishers.registry import Credit, KeySetRecord
 from glasslog.publishers.statements import decode_key
 from glasslog_host.contexts import find_selected, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab._publisher.folder import POLICY_FILE, PublisherFolder
-from glasslog_lab._publisher.journal import Batch, Journal
+from glasslog_lab._submission.publisher.folder import POLICY_FILE, PublisherFolder
+from glasslog_lab._submission.publisher.journal import Batch, Journal
 from glasslog_reader._log_view import open_lookup
 from glasslog_reader._lookup import Entry, Lookup, Progress, PublisherRecord
 

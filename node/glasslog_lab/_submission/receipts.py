@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any, Literal, TypeAlias
 
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._node_address import format_node_command
+from glasslog_lab._submission.node_address import format_node_command
 
 State: TypeAlias = Literal["spooled", "taken", "published"]
 

@@ -10,8 +10,8 @@ from threading import Condition
 from glasslog.encoding.statement import Statement
 from glasslog_host.errors import OperatingError
 from glasslog_host.http.submission_retries import NOT_A_NODE, REJECTED
-from glasslog_lab._node_connection import ClientError
-from glasslog_lab._receipts import Receipt
+from glasslog_lab._submission.node_connection import ClientError
+from glasslog_lab._submission.receipts import Receipt
 from glasslog_lab.spool import pack
 
 _Request = tuple[bytes, ...]  # encoded attestations

@@ -27,14 +27,14 @@ from glasslog_host.http.submission_retries import (
 )
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.on_demand_node import using_node
-from glasslog_lab._node_address import NodeAddress
-from glasslog_lab._spool_refusals import NOT_ABOUT_THE_BODY
+from glasslog_lab._submission.node_address import NodeAddress
+from glasslog_lab._submission.spool_refusals import NOT_ABOUT_THE_BODY
 from glasslog_lab.spool import Waiting
 
 if TYPE_CHECKING:
     import httpx
 
-    from glasslog_lab._httpx_transport import TransportSender
+    from glasslog_lab._submission.httpx_transport import TransportSender
 
 _ANSWER_BYTES_MAX = 256 << 20
 _JSON_BYTES_MAX = 16 << 20
@@ -251,7 +251,7 @@ class NodeConnection:
 def _open_sender(url: str, transport: httpx.BaseTransport | None) -> ConnectionPool | TransportSender:
     if transport is None:
         return ConnectionPool(url)
-    from glasslog_lab._httpx_transport import TransportSender
+    from glasslog_lab._submission.httpx_transport import TransportSender
 
     return TransportSender(url, transport)
 

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import write_durably
 from glasslog_host.http.submission_retries import NOT_A_NODE, REJECTED
-from glasslog_lab._spool_files import (
+from glasslog_lab._submission.spool_files import (
     SUBMISSION_NAME,
     encode_record,
     find_submission,
