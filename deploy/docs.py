@@ -41,7 +41,7 @@ SERVED_AS_IS = {".md", ".svg", ".png", ".json"}
 _CODE_OR_LINK = re.compile(
     r'(?P<ticks>`+).+?(?P=ticks)|(?P<before>\]\(|\b(?:href|src|srcset)=")(?P<target>[^\s)"]+)', re.DOTALL
 )
-_PAGE_LINK = re.compile(r"\[([^]]+)\]\(([\w/-]+\.md)\)")
+_PAGE_LINK = re.compile(r"\[([^]]+)\]\(([\w./-]+\.md)\)")
 
 Navigation: TypeAlias = "list[dict[str, str | Navigation]]"
 
@@ -53,7 +53,14 @@ def read_indexes(specs: Path) -> str:
     if not link:
         return index
     own = re.sub(r"(?m)^##", "###", (specs / SPECIFICATION).read_text(encoding="utf-8"))
-    return before + link + re.sub(r"\]\((?=\w)", "](protocol/", own) + after
+    return before + link + _PAGE_LINK.sub(_link_from_manual, own) + after
+
+
+def _link_from_manual(link: re.Match[str]) -> str:
+    """Rewrite a link of the specification's index so that it is relative to the manual's index."""
+    title, page = link.groups()
+    path = posixpath.normpath(posixpath.join(posixpath.dirname(SPECIFICATION), page))
+    return f"[{title}]({path})"
 
 
 def read_navigation(index: str) -> tuple[Navigation, set[str]]:

@@ -41,7 +41,7 @@ ANSWERS = {
     "distillation": "guides/labs/serve-a-watermark",
     "fingerprint": "guides/labs/trace-leaked-weights",
     "SBOM": "guides/labs/single-attestations",
-    "AI Act": "guides/auditors/audit-a-log",
+    "AI Act": "guides/auditors/examine-a-model",
     "key rotation": "guides/operators/keys",
     "backup": "guides/operators/start-a-log",
     "Kubernetes": "guides/verifying/ci",
@@ -62,6 +62,14 @@ def test_navigation_follows_the_headings_and_lists_of_the_index() -> None:
         {"Guides": [{"Labs": [{"attest a model": "guides/attest.md"}]}]},
         {"Protocol": [{"Log": "protocol/log.md"}]},
     ]
+
+
+def test_navigation_has_three_books_and_the_specification_has_its_indexes() -> None:
+    navigation, _ = docs.read_navigation(docs.read_indexes(ROOT / "specs"))
+    books = {title: str(sections) for book in navigation[1:] for title, sections in book.items()}
+    assert list(books) == ["Manual", "Specification", "Contributors"]
+    for page in ("reference/rules.md", "reference/tamperings.md", "protocol/versions.md"):
+        assert f"'{page}'" in books["Specification"]
 
 
 @pytest.mark.extended

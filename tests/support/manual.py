@@ -1,6 +1,21 @@
 """Read the code blocks of the README and the manual, and run them as a reader would.
 
-HTML comments, which readers do not see, tell the test what to do (specs/project/contributing.md lists them).
+Every ``sh`` and ``python`` block runs, each page in one shell in an empty folder. In a ``console`` block, each command
+after ``$`` runs, and the lines below it must be printed.
+
+HTML comments, which readers do not see, tell the test what to do:
+
+    needs: examples     the page gets model/ and data.jsonl
+    needs: network      it gets a shared net/, and the context `lab`
+    needs: frameworks   `deploy/run frameworks` runs it
+    tested by: PATH     another test runs it
+    setup: COMMANDS     hidden commands create what a reader would bring
+    file: NAME          the next block is saved as a file
+    background          the next block keeps running
+    exit: CODE          the next block must exit with this code
+    output              the previous block must have printed the next one, apart from numbers, digests and "…"
+    run by: PATH        that test runs the next block
+    not run: REASON     the next block cannot run in a test
 """
 
 from __future__ import annotations
