@@ -19,7 +19,9 @@ DIVERGED = m.Replay(INSTITUTE, "beta", "diverged")
 DATA_KEY = m.CommitKey(HONEST, "alpha", "dataset")
 OVERLAP = m.Compare(INSTITUTE, "beta-data", "alpha-data", "linked")
 
-still_possible = pytest.mark.xfail(raises=AssertionError, reason="listed in specs/concepts/threat-model.md, Rivals")
+still_possible = pytest.mark.xfail(
+    raises=AssertionError, reason="listed in specs/protocol/disputes.md, Remaining attacks"
+)
 
 
 @m.move
