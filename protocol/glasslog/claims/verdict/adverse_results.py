@@ -1,4 +1,8 @@
-"""Turn weighed replays and findings into a verdict's objections (verdict.md, VD4)."""
+"""Turn weighed replays and findings into a verdict's objections (verdict.md, VD4).
+
+``glasslog.claims.disputes`` gives each result a *weight*, which says whether it counts or why it does not. A result
+that counts can be a warning. Any other is a note that gives that reason, so that no adverse result is hidden.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,7 @@ from glasslog.text.quoting import quote_title
 if TYPE_CHECKING:
     from glasslog.claims.disputes.finding_weighing import WeighedFinding
 
-_UNCOUNTED = {
+_WHY_NOT_COUNTED = {
     Weight.FAULTY: "that result contradicts the log, so it does not count",
     Weight.PARTY: "{author} is a party to the dispute, so that is only its claim",
     Weight.UNTRUSTED: (
@@ -44,15 +48,20 @@ def check_tests(
 
     ``digests`` include the roots that the reader measured, because a copier can release its files without their root.
     """
-    bases = frozenset(LoggedPin(pin).root for source in card_bases for pin in source.pins)
-    for digest in dict.fromkeys(filter(None, digests)):
-        results = _weigh_once(claims, name_entry(claims, digest, work), bases)
+    base_roots: set[bytes | None] = set()
+    for base in card_bases:
+        base_roots.update(LoggedPin(pin).root for pin in base.pins)
+
+    known_digests = [digest for digest in digests if digest]
+    for digest in dict.fromkeys(known_digests):  # each one once, in order
+        tested = name_entry(claims, digest, work)
+        results = _weigh_once(claims, tested, frozenset(base_roots))
         yield from _list_objections(claims, work, digest, results)
 
 
 @cached
 def _weigh_once(claims: Claims, work: LoggedWork, bases: frozenset[bytes | None]) -> WeighedResults:
-    """All releases of the same weights have the same results."""
+    """Return ``weigh_results`` from a cache, because all releases of the same weights have the same results."""
     return weigh_results(claims, work, bases)
 
 
@@ -61,49 +70,69 @@ def _list_objections(
 ) -> Iterator[Objection]:
     for replay in results.replays:
         if replay.outcome == "diverged":
-            yield _describe_replay(claims, replay, is_former=replay.claim.index in results.former)
+            is_former = replay.claim.index in results.former
+            yield _describe_replay(claims, replay, is_former=is_former)
+
     for finding in results.findings:
-        if finding.is_adverse and finding.weight is not Weight.ITSELF:
-            about = work if finding.work.digest == digest or finding.work.entry is None else finding.work.entry
-            yield _describe_link(claims, about, finding, is_former=finding.claim.index in results.former)
+        if not finding.is_adverse or finding.weight is Weight.ITSELF:
+            continue
+        # The finding is about the work, unless it tested a source that has an attestation of its own.
+        about = work
+        if finding.work.digest != digest and finding.work.entry is not None:
+            about = finding.work.entry
+        is_former = finding.claim.index in results.former
+        yield _describe_finding(claims, about, finding, is_former=is_former)
 
 
-def _qualify(fact: str, result: WeighedFinding | WeighedReplay, *, is_former: bool) -> str:
+def _add_caveats(fact: str, result: WeighedFinding | WeighedReplay, *, is_former: bool) -> str:
+    """Add to a fact that the result is about the version's earlier weights (``is_former``), or does not count."""
     if is_former:
         fact += "; that concerns the earlier weights of this name and version"
     if result.weight is not Weight.COUNTS:
-        fact += f"; {_UNCOUNTED[result.weight].format(author=result.claim.author)}"
+        reason = _WHY_NOT_COUNTED[result.weight].format(author=result.claim.author)
+        fact += f"; {reason}"
     return fact
 
 
 def _describe_replay(claims: Claims, replay: WeighedReplay, *, is_former: bool) -> Objection:
     """A replay of a run in the lineage gave another result."""
-    run, examiner, index = replay.run, replay.claim.author, replay.claim.index
-    fact = (
-        f"{examiner} {'replayed' if replay.flags else 'says that it replayed'} {describe_work(claims, run)} of "
-        f"{run.author} and got a different result (log index {index})"
-    )
-    fact = _qualify(fact, replay, is_former=is_former)
+    run = replay.run
+    examiner = replay.claim.author
+    index = replay.claim.index
+
+    if replay.flags:
+        action = f"{examiner} replayed"
+    else:
+        action = f"{examiner} says that it replayed"
+    fact = f"{action} {describe_work(claims, run)} of {run.author} and got a different result (log index {index})"
+    fact = _add_caveats(fact, replay, is_former=is_former)
+
     if not replay.flags:
-        return Objection(Code.RELATED_RESULT, fact, "", run, (index,))
-    return Objection(
-        Code.REPLAY_DIVERGED,
-        fact,
-        f"ask {run.author} and {examiner} to explain the difference",
-        run,
-        (index,),
-        flags=True,
-    )
+        return Objection(Code.RELATED_RESULT, fact, about=run, indices=(index,))
+    step = f"ask {run.author} and {examiner} to explain the difference"
+    return Objection(Code.REPLAY_DIVERGED, fact, step, about=run, indices=(index,), flags=True)
 
 
-def _describe_link(claims: Claims, about: Claim[Predicate], link: WeighedFinding, *, is_former: bool) -> Objection:
+def _describe_finding(
+    claims: Claims, about: Claim[Predicate], finding: WeighedFinding, *, is_former: bool
+) -> Objection:
     """A test links the model or one of its sources to an earlier work or to a watermark."""
-    index, earlier = link.claim.index, link.earlier
-    other = quote_title(earlier.name, earlier.version) if link.key is None else f"a watermark of {link.owner}"
-    fact = (
-        f"a test by {link.claim.author} links {describe_work(claims, about)} to {other} (log index {index}), "
-        f"which is {'a lead, not proof' if link.grade == 'lead' else 'graded as evidence'}"
-    )
-    code = Code.LEAD if link.grade == "lead" else Code.EVIDENCE if link.flags else Code.RELATED_RESULT
-    step = "read the finding in the model's assessment, and ask the publisher" if code is Code.EVIDENCE else ""
-    return Objection(code, _qualify(fact, link, is_former=is_former), step, about, (index,), flags=link.flags)
+    index = finding.claim.index
+    if finding.key is None:
+        other = quote_title(finding.earlier.name, finding.earlier.version)
+    else:
+        other = f"a watermark of {finding.owner}"
+
+    fact = f"a test by {finding.claim.author} links {describe_work(claims, about)} to {other} (log index {index})"
+    if finding.grade == "lead":
+        fact += ", which is a lead, not proof"
+    else:
+        fact += ", which is graded as evidence"
+    fact = _add_caveats(fact, finding, is_former=is_former)
+
+    if finding.grade == "lead":
+        return Objection(Code.LEAD, fact, about=about, indices=(index,), flags=finding.flags)
+    if not finding.flags:
+        return Objection(Code.RELATED_RESULT, fact, about=about, indices=(index,))
+    step = "read the finding in the model's assessment, and ask the publisher"
+    return Objection(Code.EVIDENCE, fact, step, about=about, indices=(index,), flags=True)

@@ -17,8 +17,9 @@ from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.withdrawals import stands
 from glasslog.claims.lineage.lineage_parts import Link, list_links
 from glasslog.claims.lineage.pinned_sources import PinnedSource, digest_base, list_pinned_sources
-from glasslog.claims.verdict.release_status import is_signer_in_doubt
+from glasslog.claims.verdict.signer_checks import is_signer_in_doubt
 from glasslog.predicates._source_names import list_base_sources
+from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import HEAD, Resource
 from glasslog.predicates.model import Model, list_with_ancestors, read_card, read_pin
@@ -60,50 +61,80 @@ def list_ancestors(claims: Claims, attested: LoggedRelease | LoggedPin, accepted
     """Return all that a release or a pinned model was made from, nearest first. ``accepted`` are trusted authors."""
     trusted = {attested.author, *accepted}
     claims = claims.effective().everyone.trusting(trusted)
+
+    # 1. Find where the lineage starts: at a pin's model card, or at the references of a release's model attestation.
     links: Sequence[Link] = ()
     card_bases: Sequence[Resource] = ()
+    own_pins: list[Claim[Pin]] = []
+    own_models: list[Claim[Model]] = []
     if isinstance(attested, LoggedPin):
+        own_pins.append(attested.attestation)
         card_bases = attested.contents.card_base_models
-    elif attested.model.weights is not None:
-        links = list_links(claims.by(attested.author), Model, attested.model.weights)
-    else:  # no digest identifies the model, so no reference of it can be followed
-        card_bases = [Resource(name=base.name or base.uri or "unnamed") for base in attested.contents.base_model]
-
-    # A run and its model often name the same base, one of them with more detail.
-    ancestors: dict[tuple[str, object], Ancestor] = {}
-    sources = list_pinned_sources(claims, links, card_bases, trusted)
-    quoting = [pin for source in sources for pin in _list_sound(claims, source.describing)]
-    quotations = _index_quotations([attested.attestation, *quoting] if isinstance(attested, LoggedPin) else quoting)
-    for source in sources:
-        key = (source.link and source.link.source.digest) or source.reference.uri or source.reference.name
-        ancestor = ancestors.setdefault(("model", key or id(source)), Ancestor("model"))
-        _add_cards(claims, ancestor, source)
-        if source.link is None:
-            _add_quotations(claims, ancestor, source.reference, quotations)
+    else:
+        own_models.append(attested.model)
+        if attested.model.weights is not None:
+            links = list_links(claims.by(attested.author), Model, attested.model.weights)
         else:
-            _add_attestations(claims, ancestor, source.link, trusted)
+            # No digest identifies the model, so its references cannot be followed. Only their names are known.
+            card_bases = [Resource(name=base.name or base.uri or "unnamed") for base in attested.contents.base_model]
+    bases = list_pinned_sources(claims, links, card_bases, trusted)
+
+    # 2. Collect the licences that pins quote from their ancestors' model cards (PN7).
+    base_pins: list[Claim[Pin]] = []
+    for base in bases:
+        base_pins += _list_sound(claims, base.describing)
+    quotations = _index_quotations(own_pins + base_pins)
+
+    # 3. Describe the base models. A run and its model often name the same base, one of them with more detail.
+    models: dict[object, Ancestor] = {}
+    for base in bases:
+        ancestor = models.setdefault(_identify_base(base), Ancestor("model"))
+        _add_cards(claims, ancestor, base)
+        if base.link is None:
+            _add_quotations(claims, ancestor, base.reference, quotations)
+        else:
+            _add_attestations(claims, ancestor, base.link, trusted)
+
+    # 4. Describe the datasets. References without a digest cannot be compared, so each is a dataset of its own.
+    datasets: dict[object, Ancestor] = {}
     for link in links:
         if link.source.kind is Dataset:
-            ancestor = ancestors.setdefault(("dataset", link.source.digest or id(link)), Ancestor("dataset"))
+            key = link.source.digest or id(link)
+            ancestor = datasets.setdefault(key, Ancestor("dataset"))
             _add_attestations(claims, ancestor, link, trusted)
 
-    start = [] if isinstance(attested, LoggedPin) else [attested.model]
-    missing = [Ancestor("run", [head]) for head in dict.fromkeys(_list_missing_runs(claims, start, links))]
-    return [*ancestors.values(), *missing]
+    # 5. Add the runs that cannot be found, because each may hide further ancestors.
+    runs: dict[str, Ancestor] = {}
+    for head in _list_missing_runs(claims, own_models, links):
+        runs[head] = Ancestor("run", [head])
+
+    return [*models.values(), *datasets.values(), *runs.values()]
+
+
+def _identify_base(base: PinnedSource) -> object:
+    """Return a key that is equal for two references to the same base. One that names nothing equals no other."""
+    if base.link is not None and base.link.source.digest:
+        return base.link.source.digest
+    return base.reference.uri or base.reference.name or id(base)
 
 
 def _add_cards(claims: Claims, ancestor: Ancestor, source: PinnedSource) -> None:
     """Add what the base's model card declares, according to its pinners and to the author who cites it."""
-    reference, cited = source.reference, read_pin(source.reference)
+    reference = source.reference
+    cited = read_pin(reference)
     if cited is not None:
         ancestor.names.append(f"hf://{cited.repository}@{cited.commit}")
     elif source.link is None:
         ancestor.names += list_base_sources(reference) or [reference.name or "unnamed"]
-    if source.link is not None and (licence := read_card(reference).licence) is not None:
-        by = f"its model card, as {source.link.by.author} quotes it"
-        ancestor.declarations.append(Declaration(licence, by, vouches=True))
 
-    for pin in _list_current(claims, _list_sound(claims, source.describing)):
+    if source.link is not None:
+        licence = read_card(reference).licence
+        if licence is not None:
+            by = f"its model card, as {source.link.by.author} quotes it"
+            ancestor.declarations.append(Declaration(licence, by, vouches=True))
+
+    sound_pins = _list_sound(claims, source.describing)
+    for pin in _list_current(claims, sound_pins):
         ancestor.names.append(pin.predicate.address)
         if pin.predicate.card_license is not None:
             by = f"its model card, as {pin.author} pinned it"
@@ -111,22 +142,27 @@ def _add_cards(claims: Claims, ancestor: Ancestor, source: PinnedSource) -> None
 
 
 def _list_sound(claims: Claims, pins: Iterable[Claim[Pin]]) -> list[Claim[Pin]]:
+    """Return the pins that are not retracted, and whose signatures can be relied on."""
     return [pin for pin in pins if not claims.is_retracted(pin) and not is_signer_in_doubt(claims, pin)]
 
 
 def _list_current(claims: Claims, pins: Sequence[Claim[Pin]]) -> Sequence[Claim[Pin]]:
     """Return the pins whose cards are read: a current card replaces a superseded one."""
-    return [pin for pin in pins if stands(claims, pin)] or pins
+    current = [pin for pin in pins if stands(claims, pin)]
+    return current or pins
 
 
 def _index_quotations(pins: Iterable[Claim[Pin]]) -> dict[bytes, list[_Quotation]]:
     """Return the licences that pins quote from their ancestors' cards, by the digest of each name of an ancestor."""
+    distinct_pins = {pin.index: pin for pin in pins}
     quotations: dict[bytes, list[_Quotation]] = {}
-    for pin in {pin.index: pin for pin in pins}.values():
+    for pin in distinct_pins.values():
         for base in list_with_ancestors(pin.predicate.card_base_models):
-            if (licence := read_card(base).licence) is not None:
-                for name in digest_base(base):
-                    quotations.setdefault(name, []).append(_Quotation(licence, pin))
+            licence = read_card(base).licence
+            if licence is None:
+                continue
+            for name in digest_base(base):
+                quotations.setdefault(name, []).append(_Quotation(licence, pin))
     return quotations
 
 
@@ -134,8 +170,12 @@ def _add_quotations(
     claims: Claims, ancestor: Ancestor, base: Resource, quotations: Mapping[bytes, Sequence[_Quotation]]
 ) -> None:
     """Add what the model card of a card's base declares, according to the pins of its descendants (PN7)."""
-    found = [each for name in sorted(digest_base(base)) for each in quotations.get(name, ())]
-    current = {pin.index for pin in _list_current(claims, [each.pin for each in found])}
+    found: list[_Quotation] = []
+    for name in sorted(digest_base(base)):
+        found += quotations.get(name, ())
+
+    quoting_pins = [quotation.pin for quotation in found]
+    current = {pin.index for pin in _list_current(claims, quoting_pins)}
     for licence, pin in found:
         if pin.index in current:
             by = f"its model card, as {pin.author} quotes it"
@@ -145,35 +185,87 @@ def _add_quotations(
 def _add_attestations(claims: Claims, ancestor: Ancestor, link: Link, trusted: Collection[str]) -> None:
     """Add the licences in the attestations that a reference leads to, and in accepted authors' of the same digest."""
     source = link.source
-    followed = [each for each in source.attestations if link.binds or each.author in trusted]
-    followed = [each for each in followed if not claims.is_retracted(each)]
-    same = [each for each in claims.of(source.kind, source.algorithm, source.digest) if each.author in trusted]
-    for attestation in {each.index: each for each in (*followed, *same)}.values():
-        predicate = cast("Model | Dataset", attestation.predicate)
-        vouches, licences = attestation in followed, [predicate.license]
-        if isinstance(predicate, Model):
-            releases = (each.release for each in list_releases_of(claims, cast("Claim[Model]", attestation)))
-            licences += (release.predicate.license for release in releases if not claims.is_retracted(release))
+
+    # The lineage was followed through these attestations, so they can vouch for the ancestor.
+    followed: list[Claim[Predicate]] = []
+    for resolved in source.attestations:
+        is_relied_on = link.binds or resolved.author in trusted
+        if is_relied_on and not claims.is_retracted(resolved):
+            followed.append(resolved)
+
+    # An accepted author's other attestations of the same digest can only speak against it.
+    by_index = {attestation.index: attestation for attestation in followed}
+    for other in claims.of(source.kind, source.algorithm, source.digest):
+        if other.author in trusted:
+            by_index[other.index] = other
+
+    for attestation in by_index.values():
+        vouches = attestation in followed
         if vouches:
-            version = "" if predicate.version is None else f"@{predicate.version}"
-            ancestor.names.append(f"{attestation.author}/{predicate.name}{version}")
-        ancestor.declarations += (Declaration(each, attestation.author, vouches) for each in licences if each)
+            ancestor.names.append(_name_attestation(attestation))
+        for licence in _list_licences(claims, attestation):
+            ancestor.declarations.append(Declaration(licence, attestation.author, vouches))
+
     if source.digest:
         ancestor.names.append(source.digest.hex())
     elif isinstance(link.reference, Resource):
         ancestor.names.append(link.reference.uri or link.reference.name or "unnamed")
 
 
-def _list_missing_runs(claims: Claims, start: Sequence[Claim[Model]], links: Sequence[Link]) -> Iterator[str]:
+def _name_attestation(attestation: Claim[Predicate]) -> str:
+    """Return ``AUTHOR/NAME@VERSION``, by which an allowlist can accept a model or dataset."""
+    predicate = cast("Model | Dataset", attestation.predicate)
+    name = f"{attestation.author}/{predicate.name}"
+    if predicate.version is not None:
+        name += f"@{predicate.version}"
+    return name
+
+
+def _list_licences(claims: Claims, attestation: Claim[Predicate]) -> list[str]:
+    """Return the licence in a model or dataset attestation, and those in the releases of a model."""
+    predicate = cast("Model | Dataset", attestation.predicate)
+    licences = [predicate.license]
+    if isinstance(predicate, Model):
+        for released in list_releases_of(claims, cast("Claim[Model]", attestation)):
+            if not claims.is_retracted(released.release):
+                licences.append(released.release.predicate.license)
+    return [licence for licence in licences if licence]
+
+
+def _list_missing_runs(claims: Claims, own_models: Sequence[Claim[Model]], links: Sequence[Link]) -> Iterator[str]:
     """Yield the heads of the runs that the lineage cites, but that are absent, as from an incomplete proof file."""
-    runs = [link for link in links if link.source.kind is TrainingRun]
-    found = {link.source.digest for link in runs if link.source.attestations}
-    for link in runs:
-        if not link.source.digest or any(map(claims.is_retracted, link.source.attestations)):
-            yield (link.source.digest or digest_of(link.reference, HEAD) or b"").hex() or "unnamed"
-    models = [*start, *(each for link in links for each in link.source.attestations)]
-    for predicate in (model.predicate for model in models):
-        # Step 0 is where a run begins, so that run did not produce the model.
-        states = [state for state in predicate.recorded if state.step] if isinstance(predicate, Model) else []
-        heads = filter(None, (digest_of(state.run, HEAD) for state in states))
-        yield from (head.hex() for head in heads if head not in found)
+    # A reference can lead to no run, or to a retracted one.
+    run_links = [link for link in links if link.source.kind is TrainingRun]
+    for link in run_links:
+        run = link.source
+        if not run.digest or any(claims.is_retracted(attestation) for attestation in run.attestations):
+            yield _name_run(link)
+
+    # A model can also name a run by a recorded state, which gives no link if the run is absent.
+    found_heads = {link.source.digest for link in run_links if link.source.attestations}
+    attestations: list[Claim[Predicate]] = list(own_models)
+    for link in links:
+        attestations += link.source.attestations
+    for attestation in attestations:
+        for head in _list_recorded_heads(attestation.predicate):
+            if head not in found_heads:
+                yield head.hex()
+
+
+def _name_run(link: Link) -> str:
+    head = link.source.digest or digest_of(link.reference, HEAD)
+    if not head:
+        return "unnamed"
+    return head.hex()
+
+
+def _list_recorded_heads(predicate: Predicate) -> Iterator[bytes]:
+    """Yield the heads of the runs that a model attestation names as having produced it."""
+    if not isinstance(predicate, Model):
+        return
+    for state in predicate.recorded:
+        if not state.step:
+            continue  # Step 0 is where a run begins, so that run did not produce the model.
+        head = digest_of(state.run, HEAD)
+        if head:
+            yield head

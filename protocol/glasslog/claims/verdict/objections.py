@@ -1,6 +1,7 @@
 """The objections that the log can have to a model, with their levels and their wording (verdict.md, VD5).
 
-``release_status`` decides which objections apply. Every text that an author chose is quoted here.
+The checks decide which objections apply, and call one function here for each. Its docstring says what the log shows.
+Every text that an author chose is quoted, so that it cannot pass for glasslog's own words.
 """
 
 from __future__ import annotations
@@ -24,8 +25,9 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import UnreadableWithdrawal, Withdrawal
 from glasslog.text.quoting import quote_name, quote_text, quote_title
 
-_FILES_NAMED = 3
+_FILES_NAMED = 3  # differing files that a message names before it only counts the rest
 _EXPLANATION_MAX = 300  # characters of an author's explanation
+_KIND_IN_WORDS = {"training-run": "run", "pin": "pinned model"}  # other predicates are called by their names
 
 
 class Level(StrEnum):
@@ -39,6 +41,7 @@ class Level(StrEnum):
 class Code(StrEnum):
     """The kinds of objection. Programs rely on the values."""
 
+    # Refusals
     WITHDRAWN = "withdrawn"
     DISOWNED = "disowned"
     KEY_COMPROMISED = "key-compromised"
@@ -46,6 +49,7 @@ class Code(StrEnum):
     NOT_CREDITED = "not-credited"
     VERSION_CONFLICT = "version-conflict"
 
+    # Warnings
     SOURCE_WITHDRAWN = "source-withdrawn"
     SOURCE_COMPROMISED = "source-compromised"
     SUSPENDED = "suspended"
@@ -59,6 +63,7 @@ class Code(StrEnum):
     POLICY_BESIDE_MODEL = "policy-beside-model"
     OUTSIDE_REFERENCE = "outside-reference"
 
+    # Notes
     SOURCE_REPLACED = "source-replaced"
     UNCITED_WITHDRAWAL = "uncited-withdrawal"
     OTHER_RELEASE_WITHDRAWN = "other-release-withdrawn"
@@ -132,22 +137,28 @@ class Objection:
     @property
     def level(self) -> Level:
         """Whether this refuses the model, warns of it, or is only a note."""
-        return Level.NOTE if self.is_claim else LEVELS[self.code]
+        if self.is_claim:
+            return Level.NOTE
+        return LEVELS[self.code]
 
     @property
     def sentence(self) -> str:
         """The fact as a sentence. One that begins with an author's name keeps that name's spelling."""
-        is_word = self.fact.startswith(("a ", "the ", "this "))
-        return f"{self.fact[0].upper() if is_word else self.fact[0]}{self.fact[1:]}."
+        if self.fact.startswith(("a ", "the ", "this ")):
+            return f"{self.fact[0].upper()}{self.fact[1:]}."
+        return f"{self.fact}."
 
     def to_value(self) -> dict[str, object]:
         """Return the objection as JSON values, which are the same from every command."""
+        about_index = None
+        if self.about is not None:
+            about_index = self.about.index
         return {
             "code": self.code.value,
             "level": self.level.value,
             "fact": self.fact,
             "next": self.next_step or None,
-            "about": None if self.about is None else self.about.index,
+            "about": about_index,
             "indices": list(self.indices),
         }
 
@@ -158,21 +169,26 @@ def name_work(claims: Claims, work: Claim[Predicate]) -> str:
         return name_pin(work.predicate)
     if isinstance(work.predicate, Release):
         released = pair_release(claims.everyone, cast("Claim[Release]", work))
-        return quote_name(work.predicate.purl) if released is None else released.title
+        if released is None:
+            return quote_name(work.predicate.purl)  # Only the model attestation has the name.
+        return released.title
     name = getattr(work.predicate, "name", None) or work.subjects[0].called
-    return quote_title(name, getattr(work.predicate, "version", None))
+    version = getattr(work.predicate, "version", None)
+    return quote_title(name, version)
 
 
 def describe_work(claims: Claims, work: Claim[Predicate]) -> str:
     """Return the kind and name of a work."""
-    kind = {"training-run": "run", "pin": "pinned model"}.get(work.predicate.NAME, work.predicate.NAME)
+    kind = _KIND_IN_WORDS.get(work.predicate.NAME, work.predicate.NAME)
     return f"the {kind} {name_work(claims, work)}"
 
 
 def _describe_withdrawal(withdrawal: Claim[Withdrawal]) -> str:
     notice = withdrawal.predicate
-    explanation = "" if notice.description is None else f", {quote_text(notice.description, _EXPLANATION_MAX)}"
-    return f"as of {notice.since} (log index {withdrawal.index}), reason: {notice.reason}{explanation}"
+    text = f"as of {notice.since} (log index {withdrawal.index}), reason: {notice.reason}"
+    if notice.description is not None:
+        text += f", {quote_text(notice.description, _EXPLANATION_MAX)}"
+    return text
 
 
 def _list_indices(entries: Sequence[Claim[Predicate]]) -> tuple[int, ...]:
@@ -184,27 +200,35 @@ def _list_indices(entries: Sequence[Claim[Predicate]]) -> tuple[int, ...]:
 
 def find_successor(claims: Claims, withdrawal: Claim[Withdrawal]) -> Claim[Predicate] | None:
     """Return the attestation that a withdrawal names as the replacement, if the same author has logged it."""
-    return claims.everyone.logged.by(withdrawal.author).by_id(digest_of(withdrawal.predicate.superseded_by, STATEMENT))
+    successor_id = digest_of(withdrawal.predicate.superseded_by, STATEMENT)
+    return claims.everyone.logged.by(withdrawal.author).by_id(successor_id)
 
 
 def withdrawn(claims: Claims, work: Claim[Predicate], withdrawal: Claim[Withdrawal]) -> Objection:
     """The author withdrew the release, its weights or its files, or the pinner withdrew its pin."""
     if isinstance(work.predicate, Pin):
         fact = f"{work.author} withdrew its pin of this model {_describe_withdrawal(withdrawal)}"
-        return Objection(
-            Code.WITHDRAWN, fact, f"do not load it; ask {work.author} what to use instead", work, (withdrawal.index,)
-        )
-    fact = f"{work.author} withdrew it {_describe_withdrawal(withdrawal)}"
-    step = "do not load it; ask the publisher for a replacement"
-    if (replacement := find_successor(claims, withdrawal)) is not None:
-        step = f"do not load it; get and verify {name_work(claims, replacement)}, which the publisher names instead"
+        step = f"do not load it; ask {work.author} what to use instead"
+    else:
+        fact = f"{work.author} withdrew it {_describe_withdrawal(withdrawal)}"
+        step = f"do not load it; {_advise_replacement(claims, withdrawal)}"
+    return Objection(Code.WITHDRAWN, fact, step, about=work, indices=(withdrawal.index,))
+
+
+def _advise_replacement(claims: Claims, withdrawal: Claim[Withdrawal]) -> str:
+    """Return how a user can get a replacement for a withdrawn release."""
+    replacement = find_successor(claims, withdrawal)
+    if replacement is not None:
+        name = name_work(claims, replacement)
         if list_withdrawals(claims, replacement):
-            step = (
-                f"do not load it; ask the publisher, who also withdrew its successor {name_work(claims, replacement)}"
-            )
-    elif (identifier := digest_of(withdrawal.predicate.superseded_by, STATEMENT)) is not None:
-        step = f"do not load it; the publisher names attestation {identifier.hex()} as its replacement"
-    return Objection(Code.WITHDRAWN, fact, step, work, (withdrawal.index,))
+            return f"ask the publisher, who also withdrew its successor {name}"
+        return f"get and verify {name}, which the publisher names instead"
+
+    # The withdrawal may name a successor that this copy of the log does not have.
+    successor_id = digest_of(withdrawal.predicate.superseded_by, STATEMENT)
+    if successor_id is not None:
+        return f"the publisher names attestation {successor_id.hex()} as its replacement"
+    return "ask the publisher for a replacement"
 
 
 def weights_withdrawn(claims: Claims, work: Claim[Predicate], cause: Cause) -> Objection:
@@ -212,7 +236,7 @@ def weights_withdrawn(claims: Claims, work: Claim[Predicate], cause: Cause) -> O
     other = describe_work(claims, cause.work)
     fact = f"{work.author} withdrew the same weights, in {other}, {_describe_withdrawal(cause.withdrawal)}"
     step = f"do not load it; ask {work.author} what to use instead"
-    return Objection(Code.WITHDRAWN, fact, step, work, (cause.withdrawal.index,))
+    return Objection(Code.WITHDRAWN, fact, step, about=work, indices=(cause.withdrawal.index,))
 
 
 def _describe_unreadable(withdrawal: Claim[UnreadableWithdrawal], what: str) -> str:
@@ -224,39 +248,45 @@ def _describe_unreadable(withdrawal: Claim[UnreadableWithdrawal], what: str) -> 
 
 def own_unreadable_withdrawal(work: Claim[Predicate], withdrawal: Claim[UnreadableWithdrawal]) -> Objection:
     """The author may have withdrawn the release or pin, in a form that is malformed or newer than this reader."""
-    again = "release the model under a new version"
     if isinstance(work.predicate, Pin):
         again = "pin the model with `glasslog pin --again`"
+    else:
+        again = "release the model under a new version"
     ask = f"ask {work.author} what it means; if nothing is wrong, its author can {again}"
     step = f"do not load it yet; upgrade glasslog, or {ask}"
     fact = _describe_unreadable(withdrawal, "this model")
-    return Objection(Code.UNREADABLE_WITHDRAWAL, fact, step, work, (withdrawal.index,), prevents_verdict=True)
+    return Objection(
+        Code.UNREADABLE_WITHDRAWAL, fact, step, about=work, indices=(withdrawal.index,), prevents_verdict=True
+    )
 
 
 def unreadable_withdrawal(
     work: Claim[Predicate], withdrawal: Claim[UnreadableWithdrawal], *, is_of_source: bool
 ) -> Objection:
     """An accepted author may have withdrawn these weights, or an author who counts may have withdrawn a source."""
-    fact = _describe_unreadable(withdrawal, "this model's lineage" if is_of_source else "this model")
+    if is_of_source:
+        fact = _describe_unreadable(withdrawal, "this model's lineage")
+    else:
+        fact = _describe_unreadable(withdrawal, "this model")
     step = f"upgrade glasslog, or ask {withdrawal.author} what it means"
-    return Objection(Code.UNREADABLE_WITHDRAWAL, fact, step, work, (withdrawal.index,))
+    return Objection(Code.UNREADABLE_WITHDRAWAL, fact, step, about=work, indices=(withdrawal.index,))
 
 
 def other_license(claims: Claims, work: Claim[Predicate], licence: str) -> Objection:
     """The same weights are also pinned or released under another licence. The log does not show which one is true."""
-    is_pin = isinstance(work.predicate, Pin)
-    verb, declares = ("pinned", "whose model card declares") if is_pin else ("released", "with")
-    fact = (
-        f"{work.author} also {verb} these weights as {name_work(claims, work)} (log index {work.index}), "
-        f"{declares} the licence {quote_name(licence)}"
-    )
-    return Objection(Code.OTHER_LICENSE, fact, "", work, (work.index,))
+    entry = f"{name_work(claims, work)} (log index {work.index})"
+    quoted = quote_name(licence)
+    if isinstance(work.predicate, Pin):
+        fact = f"{work.author} also pinned these weights as {entry}, whose model card declares the licence {quoted}"
+    else:
+        fact = f"{work.author} also released these weights as {entry}, with the licence {quoted}"
+    return Objection(Code.OTHER_LICENSE, fact, about=work, indices=(work.index,))
 
 
 def other_release_withdrawn(work: Claim[Predicate], withdrawal: Claim[Withdrawal]) -> Objection:
     """The author withdrew another release of the same weights for cause, in a way that leaves this one valid."""
     fact = f"{work.author} withdrew another release of these weights {_describe_withdrawal(withdrawal)}"
-    return Objection(Code.OTHER_RELEASE_WITHDRAWN, fact, "", work, (withdrawal.index,))
+    return Objection(Code.OTHER_RELEASE_WITHDRAWN, fact, about=work, indices=(withdrawal.index,))
 
 
 def other_author_withdrew(
@@ -266,13 +296,16 @@ def other_author_withdrew(
 
     Any member can cause this, so its words are repeated only if the user accepts that author.
     """
-    what = f"{work.author} withdrew its {'pin' if isinstance(work.predicate, Pin) else 'attestation'} of these weights"
+    if isinstance(work.predicate, Pin):
+        what = f"{work.author} withdrew its pin of these weights"
+    else:
+        what = f"{work.author} withdrew its attestation of these weights"
     if not is_accepted:
         fact = f"{what} (log index {withdrawal.index}), reason: {withdrawal.predicate.reason}"
-        return Objection(Code.UNCITED_WITHDRAWAL, fact, "", work, (withdrawal.index,))
+        return Objection(Code.UNCITED_WITHDRAWAL, fact, about=work, indices=(withdrawal.index,))
     fact = f"{what}, {name_work(claims, work)}, {_describe_withdrawal(withdrawal)}"
     step = "check whether the reason applies to your use"
-    return Objection(Code.OTHER_PUBLISHER_WITHDREW, fact, step, work, (withdrawal.index,))
+    return Objection(Code.OTHER_PUBLISHER_WITHDREW, fact, step, about=work, indices=(withdrawal.index,))
 
 
 def source_withdrawn(claims: Claims, source: Claim[Predicate], withdrawal: Claim[Withdrawal]) -> Objection:
@@ -281,19 +314,19 @@ def source_withdrawn(claims: Claims, source: Claim[Predicate], withdrawal: Claim
         what = f"its pin of {name_work(claims, source)}, which is in this model's lineage,"
         fact = f"{source.author} withdrew {what} {_describe_withdrawal(withdrawal)}"
         step = f"ask {source.author} whether the reason also applies to this model"
-        return Objection(Code.SOURCE_WITHDRAWN, fact, step, source, (withdrawal.index,))
+        return Objection(Code.SOURCE_WITHDRAWN, fact, step, about=source, indices=(withdrawal.index,))
     what = describe_work(claims, source)
     if withdrawal.index not in index_withdrawals(claims, source):
-        what = f"a release of {what}"
+        what = f"a release of {what}"  # The source's own attestation is not withdrawn.
     fact = f"{source.author} withdrew {what} in its lineage {_describe_withdrawal(withdrawal)}"
     step = "ask the publisher whether the reason also applies to this model"
-    return Objection(Code.SOURCE_WITHDRAWN, fact, step, source, (withdrawal.index,))
+    return Objection(Code.SOURCE_WITHDRAWN, fact, step, about=source, indices=(withdrawal.index,))
 
 
 def source_replaced(claims: Claims, source: Claim[Predicate], withdrawal: Claim[Withdrawal]) -> Objection:
     """The author of a cited source withdrew it as superseded or as an error."""
     fact = source_withdrawn(claims, source, withdrawal).fact
-    return Objection(Code.SOURCE_REPLACED, fact, "", source, (withdrawal.index,))
+    return Objection(Code.SOURCE_REPLACED, fact, about=source, indices=(withdrawal.index,))
 
 
 def uncited_withdrawal(digest: bytes, work: Claim[Predicate], withdrawal: Claim[Withdrawal]) -> Objection:
@@ -305,16 +338,16 @@ def uncited_withdrawal(digest: bytes, work: Claim[Predicate], withdrawal: Claim[
         f"{work.author} withdrew its attestation of the source {digest.hex()[:16]} (log index {withdrawal.index}), "
         f"reason: {withdrawal.predicate.reason}; the lineage does not cite that attestation"
     )
-    return Objection(Code.UNCITED_WITHDRAWAL, fact, "", work, (withdrawal.index,))
+    return Objection(Code.UNCITED_WITHDRAWAL, fact, about=work, indices=(withdrawal.index,))
 
 
 def successor(claims: Claims, work: Claim[Predicate], replacement: Claim[Predicate]) -> Objection:
     """A withdrawal names a replacement."""
-    names = f"{name_work(claims, replacement)} (log index {replacement.index})"
-    fact = f"{work.author} names {names} as the successor of {name_work(claims, work)}"
+    entry = f"{name_work(claims, replacement)} (log index {replacement.index})"
+    fact = f"{work.author} names {entry} as the successor of {name_work(claims, work)}"
     if list_withdrawals(claims, replacement):
         fact += ", but has withdrawn that too"
-    return Objection(Code.SUCCESSOR, fact, "", work, (replacement.index,))
+    return Objection(Code.SUCCESSOR, fact, about=work, indices=(replacement.index,))
 
 
 def version_conflict(released: LoggedRelease, earlier: LoggedRelease) -> Objection:
@@ -322,7 +355,7 @@ def version_conflict(released: LoggedRelease, earlier: LoggedRelease) -> Objecti
     index = earlier.release.index
     fact = f"{released.author} had already released other files as {released.title} (log index {index})"
     step = "do not load it; ask the publisher to release these files under a new version"
-    return Objection(Code.VERSION_CONFLICT, fact, step, released.release, (index,))
+    return Objection(Code.VERSION_CONFLICT, fact, step, about=released.release, indices=(index,))
 
 
 # --- signers ---
@@ -334,31 +367,39 @@ def disowned(entry: Claim[Predicate], key_set_index: int) -> Objection:
         f"{entry.author} denies that it signed the entry at log index {entry.index}, "
         f"in the key set at log index {key_set_index}"
     )
-    verb = "pin" if isinstance(entry.predicate, Pin) else "release"
-    step = f"do not load it; ask the publisher whether it will {verb} it again"
-    return Objection(Code.DISOWNED, fact, step, entry, (key_set_index,))
+    if isinstance(entry.predicate, Pin):
+        step = "do not load it; ask the publisher whether it will pin it again"
+    else:
+        step = "do not load it; ask the publisher whether it will release it again"
+    return Objection(Code.DISOWNED, fact, step, about=entry, indices=(key_set_index,))
 
 
 def key_compromised(entry: Claim[Predicate], notices: Sequence[Claim[CompromiseNotice]]) -> Objection:
     """The member's key that signed an entry was reported as compromised."""
-    what = "this release" if isinstance(entry.predicate, Release) else f"the entry at log index {entry.index}"
+    if isinstance(entry.predicate, Release):
+        what = "this release"
+    else:
+        what = f"the entry at log index {entry.index}"
     fact = f"{_name_reporters(notices)} that the key which signed {what} may have been compromised at the time"
-    step = "do not load it; ask the publisher to release it again under a new version"
     if isinstance(entry.predicate, Pin):
         step = f"do not load it; ask {entry.author} to withdraw the pin as an error, and to pin the model again"
-    return Objection(Code.KEY_COMPROMISED, fact, step, entry, _list_indices(notices))
+    else:
+        step = "do not load it; ask the publisher to release it again under a new version"
+    return Objection(Code.KEY_COMPROMISED, fact, step, about=entry, indices=_list_indices(notices))
 
 
 def admission_compromised(entry: Claim[Predicate], name: str, notices: Sequence[Claim[CompromiseNotice]]) -> Objection:
     """The sponsor's key that admitted a name was reported as compromised."""
     fact = f"{_name_reporters(notices)} that the key which admitted {name} may have been compromised at the time"
     step = "get the publisher's ID from the publisher, and verify against that ID instead of the name"
-    return Objection(Code.KEY_COMPROMISED, fact, step, entry, _list_indices(notices))
+    return Objection(Code.KEY_COMPROMISED, fact, step, about=entry, indices=_list_indices(notices))
 
 
 def _name_reporters(notices: Sequence[Claim[CompromiseNotice]]) -> str:
     authors = [notice.author for notice in notices]
-    return f"{authors[0]} reports" if len(authors) == 1 else f"the validators {', '.join(authors)} report"
+    if len(authors) == 1:
+        return f"{authors[0]} reports"
+    return f"the validators {', '.join(authors)} report"
 
 
 def name_compromised(entry: Claim[Predicate], admission: Claim[Admission]) -> Objection:
@@ -368,7 +409,7 @@ def name_compromised(entry: Claim[Predicate], admission: Claim[Admission]) -> Ob
         f"{admission.subjects[0].name} from log index {admission.predicate.compromised_from} on"
     )
     step = "do not load it; ask the publisher, through a contact that you already trust, for a new release"
-    return Objection(Code.NAME_COMPROMISED, fact, step, entry, (admission.index,))
+    return Objection(Code.NAME_COMPROMISED, fact, step, about=entry, indices=(admission.index,))
 
 
 def name_not_active(entry: Claim[Predicate], name: str) -> Objection:
@@ -377,29 +418,30 @@ def name_not_active(entry: Claim[Predicate], name: str) -> Objection:
     signer = f"{entry.credit.name} (ID {entry.credit.publisher.hex()})"
     fact = f"the name {name} is suspended, and the release is by {signer}"
     step = "do not load it, unless you trust that name or ID; then verify against it"
-    return Objection(Code.NOT_CREDITED, fact, step, entry)
+    return Objection(Code.NOT_CREDITED, fact, step, about=entry)
 
 
 def suspended(entry: Claim[Predicate], admission: Claim[Admission]) -> Objection:
     """The sponsor suspended the publisher."""
     fact = f"the sponsor {admission.author} suspended {admission.subjects[0].name} (log index {admission.index})"
-    if (start := admission.predicate.compromised_from) is not None:
-        fact += f", and reports it as compromised from log index {start} on"
+    compromised_from = admission.predicate.compromised_from
+    if compromised_from is not None:
+        fact += f", and reports it as compromised from log index {compromised_from} on"
     step = f"ask {admission.author} why, because a stolen key is one reason for a suspension"
-    return Objection(Code.SUSPENDED, fact, step, entry, (admission.index,))
+    return Objection(Code.SUSPENDED, fact, step, about=entry, indices=(admission.index,))
 
 
 def former_name(entry: Claim[Predicate], admission: Claim[Admission], active: Sequence[str]) -> Objection:
     """The name is suspended, but the publisher continues under another one."""
     fact = f"{suspended(entry, admission).fact}, and the publisher continues as {', '.join(active)}"
-    return Objection(Code.FORMER_NAME, fact, "", entry, (admission.index,))
+    return Objection(Code.FORMER_NAME, fact, about=entry, indices=(admission.index,))
 
 
 def source_compromised(claims: Claims, source: Claim[Predicate], cause: Objection) -> Objection:
     """A cited source may not be its author's."""
     fact = f"{describe_work(claims, source)} in its lineage may not come from {source.author}: {cause.fact}"
     step = f"ask {source.author} whether it is theirs"
-    return Objection(Code.SOURCE_COMPROMISED, fact, step, source, cause.indices)
+    return Objection(Code.SOURCE_COMPROMISED, fact, step, about=source, indices=cause.indices)
 
 
 # --- other members' pins and claims ---
@@ -407,20 +449,23 @@ def source_compromised(claims: Claims, source: Claim[Predicate], cause: Objectio
 
 def pins_disagree(pin: Claim[Pin], other: Claim[Pin], files: Sequence[str], *, counts: bool) -> Objection:
     """Two pins of one commit have different files. The log does not show which pinner received the true ones."""
-    names = ", ".join(map(quote_name, files[:_FILES_NAMED]))
-    more = f" and {len(files) - _FILES_NAMED:,} more" if len(files) > _FILES_NAMED else ""
+    names = ", ".join(quote_name(name) for name in files[:_FILES_NAMED])
+    if len(files) > _FILES_NAMED:
+        names += f" and {len(files) - _FILES_NAMED:,} more"
     fact = (
         f"{pin.author} (log index {pin.index}) and {other.author} (log index {other.index}) report different bytes for "
-        f"{name_pin(pin.predicate)}, in {names}{more}"
+        f"{name_pin(pin.predicate)}, in {names}"
     )
+    if not counts:
+        return Objection(Code.PINS_DISAGREE, fact, about=pin, indices=(other.index,), is_claim=True)
     step = "ask both where they downloaded it: they were served different files, or one of the pins is false"
-    return Objection(Code.PINS_DISAGREE, fact, step if counts else "", pin, (other.index,), is_claim=not counts)
+    return Objection(Code.PINS_DISAGREE, fact, step, about=pin, indices=(other.index,))
 
 
 def competing_claim(claims: Claims, first: Claim[Predicate]) -> Objection:
     """Another member logged the same weights."""
     fact = f"{first.author} also logged these weights, as {name_work(claims, first)} (log index {first.index})"
-    return Objection(Code.COMPETING_CLAIM, fact, "", first, (first.index,))
+    return Objection(Code.COMPETING_CLAIM, fact, about=first, indices=(first.index,))
 
 
 # --- the reader's copy of the log ---
