@@ -317,12 +317,16 @@ class VerificationError(OperatingError):
         self.release = release
         self.trust_policy = trust_policy
         facts = [reason.fact for reason in self.reasons[:_REASONS_IN_MESSAGE]]
-        if more := len(self.reasons) - len(facts):
-            facts.append(f"and {more:,} more")
-        code, verdict = ("VERIFY-07", "refused") if status == REFUSED else ("VERIFY-08", "could not be verified")
-        super().__init__(
-            code, f"the model {'was ' * (status == REFUSED)}{verdict}: {'; '.join(facts)}", self.reasons[0].next_step
-        )
+        omitted = len(self.reasons) - len(facts)
+        if omitted:
+            facts.append(f"and {omitted:,} more")
+        if status == REFUSED:
+            code = "VERIFY-07"
+            summary = "the model was refused"
+        else:
+            code = "VERIFY-08"
+            summary = "the model could not be verified"
+        super().__init__(code, f"{summary}: {'; '.join(facts)}", self.reasons[0].next_step)
 
     def reword(self, describe: Callable[[str], str], advise: Callable[[str], str]) -> None:
         """Reword the message and every reason."""

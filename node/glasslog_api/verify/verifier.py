@@ -13,6 +13,9 @@ The steps are:
 The model is verified if one release or pin passes steps 4 to 7 (``selection``), for one rule of an allowlist.
 If a rule refuses the commit of step 2 only for its references, the steps are repeated with the next older commit.
 Entries that are not witnessed yet, or that the copy of the log has lost, can still stop it (``log_verdict``).
+
+The comments below have the same numbers. Within this module a failure is a value, so that a step can add to it or try
+again. ``Verifier.verify`` raises it.
 """
 
 from __future__ import annotations
@@ -22,7 +25,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING, Any, TypeAlias
 
 from glasslog.bundle.model_proof import PROOF_NAME
 from glasslog.claims.index.logged_pins import LoggedPin
@@ -62,10 +65,16 @@ _PROOF_FOLDERS = 2  # a file's own folder, and the one above for a file such as 
 
 @dataclass(slots=True)
 class _Task:
-    """The verification of one model or reference. A failure at any step reports what is known by then.
+    """The state of the verification of one model or reference. A failure at any step reports what is known by then.
 
-    ``parents`` are the models through whose references it was reached, and all of them share the ``outcomes``.
-    After a failure, ``is_disallowed`` says whether the log and the rules caused it, and not the files or the network.
+    Attributes:
+        request: What is asked for.
+        parents: The models through whose references this one was reached; empty for the model that the user named.
+        outcomes: The verdicts on references so far. A model shares them with all its references, at any depth.
+        path: Where the files are, once that is known.
+        has_disallowed_reference: Whether the log and the rules refuse one of the model's references.
+        is_disallowed: Whether the log and the rules caused a failure, and not the files or the network.
+        skipped: The newer commits that were passed over because they are refused.
     """
 
     request: Request
@@ -75,6 +84,11 @@ class _Task:
     has_disallowed_reference: bool = False
     is_disallowed: bool = False
     skipped: Sequence[SkippedCommit] = ()
+
+    @property
+    def is_reference(self) -> bool:
+        """Whether another model's files named this model, and not the user."""
+        return bool(self.parents)
 
 
 class Verifier:
@@ -87,8 +101,10 @@ class Verifier:
     def __init__(self, options: Options, on_progress: OnProgress, *, is_cache_only: bool = False) -> None:
         self.loading = Loading.BY_NAME
         self.skipped: Sequence[SkippedCommit] = ()
-        self._options, self._on_progress, self._is_cache_only = options, on_progress, is_cache_only
-        self._files = dict[Path | str, ModelFiles]()
+        self._options = options
+        self._on_progress = on_progress
+        self._is_cache_only = is_cache_only
+        self._files_by_path: dict[Path | str, ModelFiles] = {}
 
     @cached_property
     def request(self) -> Request:
@@ -101,142 +117,216 @@ class Verifier:
 
     def verify(self, model: StrPath, *, needs_weights: bool = True) -> VerifiedFiles:
         """Return the verdict on a model. Raises VerificationError unless it is verified, so no caller can miss that."""
-        task = _Task(self.request.require_weights(needs_weights), (), {})
+        # 1. Decide what is asked for.
+        request = self.request.require_weights(needs_weights)
+
+        task = _Task(request, parents=(), outcomes={})
         result = self._run(model, task)
         self.skipped = task.skipped
         if isinstance(result, VerificationError):
             raise result
-        notes = (*result.verdict.notes, *(each.sentence for each in task.skipped))
-        return replace(result, verdict=replace(result.verdict, notes=notes))
+
+        notes = list(result.verdict.notes)
+        for commit in task.skipped:
+            notes.append(commit.sentence)
+        verdict = replace(result.verdict, notes=tuple(notes))
+        return replace(result, verdict=verdict)
 
     def _run(self, model: StrPath, task: _Task) -> _Result:
+        """Return the verdict on a model or a reference. An error at any step becomes a failure."""
         try:
             with translate_errors():
-                result = _find_request_problem(task.request) or self._verify_model(model, task)
+                result: _Result | None = _find_request_problem(task.request)
+                if result is None:
+                    result = self._verify_model(model, task)
         except OperatingError as error:
             result = as_verdict(error)
         if isinstance(result, VerificationError):
             return _complete_failure(result, task)
-        skipped = (*task.skipped, *(each for other in result.referenced for each in other.skipped))
-        task.skipped = list({each.commit: each for each in skipped}.values())
+
+        # The verdict also reports the commits that were skipped for the model's references, each of them once.
+        skipped_by_commit = {skipped.commit: skipped for skipped in task.skipped}
+        for reference in result.referenced:
+            for skipped in reference.skipped:
+                skipped_by_commit[skipped.commit] = skipped
+        task.skipped = list(skipped_by_commit.values())
         return replace(result, skipped=task.skipped)
 
     def _verify_model(self, model: StrPath, task: _Task) -> _Result:
-        if task.parents and self.loading is Loading.ISOLATED:
+        """Verify a path, a URL in an object store, or an ``hf://`` address."""
+        if task.is_reference and self.loading is Loading.ISOLATED:
             from glasslog_api.verify.start.isolation import resolve_own_name
 
             model = resolve_own_name(os.fspath(model), task.parents)
+
         if find_hub_repository(model) is None:
-            return self._verify_location(resolve(model), None, task)
+            return self._verify_location(resolve(model), snapshot=None, task=task)
+
         finder = self._make_finder(os.fspath(model), task)
         try:
             return self._verify_address(finder, task)
         finally:
             task.skipped = finder.skipped
 
-    def _verify_address(self, finder: SnapshotFinder, task: _Task) -> _Result:
-        """Verify the commit that an address means. Only a disallowed commit makes way for an older one."""
-        while True:
-            earlier = set(task.outcomes)
-            task.path, task.has_disallowed_reference = None, False
-            try:
-                snapshot = finder.find()
-                result = self._verify_location(snapshot.location, snapshot, task)
-                if isinstance(result, VerifiedFiles):
-                    snapshot.record_revision()
-                    return result
-            except VerificationError as error:  # there are no files or no proof to judge
-                result = error
-            task.path = result.path = result.path or task.path
-            task.is_disallowed = finder.is_disallowed(result, by_reference=task.has_disallowed_reference)
-            if not (task.is_disallowed and finder.skip(result)):
-                return finder.advise_isolation(result) if task.parents else result
-            for key in task.outcomes.keys() - earlier:  # they may assume the skipped commit
-                del task.outcomes[key]
-
-    def _verify_location(self, location: Location, snapshot: Snapshot | None, task: _Task) -> _Result:
-        task.path = location.path or location.text
-        if task.path not in self._files:
-            follow = task.request.follows_links or _is_in_private_cache(location)
-            self._files[task.path] = ModelFiles(location, self._on_progress, follow=follow)
-        files = self._files[task.path]
-        result = self._verify_files(files, snapshot, task)
-        if isinstance(result, VerifiedFiles) or result.pin is None or all(each.file is None for each in result.reasons):
-            return result
-        from glasslog_api.verify.files.pinned_parts import verify_parts  # only a verdict on a pin rests on it
-
-        # Only an isolated command that loads from its own cache cannot read the other files.
-        is_by_name = snapshot is not None or (self._is_cache_only and not task.parents)
-        hides_others = self.loading is Loading.ISOLATED and is_by_name
-        return verify_parts(
-            files, result, task.request, lambda part: self._verify_files(part, snapshot, task), hides_others
-        )
-
     def _make_finder(self, url: str, task: _Task) -> SnapshotFinder:
-        # No verdict on a folder rests on these.
+        """Return what chooses and downloads the commit for an ``hf://`` address."""
+        # Imported late, so that the verdict on a folder does not rest on the code for the Hub.
         from glasslog_api.verify.search.hub_snapshot import SnapshotFinder
         from glasslog_api.verify.search.pinned_commits import is_commit_prefix
 
         address = parse_hub_url(mask_credentials(url))
-        if not task.parents:
-            is_locked = self.loading is not Loading.BY_NAME and (
-                not address.revision or is_commit_prefix(address.revision)
-            )
+
+        # The choice is locked if the loader will get the snapshot that is chosen here. Only then can the address mean
+        # an approved commit that its branch has since left.
+        if task.is_reference:
+            is_locked = self.loading is Loading.ISOLATED  # Any other command loads its references by name.
+        elif self.loading is Loading.BY_NAME:
+            is_locked = False
         else:
-            is_locked = self.loading is Loading.ISOLATED
+            is_locked = not address.revision or is_commit_prefix(address.revision)
         return SnapshotFinder(url, task.request, is_locked=is_locked, may_download=not self._is_cache_only)
 
+    def _verify_address(self, finder: SnapshotFinder, task: _Task) -> _Result:
+        """Verify the commit that an address means. Only a disallowed commit makes way for an older one."""
+        while True:
+            outcomes_before = set(task.outcomes)
+            task.path = None
+            task.has_disallowed_reference = False
+
+            result = self._verify_next_commit(finder, task)
+            if isinstance(result, VerifiedFiles):
+                return result
+
+            result.path = result.path or task.path
+            task.path = result.path
+
+            # Damaged files or a network error must not lead to an older commit, or an attacker could downgrade.
+            task.is_disallowed = finder.is_disallowed(result, by_reference=task.has_disallowed_reference)
+            will_retry = task.is_disallowed and finder.skip(result)
+            if not will_retry:
+                if task.is_reference:
+                    return finder.advise_isolation(result)
+                return result
+
+            # The verdicts on this commit's references may assume that the commit itself is verified.
+            for key in task.outcomes.keys() - outcomes_before:
+                del task.outcomes[key]
+
+    def _verify_next_commit(self, finder: SnapshotFinder, task: _Task) -> _Result:
+        try:
+            # 2. Choose the commit and download its files.
+            snapshot = finder.find()
+            result = self._verify_location(snapshot.location, snapshot, task)
+            if isinstance(result, VerifiedFiles):
+                snapshot.record_revision()
+        except VerificationError as error:
+            return error  # There are no files, or there is no proof, to judge.
+        return result
+
+    def _verify_location(self, location: Location, snapshot: Snapshot | None, task: _Task) -> _Result:
+        """Verify a folder or a file as a whole, or else as the parts that several pins of one commit cover."""
+        task.path = location.path or location.text
+        if task.path not in self._files_by_path:
+            follows_links = task.request.follows_links or _is_in_private_cache(location)
+            self._files_by_path[task.path] = ModelFiles(location, self._on_progress, follow=follows_links)
+        files = self._files_by_path[task.path]
+
+        result = self._verify_files(files, snapshot, task)
+        if isinstance(result, VerifiedFiles):
+            return result
+
+        # A pin can cover only some of a commit's files, so other pins may cover those that this one objects to.
+        is_about_files = any(reason.file is not None for reason in result.reasons)
+        if result.pin is None or not is_about_files:
+            return result
+
+        # Imported late, so that only a verdict on a pin rests on it.
+        from glasslog_api.verify.files.pinned_parts import verify_parts
+
+        def verify_part(part: ModelFiles) -> _Result:
+            return self._verify_files(part, snapshot, task)
+
+        # Only an isolated command that loads from its own cache cannot read the other files.
+        is_by_name = snapshot is not None or (self._is_cache_only and not task.is_reference)
+        hides_others = self.loading is Loading.ISOLATED and is_by_name
+        return verify_parts(files, result, task.request, verify_part, hides_others)
+
     def _verify_files(self, files: ModelFiles, snapshot: Snapshot | None, task: _Task) -> _Result:
-        request, location, is_first = task.request, files.location, not task.parents
-        known = check_trust_files(request, location)
-        proof = (self._options.proof if is_first else None) or _find_folder_proof(location)
-        if isinstance(accepted := _judge(files, proof, request, known), VerificationError):
-            return accepted
-        notes = [] if snapshot is None else list(snapshot.notes)
-        if is_first:
-            notes += _recompute(files, accepted[0], list_values(self._options.made_from))
-        references = accepted[0].match.references
-        if request.allowlist is None:
-            notes += (note_uncovered(reference.sentence) for reference in references)
+        """Run steps 3 to 7 on files that are at hand."""
+        request = task.request
+        known_objections = check_trust_files(request, files.location)
+        proof = self._choose_proof(files.location, task)
 
-        def conclude(accepted: Accepted) -> VerifiedFiles:
-            policy = describe_policy(request.policy).to_value()
-            verdict = describe_accepted(accepted, location.path or location.text, policy, notes)
-            return VerifiedFiles(verdict, accepted[0], location, [*files.entries, *accepted[0].match.beside], snapshot)
+        # 3 to 6. Find a release or pin that has these files, that the log does not refuse, and that meets the request.
+        outcome = _judge(files, proof, request, known_objections)
+        if isinstance(outcome, VerificationError):
+            return outcome
+        candidate, _ = outcome
+        notes = self._collect_notes(files, candidate, snapshot, task)
+        verified = _describe_verified(outcome, files, snapshot, request, notes)
 
-        verified = conclude(accepted)
-        is_cycle = any(parent.verdict.path == verified.verdict.path for parent in task.parents)
-        if request.allowlist is None or not references or is_cycle:
+        # 7. Under an allowlist, verify what the files make a loader fetch. This comes last, so that the files of a
+        #    refused model cannot make this machine download anything.
+        if request.allowlist is None or not candidate.match.references:
             return verified
-
-        # Only now, so that the files of a refused model cannot make this machine download anything.
+        if any(parent.verdict.path == verified.verdict.path for parent in task.parents):
+            return verified  # The references form a cycle, and this model's are already being verified.
         checked = self._check_references(verified, task)
-        task.has_disallowed_reference = any(each.is_disallowed for each in checked)
-        if found := [each.objection for each in checked if each.objection is not None]:
-            outcome = _judge(files, proof, request, [*known, *found])  # a rule may excuse them
+        task.has_disallowed_reference = any(reference.is_disallowed for reference in checked)
+
+        # A rule may excuse a reference that failed, so the rules are applied again with those objections.
+        reference_objections = [reference.objection for reference in checked if reference.objection is not None]
+        if reference_objections:
+            outcome = _judge(files, proof, request, known_objections + reference_objections)
             if isinstance(outcome, VerificationError):
-                is_unknown = all(each.status != REFUSED for each in checked)
-                is_only_cause = all(reason.code == Code.OUTSIDE_REFERENCE for reason in outcome.reasons)
-                status = UNDETERMINED if is_unknown and is_only_cause else outcome.status
-                return replace_reasons(outcome, status, outcome.reasons)
-            verified = conclude(outcome)
-        listed = tuple(item for each in checked for item in each.describe())
-        referenced = [each.verified for each in checked if each.verified is not None]
-        return replace(verified, verdict=replace(verified.verdict, references=listed), referenced=referenced)
+                return _fail_for_references(outcome, checked)
+            verified = _describe_verified(outcome, files, snapshot, request, notes)
+        return _add_references(verified, checked)
+
+    def _choose_proof(self, location: Location, task: _Task) -> StrPath | None:
+        """Return the proof file to use, or None for the one in the model's usual place."""
+        # The option names the proof of the user's model, which says nothing about a reference.
+        if self._options.proof and not task.is_reference:
+            return self._options.proof
+        return _find_folder_proof(location)
+
+    def _collect_notes(
+        self, files: ModelFiles, candidate: Candidate, snapshot: Snapshot | None, task: _Task
+    ) -> list[str]:
+        """Return the notes on an accepted model. Recomputing a derivation for them can still raise a failure."""
+        notes: list[str] = []
+        if snapshot is not None:
+            notes += snapshot.notes
+        if not task.is_reference:
+            made_from = list_values(self._options.made_from)
+            notes += _recompute_derivation(files, candidate, made_from)
+        if task.request.allowlist is None:
+            # Step 7 will not run, so the user is told what the verdict does not cover.
+            for reference in candidate.match.references:
+                notes.append(note_uncovered(reference.sentence))
+        return notes
 
     def _check_references(self, verified: VerifiedFiles, task: _Task) -> list[CheckedReference]:
-        # Only a verdict under an allowlist rests on these.
+        """Verify each reference of a model, as a task of its own."""
+        # Imported late, so that only a verdict under an allowlist rests on them.
         from glasslog_api.verify.allowlist_file import drop_model_options
         from glasslog_api.verify.rules.references import Failure, check_references
 
-        def verify(target: str, needs_weights: bool) -> VerifiedFiles | Failure:
+        def verify_reference(target: str, needs_weights: bool) -> VerifiedFiles | Failure:
             request = drop_model_options(task.request).require_weights(needs_weights)
-            subtask = _Task(request, [*task.parents, verified], task.outcomes)
-            if isinstance(result := self._run(target, subtask), VerifiedFiles):
+            subtask = _Task(request, parents=[*task.parents, verified], outcomes=task.outcomes)
+            result = self._run(target, subtask)
+            if isinstance(result, VerifiedFiles):
                 return result
-            return Failure(result, subtask.is_disallowed and result.status == REFUSED)
+            is_disallowed = subtask.is_disallowed and result.status == REFUSED
+            return Failure(result, is_disallowed)
 
-        return check_references(verified.candidate.match.references, verify, len(task.parents), task.outcomes)
+        references = verified.candidate.match.references
+        depth = len(task.parents)
+        return check_references(references, verify_reference, depth, task.outcomes)
+
+
+# --- step 1: the request ---
 
 
 def _resolve_request(options: Options) -> Request:
@@ -246,10 +336,13 @@ def _resolve_request(options: Options) -> Request:
         OperatingError: VERIFY-06 the options are invalid or name no author; as ``apply_allowlist``.
     """
     requirements = options.parse_requirements()
-    if (path := find_allowlist(options.allowlist)) is not None:
-        from glasslog_api.verify.allowlist_file import apply_allowlist  # no other verdict rests on it
+    allowlist_path = find_allowlist(options.allowlist)
+    if allowlist_path is not None:
+        # Imported late, so that only a verdict under an allowlist rests on it.
+        from glasslog_api.verify.allowlist_file import apply_allowlist
 
-        return apply_allowlist(path, options, requirements)
+        return apply_allowlist(allowlist_path, options, requirements)
+
     if not requirements.wanted:
         refuse("VERIFY-06", NO_AUTHOR, NAME_AUTHOR)
     policy = require_policy(options.policy)
@@ -257,38 +350,14 @@ def _resolve_request(options: Options) -> Request:
     return Request(policy, log, options.follow_links, [requirements])
 
 
-def _is_in_private_cache(location: Location) -> bool:
-    """Return whether this process is an isolated command, and a location is in its cache, which consists of links."""
-    home = os.environ.get("HF_HOME")
-    if location.path is None or not home or os.environ.get("HF_ENDPOINT") != ISOLATED_ENDPOINT:
-        return False
-    return location.path.parent.resolve().is_relative_to(Path(home, "hub").resolve())
-
-
 def _find_request_problem(request: Request) -> VerificationError | None:
-    """Return the failure if the request cannot allow any model."""
+    """Return the failure if the request cannot allow any model, before any file is read or downloaded."""
     if not request.alternatives:
         fact = "the allowlist has no rule, and what no rule allows is refused"
         return VerificationError(REFUSED, [Reason("no-rule", fact, "add a rule that begins with the line [[allow]]")])
-    return _explain_missing_log() if request.log is None and not request.accepts_releases else None
-
-
-def _judge(files: ModelFiles, proof: StrPath | None, request: Request, known: Sequence[Objection]) -> Outcome:
-    """Return what the log, or without one the proof file, has to accept the files as."""
-    if request.log is not None:
-        from glasslog_api.verify.rules.log_verdict import open_log  # no offline verdict rests on the log reader
-
-        files.identify()  # hashing may take long, and the checkpoint should be recent afterwards
-        with open_log(request) as log:
-            return log.judge_download(files, proof, known)
-    verified = VerifiedProof(files.location, proof, request.policy.path)
-
-    def find(wanted: Wanted, demands: Requirements) -> Evidence:
-        if wanted.is_pinner:
-            raise _explain_missing_log()
-        return verified.find(wanted, demands)
-
-    return select_rule(find, files, request, known)
+    if request.log is None and not request.accepts_releases:
+        return _explain_missing_log()
+    return None
 
 
 def _explain_missing_log() -> VerificationError:
@@ -296,34 +365,127 @@ def _explain_missing_log() -> VerificationError:
     return VerificationError(UNDETERMINED, [reason])
 
 
+# --- steps 3 to 6: the files, the log and the requirements ---
+
+
+def _is_in_private_cache(location: Location) -> bool:
+    """Return whether this process is an isolated command, and a location is in its cache, which consists of links."""
+    is_isolated = os.environ.get("HF_ENDPOINT") == ISOLATED_ENDPOINT
+    home = os.environ.get("HF_HOME")
+    if not is_isolated or not home or location.path is None:
+        return False
+    cache = Path(home, "hub").resolve()
+    return location.path.parent.resolve().is_relative_to(cache)
+
+
 def _find_folder_proof(location: Location) -> Path | None:
     """Return the proof of the folder that a single file may have been released in, unless the file has its own."""
-    if location.path is None or location.is_folder or os.path.lexists(f"{location.path}.proof"):
+    if location.path is None or location.is_folder:
         return None
-    places = (folder / PROOF_NAME for folder in location.path.absolute().parents[:_PROOF_FOLDERS])
-    return next((place for place in places if os.path.isfile(place)), None)  # noqa: PTH113  raises nothing
+    if os.path.lexists(f"{location.path}.proof"):
+        return None
+    for folder in location.path.absolute().parents[:_PROOF_FOLDERS]:
+        proof = folder / PROOF_NAME
+        if os.path.isfile(proof):  # noqa: PTH113  Path.is_file raises an error if the folder cannot be searched
+            return proof
+    return None
 
 
-def _recompute(files: ModelFiles, accepted: Candidate, made_from: Sequence[str]) -> list[str]:
-    released, evidence = accepted.attested, accepted.evidence
+def _judge(files: ModelFiles, proof: StrPath | None, request: Request, known: Sequence[Objection]) -> Outcome:
+    """Return the release or pin that the files are accepted as, or the failure.
+
+    ``known`` are objections that do not come from the log. The rules weigh them together with the log's.
+    """
+    if request.log is None:
+        return _judge_offline(files, proof, request, known)
+
+    # Imported late, so that an offline verdict does not rest on the log reader.
+    from glasslog_api.verify.rules.log_verdict import open_log
+
+    # Hashing may take long, so it comes first: the log's checkpoint should still be recent at the verdict.
+    files.identify()
+    with open_log(request) as log:
+        return log.judge_download(files, proof, known)
+
+
+def _judge_offline(files: ModelFiles, proof: StrPath | None, request: Request, known: Sequence[Objection]) -> Outcome:
+    """Judge the files by the proof file alone."""
+    verified_proof = VerifiedProof(files.location, proof, request.policy.path)
+
+    def find_evidence(wanted: Wanted, requirements: Requirements) -> Evidence:
+        if wanted.is_pinner:
+            raise _explain_missing_log()
+        return verified_proof.find(wanted, requirements)
+
+    return select_rule(find_evidence, files, request, known)
+
+
+def _recompute_derivation(files: ModelFiles, candidate: Candidate, made_from: Sequence[str]) -> list[str]:
+    """Check that the weights follow from the models of ``--made-from``, and return the notes that say so."""
     if not made_from:
         return []
+    released = candidate.attested
     if isinstance(released, LoggedPin):
         refuse("VERIFY-08", f"{released.title} is pinned, and a pin has no derivation", "leave out --made-from")
-    if not accepted.match.has_root:
+    if not candidate.match.has_root:
         fact = f"the derivation of {released.title} is that of its main weights, which are not here"
         refuse("VERIFY-08", fact, "download those too, or leave out --made-from")
+
+    # Imported late, so that only a verdict with this option rests on it.
     from glasslog_api.parts import runs
 
-    return runs.recompute_derivations(files.location, files.read_weights(released), released, evidence, made_from)
+    weights = files.read_weights(released)
+    return runs.recompute_derivations(files.location, weights, released, candidate.evidence, made_from)
+
+
+# --- the result ---
+
+
+def _describe_verified(
+    accepted: Accepted, files: ModelFiles, snapshot: Snapshot | None, request: Request, notes: Sequence[str]
+) -> VerifiedFiles:
+    """Return the verdict on files that a rule has accepted."""
+    candidate, _ = accepted
+    location = files.location
+    policy = describe_policy(request.policy).to_value()
+    verdict = describe_accepted(accepted, location.path or location.text, policy, notes)
+    names = [*files.entries, *candidate.match.beside]
+    return VerifiedFiles(verdict, candidate, location, names, snapshot)
+
+
+def _add_references(verified: VerifiedFiles, checked: Sequence[CheckedReference]) -> VerifiedFiles:
+    """Return a verdict that also lists the model's references, and has the files of those that were verified."""
+    descriptions: list[dict[str, Any]] = []
+    referenced: list[VerifiedFiles] = []
+    for reference in checked:
+        descriptions += reference.describe()
+        if reference.verified is not None:
+            referenced.append(reference.verified)
+    verdict = replace(verified.verdict, references=tuple(descriptions))
+    return replace(verified, verdict=verdict, referenced=referenced)
+
+
+def _fail_for_references(failure: VerificationError, checked: Sequence[CheckedReference]) -> VerificationError:
+    """Return the failure of a model whose references no rule excuses."""
+    is_any_refused = any(reference.status == REFUSED for reference in checked)
+    has_other_cause = any(reason.code != Code.OUTSIDE_REFERENCE for reason in failure.reasons)
+    if is_any_refused or has_other_cause:
+        status = failure.status
+    else:
+        status = UNDETERMINED  # If a reference merely has no verdict, the model has none either (VD6).
+    return replace_reasons(failure, status, failure.reasons)
 
 
 def _complete_failure(failure: VerificationError, task: _Task) -> VerificationError:
     """Return a failure that names the trust policy, the allowlist and the model's path."""
-    if task.request.allowlist is not None:
+    request = task.request
+    if request.allowlist is not None:
         from glasslog_api.verify.rules.rule_conditions import advise_keys
 
-        failure = replace_reasons(failure, failure.status, map(advise_keys, failure.reasons))
-    failure.trust_policy, failure.path = describe_policy(task.request.policy).to_value(), task.path
-    failure.allowlist = failure.allowlist or task.request.allowlist
+        # Under an allowlist, a next step has to name the keys of a rule instead of the command's options.
+        reasons = [advise_keys(reason) for reason in failure.reasons]
+        failure = replace_reasons(failure, failure.status, reasons)
+    failure.trust_policy = describe_policy(request.policy).to_value()
+    failure.path = task.path
+    failure.allowlist = failure.allowlist or request.allowlist
     return failure
