@@ -110,16 +110,16 @@ class RunStart:
         _need(_is_count(size) and _is_count(rank) and int(rank) < int(size), "its world size and rank")  # type: ignore[arg-type]  # both are counts
         return cls(
             name=str(name),
-            level=Level(int(level)),
+            level=Level(cast("int", level)),
             commits=stated,
-            salt=salt,
-            started=started,
-            seed=seed,  # type: ignore[arg-type]  # checked above
-            data_order=order,
-            dataset=dataset,  # type: ignore[arg-type]  # checked above
-            initial_params=initial,
-            world_size=size,
-            rank=rank,  # type: ignore[arg-type]  # checked above
+            salt=cast("bytes", salt),
+            started=cast("int", started),
+            seed=cast("int | None", seed),
+            data_order=cast("bytes | None", order),
+            dataset=cast("bytes | None", dataset),
+            initial_params=cast("bytes | None", initial),
+            world_size=cast("int", size),
+            rank=cast("int", rank),
             hyperparameters=_read_texts(hyper),
             environment=_read_texts(environment),
         )
@@ -349,20 +349,20 @@ class Segment:
         _need(isinstance(flop, bytes) and len(flop) <= FLOP_BYTES_MAX and flop[:1] != b"\x00", "its FLOP")
         _need(int(first) <= int(last), "the order of its records")  # type: ignore[arg-type]  # both are counts
         names = [counter.name for counter in fields(Counts)]
-        named = dict(zip(names, [*numbers, int.from_bytes(flop, "big")], strict=True))  # type: ignore[arg-type]  # checked above
+        values = [*cast("list[int]", numbers), int.from_bytes(cast("bytes", flop), "big")]
         return cls(
-            run=run,
-            index=index,
-            first_record=first,
-            last_record=last,
-            first_step=first_step,
-            last_step=last_step,  # type: ignore[arg-type]  # checked above
-            previous=previous,
-            head=head,
-            steps_root=root,
-            params=params,
-            counts=Counts(**named),
-            ended=ended,  # type: ignore[arg-type]  # checked above
+            run=cast("bytes", run),
+            index=cast("int", index),
+            first_record=cast("int", first),
+            last_record=cast("int", last),
+            first_step=cast("int", first_step),
+            last_step=cast("int", last_step),
+            previous=cast("bytes", previous),
+            head=cast("bytes", head),
+            steps_root=cast("bytes", root),
+            params=cast("bytes | None", params),
+            counts=Counts(**dict(zip(names, values, strict=True))),
+            ended=cast("int", ended),
             closed=closed is True,
         )
 
