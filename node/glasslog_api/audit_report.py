@@ -27,6 +27,7 @@ from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_write, read_small
 from glasslog_host.files.output_files import check_output
+from glasslog_host.native_extension import find_entry_screen
 from glasslog_reader._auditing.auditor import measure_software
 from glasslog_reader._log_view import LogView
 from glasslog_reader._reporting.report_bundle import (
@@ -138,7 +139,7 @@ def choose_copy(target: str, against: Sequence[str], order: ReportInputs) -> tup
 
     with _open_published(target, policy) as own, ExitStack() as stack:
         validators = own.follow(order).policy
-        report = audit(own, validators)
+        report = audit(own, validators, screen=find_entry_screen())
         complete_size = 0 if report.is_partial else own.size
         sides = [stack.enter_context(open_side(other)) for other in against]
         audit_against(report, own, name_copies([(side.note, side.source) for side in sides]), validators)
@@ -147,7 +148,10 @@ def choose_copy(target: str, against: Sequence[str], order: ReportInputs) -> tup
     for other in sorted(sizes, key=lambda other: -sizes[other]):
         # If a longer copy cannot be read, the report says how much of the log it did not examine.
         with suppress(OperatingError, ProtocolError), _open_published(other, policy) as log:
-            if log.size > complete_size and audit(log, log.follow(order).policy).verdict is Verdict.INTACT:
+            if log.size <= complete_size:
+                continue
+            other_report = audit(log, log.follow(order).policy, screen=find_entry_screen())
+            if other_report.verdict is Verdict.INTACT:
                 return other, [target if each == other else each for each in against]
     return target, list(against)
 

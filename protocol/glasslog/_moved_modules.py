@@ -19,7 +19,7 @@ _MOVED_INTO = {
     "glasslog.crypto": "checkpoint cose identity merkle signed_note tiles",
     "glasslog.weights": "tensor_proofs tensors",
     "glasslog.ledger": """
-        block block_body clock_rule date_list entry independence ledger membership timestamps validation_cache
+        block block_body clock_rule date_list entry independence ledger membership timestamps
     """,
     "glasslog.trust": "policy tlog_proof witness_protocol",
     "glasslog.claims.index": """

@@ -18,7 +18,6 @@ from glasslog.errors import AdmissionError, DecodeError, ProtocolError, Signatur
 from glasslog.ledger.block import Header, Ref, decode_header_leaf, encode_header_leaf, verify_header
 from glasslog.ledger.block_body import Block, build_block
 from glasslog.ledger.entry import SealedEntry, encode_leaf, number_entry
-from glasslog.ledger.validation_cache import ShapeCache
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, HEADER_LEAF_BYTES_MAX
 from support.complete_blocks import verify_block
 from support.example_counts import few
@@ -56,7 +55,6 @@ def _verify(leaf: bytes, entries: bytes) -> Block:
         genesis_hash=GENESIS,
         author_key={"lab": KEY.public}.get,
         verify=verify_ed25519,
-        shapes=ShapeCache(),
     )
 
 

@@ -6,8 +6,8 @@ from collections.abc import Callable
 
 from glasslog.crypto.identity import Verify
 from glasslog.ledger.block import verify_header
-from glasslog.ledger.block_body import Block, verify_body
-from glasslog.ledger.validation_cache import SHAPES, ShapeCache
+from glasslog.ledger.block_body import Block, authenticate_body
+from glasslog.ledger.entry_screening import check_entries
 from glasslog.rule_versions import FIRST_TERM, EpochRules
 
 
@@ -18,8 +18,9 @@ def verify_block(
     genesis_hash: bytes,
     author_key: Callable[[str], bytes | None],
     verify: Verify,
-    shapes: ShapeCache = SHAPES,
     term: EpochRules = FIRST_TERM,
 ) -> Block:
     header = verify_header(header_leaf, genesis_hash=genesis_hash, author_key=author_key, verify=verify, term=term)
-    return verify_body(header, header_leaf, entries, shapes=shapes, rules=term.rules)
+    block, leaves = authenticate_body(header, header_leaf, entries)
+    check_entries(leaves, header.author, header.first, term.rules)
+    return block

@@ -19,6 +19,7 @@ from support.waiting import PATIENCE
 
 # Internal names that were deleted or moved since 0.6.0. No release has promised them.
 REMOVED = {
+    "glasslog.block_body": {"verify_body"},
     "glasslog.claims.attestation_index": {"extend_view"},
     "glasslog.claims.examiner_checks": {"list_linking_findings"},
     "glasslog.claims.headline_points": {"name_bases"},
@@ -90,6 +91,7 @@ def test_every_module_of_0_6_0_imports_with_the_same_names(tmp_path):
     assert "hash_leaf" in released["glasslog.merkle"]
     del released["glasslog.claims.repeated_attestations"]  # internal, and replaced by the allowance
     del released["glasslog.gate.template_cache"]  # internal, and replaced by the cache of structures
+    del released["glasslog.validation_cache"]  # internal, and deleted
     modules = {path: import_module(path) for path in released}
     removed = {path: {name for name in names if not hasattr(modules[path], name)} for path, names in released.items()}
     assert {path: names for path, names in removed.items() if names} == REMOVED

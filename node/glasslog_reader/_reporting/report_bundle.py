@@ -37,6 +37,7 @@ from glasslog.report.document import ReportDocument, SigningKey
 from glasslog.trust.policy import POLICY_BYTES_MAX, Policy, select_validators
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import cannot_read
+from glasslog_host.native_extension import find_entry_screen
 from glasslog_reader._auditing.auditor import open_auditor, select_publisher
 from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader
@@ -109,7 +110,7 @@ def examine(
     with open_auditor() as auditor:
         claims = auditor.claims()
         followed = log.follow(order)
-        report = audit(log, followed.policy, listener=claims)
+        report = audit(log, followed.policy, listener=claims, screen=find_entry_screen())
         report.notices += followed.notices
         order = order if complete is None else complete(claims, report)
         claims = apply_trust(claims, order.trust, report)

@@ -38,9 +38,9 @@ from glasslog.ledger.entry import (
     decode_leaf,
     leaf_kind,
 )
+from glasslog.ledger.entry_screening import Screen, check_entries
 from glasslog.ledger.ledger import Tip
 from glasslog.ledger.membership import Membership, read_genesis
-from glasslog.ledger.validation_cache import ShapeCache
 from glasslog.limits import BLOCK_BYTES_MAX, HEIGHT_BYTES_MAX, HEIGHT_ENTRIES_MAX
 from glasslog.predicates.misbehaviour import EVIDENCE_TYPE
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
@@ -86,7 +86,7 @@ class AuditState:
 class LeafScan:
     """A sequential scan that consumes runs of leaves and reports every rule that they break."""
 
-    def __init__(self, tree: Tree, findings: Findings) -> None:
+    def __init__(self, tree: Tree, findings: Findings, screen: Screen | None = None) -> None:
         self.index = 0  # of the next leaf
         self.ended: int | None = None  # the leaf from which on all are missing
         self.is_unread = False  # stopped at a reconfiguration that needs newer software
@@ -104,7 +104,7 @@ class LeafScan:
         self._tree = tree
         self._findings = findings
         self._listeners: list[Listener] = []
-        self._shapes = ShapeCache()
+        self._screen = screen
         self._founding: list[bytes] = []
         self._change: list[bytes] = []  # of the open height: a reconfiguration and its membership leaves
         self._hashes: list[bytes] = []  # leaf hashes since the last height-end leaf
@@ -325,7 +325,7 @@ class LeafScan:
         if merkle.root(hashes) != header.entries_root:
             self._blame_entries(hashes, header, first, index)
         try:
-            self._shapes.check_entries(entries, header.author, header.first, self.membership.term.rules)
+            check_entries(entries, header.author, header.first, self.membership.term.rules, self._screen)
         except ProtocolError:
             self._blame_forms(entries, header, first)
         else:

@@ -1,8 +1,8 @@
 """Validate blocks' entries in slices, so that an expensive block delays only its author (consensus.md, A9; T3).
 
-A block is validated on arrival while its author's allowance lasts, which ordinary blocks do not exhaust. Otherwise it
-waits in its author's queue, and each ``Tick`` gives one slice of work to the next author. Work is counted in the units
-of ``statement_scan`` and never timed, so the replica stays deterministic.
+A block is validated on arrival while its author's allowance lasts. With the native extension, ordinary blocks do not
+exhaust it. Any other block waits in its author's queue, and each ``Tick`` gives one slice of work to the next author.
+Work is counted in the units of ``statement_scan`` and never timed, so the replica stays deterministic.
 """
 
 from __future__ import annotations
@@ -15,8 +15,7 @@ from glasslog.crypto.tiles import split_entries
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog.ledger.block import Ref
 from glasslog.ledger.block_body import Block
-from glasslog.ledger.entry_scan import scan_entry
-from glasslog.ledger.entry_screening import Screen, make_validation_cache
+from glasslog.ledger.entry_screening import Screen, scan_entries
 from glasslog.ledger.ledger import Tip
 from glasslog.ledger.membership import Membership
 from glasslog.limits import HEIGHT_BYTES_MAX, PENDING_BLOCKS_PER_AUTHOR_MAX
@@ -70,7 +69,7 @@ class ValidationQueue:
 
     def __init__(self, membership: Membership, screen: Screen | None = None) -> None:
         self._membership = membership
-        self._shapes = make_validation_cache(screen)  # not the process's, whose contents would change the count of work
+        self._screen = screen
         self._authors: dict[str, _Author] = {}
         self._turns: list[str] = []  # the authors with queued blocks
         self._known: set[Ref] = set()
@@ -152,7 +151,7 @@ class ValidationQueue:
         check_quota(block, self._membership)
         header, rules = block.header, self._membership.term.rules
         entries = split_entries(block.entries) if leaves is None else leaves
-        yield from self._shapes.scan_entries(entries, header.author, header.first, rules, scan_entry)
+        yield from scan_entries(entries, header.author, header.first, rules, self._screen)
 
     def _advance(self, author: _Author, until: int) -> list[Validated]:
         """Validate an author's first block until ``work`` reaches a total. Return its outcome, if there is one."""

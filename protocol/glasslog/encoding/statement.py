@@ -72,7 +72,7 @@ def decode_statement(data: bytes, rules: Rules = NEWEST) -> Statement:
 def check_statement(value: Value, rules: Rules = NEWEST) -> None:
     """Validate a decoded statement. ``codec`` checks canonical form and size.
 
-    These are the only rules that look at content, and the validation cache and ``statement_scan`` depend on that.
+    These are the only rules that look at content, and ``statement_scan`` depends on that.
 
     Raises:
         DecodeError: STMT-05 to STMT-13.

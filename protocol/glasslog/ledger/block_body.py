@@ -1,7 +1,7 @@
-"""Build and validate the body of an attestation block: the entries that its header signs (specs/protocol/log.md).
+"""Build and authenticate the body of an attestation block: the entries that its header signs (specs/protocol/log.md).
 
-``verify_body`` validates untrusted entries at once. A replica calls ``authenticate_body``, and validates the entries in
-slices. A verifier of proofs needs only the header, which is in ``block``.
+``authenticate_body`` shows that a header signs the entries, and ``entry_screening`` then validates each of them.
+A verifier of proofs needs only the header, which is in ``block``.
 """
 
 from __future__ import annotations
@@ -14,9 +14,8 @@ from glasslog.crypto import cose, merkle
 from glasslog.crypto.tiles import join_entries, split_entries
 from glasslog.errors import DecodeError
 from glasslog.ledger.block import Header, Ref, encode_header_leaf
-from glasslog.ledger.validation_cache import SHAPES, ShapeCache
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX
-from glasslog.rule_versions import FIRST, FIRST_TERM, EpochRules, Rules
+from glasslog.rule_versions import FIRST_TERM, EpochRules
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,21 +74,6 @@ def build_block(  # noqa: PLR0913 - a header has that many fields
     if not 1 <= len(entries) <= BLOCK_ENTRIES_MAX or len(body) + 2 + len(leaf) > BLOCK_BYTES_MAX:
         raise ValueError(f"{len(entries)} entries of {len(body)} bytes are outside a block's count or size limits")
     return Block(header, leaf, sha256(leaf).digest(), body, hashes + merkle.hash_leaf(leaf))
-
-
-def verify_body(
-    header: Header, header_leaf: bytes, entries: bytes, *, shapes: ShapeCache = SHAPES, rules: Rules = FIRST
-) -> Block:
-    """Verify a block's entries against its already verified header, and return the block.
-
-    ``shapes`` is a cache that affects only speed. ``rules`` are those under which the header was verified.
-
-    Raises:
-        DecodeError: BLOCK-01, BLOCK-06, BLOCK-07, TILE-03 or an entry's own code if the entries are invalid.
-    """
-    block, leaves = authenticate_body(header, header_leaf, entries)
-    shapes.check_entries(leaves, header.author, header.first, rules)
-    return block
 
 
 def authenticate_body(header: Header, header_leaf: bytes, entries: bytes) -> tuple[Block, list[bytes]]:

@@ -197,7 +197,7 @@ def number_entry(author: str, seq: int, statement_cbor: bytes) -> bytes:
 
 
 def check_entry(data: bytes, author: str, seq: int, rules: Rules = FIRST) -> None:
-    """Fully validate one entry of a block under its epoch's rules. The validation cache accepts no other entries.
+    """Fully validate one entry of a block under its epoch's rules.
 
     Raises:
         DecodeError: ENTRY-01 to ENTRY-03, CBOR-nn, STMT-nn or COSE-nn.

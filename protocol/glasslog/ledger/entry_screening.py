@@ -1,17 +1,20 @@
-"""Validate entries with a faster validator first, and with Python where that accepts nothing (log.md, L6).
+"""Validate a block's entries: first with a faster validator, if there is one, and then in Python (log.md, L6).
 
-A node supplies the native extension as that validator. The outcome and every error are the same without it.
+The native extension is that faster validator. Python checks each entry that it does not accept, so the outcome and
+every error are the same without it.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import accumulate
 from typing import TypeAlias
 
 from glasslog.encoding import codec
-from glasslog.ledger.validation_cache import ShapeCache
+from glasslog.errors import ProtocolError
+from glasslog.ledger.entry import check_entry
+from glasslog.ledger.entry_scan import scan_entry
 from glasslog.rule_versions import Rules
 
 Screen: TypeAlias = Callable[[Sequence[bytes], str, int, Rules], tuple[Sequence[int], int]]
@@ -26,37 +29,53 @@ _CALL_WORK = 100  # in the units of ``statement_scan``
 _TOKENS_PER_WORK = 16
 
 
-class ScreeningCache(ShapeCache):
-    """A shape cache that checks only the entries that a ``Screen`` does not accept."""
+def check_entries(
+    entries: Sequence[bytes], author: str, first: int, rules: Rules, screen: Screen | None = None
+) -> None:
+    """Check that ``entries`` are valid entries of ``author`` under these rules, numbered from ``first`` on.
 
-    def __init__(self, screen: Screen) -> None:
-        super().__init__()
-        self._screen = screen
-
-    def scan_entries(
-        self,
-        entries: Sequence[bytes],
-        author: str,
-        first: int,
-        rules: Rules,
-        check: Callable[[bytes, str, int, Rules], Iterable[int] | None],
-    ) -> Iterator[int]:
-        """Do ``ShapeCache.scan_entries``, and also yield the work of each call of the screen."""
-        if not codec.is_name(author) or first + len(entries) > codec.INT_MAX:
-            yield from super().scan_entries(entries, author, first, rules, check)
-            return
-        unaccepted: list[int] = []
-        for start, stop in _cut_steps(entries):
-            positions, tokens = self._screen(entries[start:stop], author, first + start, rules)
-            unaccepted += (start + position for position in positions)
-            yield _CALL_WORK + tokens // _TOKENS_PER_WORK
-        for start, stop in _join_neighbours(unaccepted):
-            yield from super().scan_entries(entries[start:stop], author, first + start, rules, check)
+    Raises:
+        DecodeError: as ``check_entry``, with the number of the entry.
+    """
+    for unaccepted, _work in _screen_in_steps(entries, author, first, rules, screen):
+        for position in unaccepted:
+            seq = first + position
+            try:
+                check_entry(entries[position], author, seq, rules)
+            except ProtocolError as error:
+                raise _name_entry(error, author, seq) from error
 
 
-def make_validation_cache(screen: Screen | None) -> ShapeCache:
-    """Return an empty cache that validates entries, and that uses the screen if there is one."""
-    return ShapeCache() if screen is None else ScreeningCache(screen)
+def scan_entries(
+    entries: Sequence[bytes], author: str, first: int, rules: Rules, screen: Screen | None = None
+) -> Iterator[int]:
+    """Do ``check_entries`` as the iterator is consumed. Each value is the work done since the previous one.
+
+    Raises:
+        DecodeError: as ``scan_entry``, with the number of the entry.
+    """
+    for unaccepted, work in _screen_in_steps(entries, author, first, rules, screen):
+        yield work
+        for position in unaccepted:
+            seq = first + position
+            try:
+                yield from scan_entry(entries[position], author, seq, rules)
+            except ProtocolError as error:
+                raise _name_entry(error, author, seq) from error
+
+
+def _screen_in_steps(
+    entries: Sequence[bytes], author: str, first: int, rules: Rules, screen: Screen | None
+) -> Iterator[tuple[Sequence[int], int]]:
+    """Yield, for each step, the positions of the entries that Python must check, and the work of the screen."""
+    # The screen is given only a valid name, and numbers that fit 64 bits.
+    if screen is None or not codec.is_name(author) or first + len(entries) > codec.INT_MAX:
+        yield range(len(entries)), 0
+        return
+    for start, stop in _cut_steps(entries):
+        positions, tokens = screen(entries[start:stop], author, first + start, rules)
+        unaccepted = [start + position for position in positions]
+        yield unaccepted, _CALL_WORK + tokens // _TOKENS_PER_WORK
 
 
 def _cut_steps(entries: Sequence[bytes]) -> Iterator[tuple[int, int]]:
@@ -69,10 +88,5 @@ def _cut_steps(entries: Sequence[bytes]) -> Iterator[tuple[int, int]]:
         start = stop
 
 
-def _join_neighbours(positions: Iterable[int]) -> list[tuple[int, int]]:
-    """Return ascending positions as ranges."""
-    ranges: list[tuple[int, int]] = []
-    for position in positions:
-        start = ranges.pop()[0] if ranges and ranges[-1][1] == position else position
-        ranges.append((start, position + 1))
-    return ranges
+def _name_entry(error: ProtocolError, author: str, seq: int) -> ProtocolError:
+    return type(error)(error.code, f"entry {seq} of {author}: {error.fact}")

@@ -8,9 +8,11 @@ from glasslog.consensus import block_validation
 from glasslog.consensus.block_validation import ALLOWANCE_MS, ALLOWANCE_WORK, INVALID_MAX, SLICE_WORK, ValidationQueue
 from glasslog.consensus.effects import HeldBlock, PeerMisbehaved, Report, Tick
 from glasslog.consensus.messages import BlockBody, BlockRequest, Have
-from glasslog.ledger.validation_cache import ShapeCache
+from glasslog.ledger import entry_screening
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, FORK_SIBLINGS_MAX
+from glasslog_host.native_extension import find_entry_screen
 from support.dense_entries import DENSE, numbered, statement
+from support.native_switch import needs_kernel
 from support.replica_harness import GENESIS_HASH, ONE, PRESENT, Bench, body, records, sent
 from system.simulation.suite import QUOTA_ENTRIES, seal_block
 
@@ -42,14 +44,15 @@ def test_another_author_is_finalized_while_a_dense_block_waits(kind):
         assert bench.replica.deadline == bench.clock
         before = queue.work
         bench.step(Tick())
-        assert queue.work - before < {"signed": 10, "learnt": 4}.get(kind, 2) * SLICE_WORK  # these have longer steps
+        assert queue.work - before < {"signed": 10}.get(kind, 2) * SLICE_WORK  # a signed statement is read at once
     assert dense.ref in bench.durable.blocks
     assert bench.replica.deadline > bench.clock
 
 
+@needs_kernel
 def test_full_ordinary_blocks_are_validated_on_arrival():
     members = [replace(m, quota_entries=BLOCK_ENTRIES_MAX, quota_bytes=BLOCK_BYTES_MAX) for m in PRESENT.members]
-    queue = ValidationQueue(replace(PRESENT, members=tuple(members)))
+    queue = ValidationQueue(replace(PRESENT, members=tuple(members)), find_entry_screen())
     items = [statement(number) for number in range(BLOCK_ENTRIES_MAX)]
     for seq in range(1, 9):
         (result,) = queue.add(block_of(items, seq=seq), numbered("lab", items), 0)
@@ -118,7 +121,7 @@ def test_queued_block_that_lost_to_a_finalized_one_is_dropped():
 def test_restart_does_not_validate_stored_blocks_again(monkeypatch):
     bench = Bench()
     bench.hear("lab", body(ONE))
-    monkeypatch.delattr(ShapeCache, "_check_run")
+    monkeypatch.delattr(entry_screening, "_screen_in_steps")
     bench.boot()
     assert ONE.ref in bench.replica.block_pool
 

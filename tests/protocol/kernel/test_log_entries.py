@@ -3,20 +3,23 @@
 from functools import cache
 from random import Random
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
+import glasslog
 from glasslog.crypto.tiles import join_entries
 from glasslog.errors import ProtocolError
+from glasslog.ledger import entry_screening
 from glasslog.ledger.block import Ref
-from glasslog.ledger.entry_scan import scan_entry
-from glasslog.ledger.entry_screening import make_validation_cache
-from glasslog.rule_versions import KNOWN, NEWEST
+from glasslog.ledger.entry_screening import check_entries, scan_entries
+from glasslog.rule_versions import FIRST, KNOWN, NEWEST
 from glasslog.search_index.shards import LARGE, SMALL, Range
 from glasslog_explorer.index_steps import REFERENCE_STEPS, choose_steps
 from glasslog_explorer.search_index import update_index
 from glasslog_host.native_extension import derive_lookup_keys, find_entry_screen
 from glasslog_store.search_index import _rows_of
+from glasslog_trials.bench.synthetic_log import make_replica
 from support.dense_entries import DENSE, numbered, signed, statement
 from support.generated_entries import OTHER_LEAVES, build_range, is_valid, list_edge_cases, make_leaf
 from support.native_switch import needs_kernel, without_kernel
@@ -53,7 +56,7 @@ def test_a_block_has_the_same_outcome(fault, first):
 
     def judge(screen):
         try:
-            make_validation_cache(screen).check_entries(entries, "lab", first)
+            check_entries(entries, "lab", first, FIRST, screen)
         except ProtocolError as error:
             return error.code, error.fact
         return None
@@ -64,7 +67,7 @@ def test_a_block_has_the_same_outcome(fault, first):
 
 def test_a_dense_block_is_validated_in_counted_steps():
     entries = numbered("lab", DENSE["lists"]() * 17)
-    steps = list(make_validation_cache(find_entry_screen()).scan_entries(entries, "lab", 0, NEWEST, scan_entry))
+    steps = list(scan_entries(entries, "lab", 0, NEWEST, find_entry_screen()))
     assert max(steps) < 10_000
     assert sum(steps) > 50_000
 
@@ -100,3 +103,13 @@ def test_a_large_range_has_the_same_shards_and_name_lists():
         return build_range(steps, Range(LARGE, LARGE), dict.fromkeys((511, 256), (keys.terms, keys.names)))
 
     assert build(choose_steps(is_validated=True)) == build(REFERENCE_STEPS)
+
+
+def test_an_audit_validates_entries_with_the_extension(tmp_path, monkeypatch):
+    make_replica(tmp_path, 5)
+    monkeypatch.setattr(entry_screening, "check_entry", check_in_python := Mock())
+    assert glasslog.audit(tmp_path / "replica", policy=tmp_path / "policy").verdict == "intact"
+    assert check_in_python.call_count == 0
+    with without_kernel():
+        glasslog.audit(tmp_path / "replica", policy=tmp_path / "policy")
+    assert check_in_python.call_count == 5

@@ -9,7 +9,6 @@ from enum import Enum
 from types import FunctionType, NoneType
 from typing import Any, TypeVar
 
-from glasslog.ledger.validation_cache import ShapeCache
 from system.simulation.suite import CheapNotes
 
 T = TypeVar("T")
@@ -78,7 +77,6 @@ def _choose(kind: type) -> Copier:
 
 _COPIERS: dict[type, Copier] = {
     **dict.fromkeys((int, bool, str, bytes, float, NoneType, tuple, frozenset, FunctionType, CheapNotes), _share),
-    ShapeCache: _share,  # it changes only the count of work, and these blocks never wait for validation
     dict: _copy_dict,
     list: _copy_list,
     **dict.fromkeys((set, Counter, deque), _copy_flat),

@@ -19,7 +19,8 @@ from glasslog.crypto.tiles import split_entries
 from glasslog.encoding import codec
 from glasslog.encoding.statement import decode_statement, from_json
 from glasslog.errors import ProtocolError
-from glasslog.ledger.validation_cache import ShapeCache
+from glasslog.ledger.entry_screening import check_entries
+from glasslog.rule_versions import FIRST
 from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError
 from glasslog_lab._weights.model_file_grouping import read_index
@@ -86,8 +87,8 @@ def policy_of(count: int) -> bytes:
     return "\n".join([*lines, f"group g any {names}", "quorum g", ""]).encode()
 
 
-def shapes_of(data: bytes) -> object:
-    ShapeCache().check_entries(split_entries(data), "lab", 0)
+def check_bundle(data: bytes) -> object:
+    check_entries(split_entries(data), "lab", 0, FIRST)
     return None
 
 
@@ -115,7 +116,7 @@ CASES: list[tuple[str, Callable[[bytes], object], Callable[[int], bytes], int]] 
     ("witnesses of a policy", Policy.parse, policy_of, 200),
     ("empty entries", split_entries, lambda n: b"\x00\x00" * n + b"\x00\x01a", 5_000),
     ("empty entries of a tile", tiles.split_entries, lambda n: b"\x00\x00" * n + b"\x00\x01a", 5_000),
-    ("entries of no shape", shapes_of, lambda n: b"\x00\x02\x84\x00" * n, 500),
+    ("entries of no shape", check_bundle, lambda n: b"\x00\x02\x84\x00" * n, 500),
     ("payloads", lambda data: list(split_payloads(data)), lambda n: join_payloads([b"a"] * n), 5_000),
     ("frames, byte by byte", byte_by_byte, lambda n: frame_header(n, Lane.BULK, last=False) + b"a" * n, 4_000),
     ("tiny frames", byte_by_byte, lambda n: (frame_header(1, Lane.BULK, last=False) + b"a") * n, 1_000),

@@ -15,7 +15,7 @@ from glasslog.consensus import replica
 from glasslog.crypto import merkle, tiles
 from glasslog.encoding import codec, statement
 from glasslog.errors import ProtocolError
-from glasslog.ledger import validation_cache
+from glasslog.ledger import entry_scan, entry_screening
 from glasslog.ledger.block import Header
 from glasslog.search_index import name_lists, search_keys
 from glasslog_host.native_extension import has_native_extension
@@ -43,14 +43,6 @@ def forget_what_waits(self: frames.FrameReader, chunk: bytes) -> Iterator[bytes]
 
 
 ORIGINAL_FEED = frames.FrameReader.feed
-
-
-def believe_shapes(self: validation_cache.ShapeCache, entries: Any, *_: Any) -> list[int]:
-    del self
-    for entry in entries:
-        if not entry:
-            raise ProtocolError("PLANTED", "empty")
-    return []
 
 
 def fail_on_certificates(self: replica.Replica) -> None:
@@ -85,8 +77,8 @@ PLANTED: list[tuple[str, str, Plant]] = [
     ("leaf", "long integers", lambda m: m.setattr(codec, "_SHORTEST", (0, 0, 0, 0))),
     ("message", "long integers", lambda m: m.setattr(codec, "_SHORTEST", (0, 0, 0, 0))),
     ("statement", "bytes outside digests", lambda m: m.setattr(statement, "_check_strings", nothing)),
-    ("shapes", "no check", lambda m: m.setattr(validation_cache.ShapeCache, "_check_run", believe_shapes)),
-    ("block", "no check of entries", lambda m: m.setattr(validation_cache.ShapeCache, "check_entries", nothing)),
+    ("shapes", "no check", lambda m: m.setattr(entry_scan, "scan_statement", lambda *_: ())),
+    ("block", "no check of entries", lambda m: m.setattr(entry_screening, "check_entry", nothing)),
     ("evidence", "no signatures", lambda m: m.setattr(agreement_targets, "verify", lambda *_: True)),
     ("replica", "a fault that is not caught", lambda m: m.setattr(replica.Replica, "_drive", fail_on_certificates)),
     ("merkle", "no root", lambda m: m.setattr(merkle, "verify_inclusion", nothing)),

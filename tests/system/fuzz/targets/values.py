@@ -31,7 +31,6 @@ from glasslog.ledger.entry import (
     read_prefix,
 )
 from glasslog.ledger.entry_scan import scan_entry
-from glasslog.ledger.validation_cache import ShapeCache
 from glasslog.predicates.misbehaviour import read_evidence
 from glasslog.rule_versions import FIRST, KNOWN, NEWEST, Rules
 from support.complete_blocks import verify_block
@@ -95,31 +94,23 @@ def run_leaf(data: bytes) -> None:
             check_entry(data, leaf.author, leaf.seq, NEWEST)
 
 
-def _outcome(shapes: ShapeCache | None, entry: bytes, seq: int, rules: Rules) -> str:
+def _passes_check(entry: bytes, seq: int, rules: Rules) -> bool:
     try:
-        if shapes is None:
-            check_entry(entry, "lab", seq, rules)
-        else:
-            shapes.check_entries([entry], "lab", seq, rules)
-    except ProtocolError as error:
-        return error.code
-    return "accepted"
+        check_entry(entry, "lab", seq, rules)
+    except ProtocolError:
+        return False
+    return True
 
 
 def run_shapes(data: bytes) -> None:
-    """Two judges of the same entries, one with a memory: they agree, whatever was seen before."""
+    """The check and the scan accept the same entries, under every version of the rules."""
     first, entries = fields(data, int, list)
     assert isinstance(first, int)
     if not 0 <= first < 1 << 62:
         return
-    shapes = ShapeCache()
-    found = texts(entries)
-    for number, entry in enumerate([*found, *found]):
-        seq = first + number % len(found)
-        for rules in KNOWN[::-1]:  # what version 2 took first must not pass version 1
-            expected = _outcome(None, entry, seq, rules)
-            assert _outcome(shapes, entry, seq, rules) == expected, f"entry {number} is judged twice"
-            assert _passes_scan(entry, seq, rules) == (expected == "accepted"), f"the scan differs on entry {number}"
+    for seq, entry in enumerate(texts(entries), first):
+        for rules in KNOWN:
+            assert _passes_scan(entry, seq, rules) == _passes_check(entry, seq, rules), f"they differ on entry {seq}"
 
 
 def _passes_scan(entry: bytes, seq: int, rules: Rules) -> bool:
@@ -158,7 +149,6 @@ def run_block(data: bytes) -> None:
         genesis_hash=genesis,
         author_key=specimens.author_key,
         verify=lambda *_: True,
-        shapes=ShapeCache(),
     )
     with accepted():
         assert tiles.join_entries(tiles.split_entries(entries)) == entries

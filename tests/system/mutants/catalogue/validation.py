@@ -68,11 +68,16 @@ MUTANTS = (
         "validates stored blocks again at every start",
         "A9",
         (
-            Edit(REPLICA, "import authenticate_body", "import authenticate_body, verify_body"),
             Edit(
                 REPLICA,
-                "authenticate_body(header, stored.header, stored.entries)[0]",
-                "verify_body(header, stored.header, stored.entries)",
+                "import authenticate_body",
+                "import authenticate_body\nfrom glasslog.ledger.entry_screening import check_entries",
+            ),
+            Edit(
+                REPLICA,
+                "block = authenticate_body(header, stored.header, stored.entries)[0]",
+                "block, leaves = authenticate_body(header, stored.header, stored.entries)\n"
+                "            check_entries(leaves, header.author, header.first, self.membership.term.rules)",
             ),
         ),
         ("failed",),
