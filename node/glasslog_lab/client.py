@@ -33,10 +33,10 @@ from glasslog.rule_versions import FIRST, Rules
 from glasslog.text.plurals import count_of
 from glasslog_host.contexts import resolve_publisher
 from glasslog_host.errors import OperatingError, as_operating
-from glasslog_host.http.submission_retries import DAILY_LIMIT, REJECTED, check_not_rejected, describe_forgotten
+from glasslog_host.http.client_errors import DAILY_LIMIT, REJECTED, ClientError, check_not_rejected, describe_forgotten
 from glasslog_lab._submission.combined_calls import Combiner, Submitted
 from glasslog_lab._submission.node_address import NodeAddress, find_node, format_node_command
-from glasslog_lab._submission.node_connection import ClientError, NodeConnection, unexpected_response
+from glasslog_lab._submission.node_connection import NodeConnection, unexpected_response
 from glasslog_lab._submission.receipts import Receipt, Run, State
 from glasslog_lab._submission.spool_files import find_submission, is_confirmed, mark_confirmed
 from glasslog_lab._submission.spool_refusals import list_refusals, set_aside
@@ -440,7 +440,7 @@ class Client:
                 elif state["state"] == "published":
                     mark_confirmed(spool.folder, key)
                 else:
-                    check_not_rejected(state, ClientError)
+                    check_not_rejected(state)
             except ClientError as error:
                 if error.code != REJECTED:
                     break  # the next call asks again
@@ -554,7 +554,7 @@ class Stream:
 
 
 def _describe_forgotten(spool: Spool, key: str) -> OperatingError:
-    error, done = describe_forgotten(key, ClientError), spool.folder / "done"
+    error, done = describe_forgotten(key), spool.folder / "done"
     finish = f"if it lacks all, move the batch from {done} to {spool.folder}; otherwise delete {done / key}.taken.json"
     error.reword(lambda fact: fact, lambda step: f"{step}: {finish}")
     return error

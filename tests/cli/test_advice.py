@@ -14,6 +14,7 @@ import pytest
 import glasslog
 from glasslog.codes import list_families
 from glasslog_cli.command_table import build_tree
+from glasslog_lab._submission.node_connection import NodeConnection
 from support.command_line import run_cli
 from support.paths import ROOT
 from support.printed_advice import ANY_COMMAND, check_line, list_options
@@ -101,7 +102,7 @@ def test_advice_about_a_bad_input_fits_the_command(command, folder, shared_netwo
 @pytest.mark.parametrize("node", ["", "--node absent.toml", "--node unix:absent.sock"])
 @pytest.mark.parametrize("command", NODE_COMMANDS)
 def test_advice_about_a_missing_node_fits_the_command(command, node, folder, monkeypatch):
-    monkeypatch.setattr("tenacity.stop_after_delay.__call__", lambda *_: True)  # retries would only take time
+    monkeypatch.setattr(NodeConnection, "_find_patience", lambda *_: 0.0)  # retries would only take time
     run(f"{command} {node}", folder)
 
 

@@ -18,7 +18,7 @@ class Answers:
     def __init__(self, *states: tuple[bool, int, int, int]) -> None:
         self.states = list(states)
 
-    def get_json(self, _path: str) -> dict[str, Any]:
+    def request_json(self, _path: str) -> dict[str, Any]:
         ready, height, lag, published = self.states.pop(0)
         return {"ready": ready, "height": height, "lag": lag, "size": 10 * height, "published": published}
 
@@ -35,7 +35,7 @@ def test_a_problem_is_awaited_by_its_code(option: str, polls: int, monkeypatch: 
     reports = [[other], [other, clock]] if option == "--wait-for" else [[clock], [other, clock], [clock], [other]]
     answers = ({"why": why, "poll": number} for number, why in enumerate(reports, 1))
     monkeypatch.setattr(status.time, "sleep", lambda _: None)
-    monkeypatch.setattr(status.NodeClient, "get_json", lambda *_: next(answers))
+    monkeypatch.setattr(status.NodeClient, "request_json", lambda *_: next(answers))
     assert run_cli("node", "status", "--node", "unix:none", option, "CLOCK-01", "--json").json["poll"] == polls
 
 

@@ -19,12 +19,12 @@ ANSWER = Reply(body=b'{"name": "a"}')
 
 
 def ask_as_command(address, token=None):
-    return NodeClient(address, token).get_json("/v1/status")
+    return NodeClient(address, token).request_json("/v1/status")
 
 
 def ask_as_library(address, token=None):
     with closing(NodeConnection(NodeAddress(address, token), 0, None, None)) as connection:
-        return connection.fetch_json("/v1/status")
+        return connection.request_json("/v1/status")
 
 
 @pytest.fixture(params=[ask_as_command, ask_as_library])
@@ -167,7 +167,7 @@ def test_no_proxy_may_name_ports_in_a_list_with_spaces(host, is_direct, monkeypa
 
 def test_publish_keeps_the_advice_about_a_proxy(monkeypatch, tmp_path):
     (tmp_path / "weights.txt").write_text("1")
-    monkeypatch.setattr("tenacity.stop_after_delay.__call__", lambda *_: True)  # retries would only take time
+    monkeypatch.setattr(NodeConnection, "_find_patience", lambda *_: 0.0)  # retries would only take time
     monkeypatch.setenv("https_proxy", "http://127.0.0.1:1")
     with pytest.raises(OperatingError, match="Next: ask the proxy's administrator"):
         glasslog.publish(tmp_path, name="m@1", license="MIT", node="https://node.example")

@@ -9,7 +9,8 @@ import pytest
 
 from glasslog.scitt.receipt_keys import EDDSA, ES256, parse_keyring
 from glasslog_cli.node.keys import manage_receipt_key
-from glasslog_host.errors import OperatingError, RequestError
+from glasslog_host.errors import OperatingError
+from glasslog_host.http.client_errors import ClientError
 from glasslog_host.keys.key_files import Purpose, key_path
 from glasslog_node.scitt.receipt_keys import read_signers
 from glasslog_trials import testnet as testnets
@@ -36,7 +37,7 @@ def test_older_installation_gets_its_first_key(node: testnets.TestnetNode, capsy
 def test_key_in_use_is_not_replaced_before_the_log_has_it(node: testnets.TestnetNode) -> None:
     """The old key's receipts could be verified by nobody else."""
     before = read_signers(node.config.keys, node.name)[0].public
-    with pytest.raises(RequestError, match="CLIENT-01"):
+    with pytest.raises(ClientError, match="CLIENT-01"):
         manage_receipt_key(node.config_path, new=True)
     assert read_signers(node.config.keys, node.name)[0].public == before
 

@@ -30,9 +30,10 @@ from glasslog_cli.node.client import STARTING_SECONDS, connect_admin
 from glasslog_cli.node.status import describe_peer
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_lines
-from glasslog_host.errors import OperatingError, RequestError, as_operating, refuse
+from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.files.file_io import destroy
 from glasslog_host.files.reconfiguration_file import load_change, require_unexpired
+from glasslog_host.http.client_errors import ClientError
 from glasslog_host.keys.key_files import Purpose, key_path, read_key
 from glasslog_host.keys.membership_requests import MEMBER_KEYS, find_key, list_folders, signing_key
 from glasslog_node.config import NodeConfig, load_config
@@ -82,7 +83,7 @@ class _LocalState:
 def read_local_state(path: Path, settings: NodeConfig) -> _LocalState:
     """Ask a node about its peers and its epoch. Errors are those of ``connect_admin`` and ``open_log``."""
     with connect_admin(path) as node:
-        status, ending = node.get_json("/v1/status"), node.get_json("/v1/epoch")
+        status, ending = node.request_json("/v1/status"), node.request_json("/v1/epoch")
     with open_log(settings) as store:
         epochs = store.epochs()
         known = [member for epoch in epochs if (member := epoch.members.member(settings.name))]
@@ -98,7 +99,7 @@ def _watch_local_state(path: Path, settings: NodeConfig) -> Iterator[_LocalState
     while True:
         try:
             local = read_local_state(path, settings)
-        except RequestError as error:
+        except ClientError as error:
             is_away = error.code == "CLIENT-01" or error.status == HTTPStatus.SERVICE_UNAVAILABLE
             if not is_away or time.monotonic() >= deadline:
                 raise

@@ -20,9 +20,10 @@ from glasslog.rule_versions import Rules
 from glasslog_cli.node.client import NodeClient, connect_admin, find_policy
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_result
-from glasslog_host.errors import RequestError, as_operating, refuse
+from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files.file_io import is_held
 from glasslog_host.files.reconfiguration_file import is_expired, join_file, load_change, require_unexpired, write_change
+from glasslog_host.http.client_errors import ClientError
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.reconfiguration import begin_change, check_past, open_log
@@ -107,15 +108,15 @@ def close_epoch(node: NodeClient, *, at_once: bool, waiting: str | None = None) 
 
     The line ``waiting`` is printed if that takes a while.
     """
-    state = node.post_json(f"/v1/epoch/close{'-now' if at_once else ''}", b"", {})
+    state = node.request_json(f"/v1/epoch/close{'-now' if at_once else ''}", b"", {})
     epoch = state["epoch"]
     if state["closing"] is None and waiting is not None:
         print_line(waiting)
     while state["closing"] is None and state["epoch"] == epoch:
         time.sleep(_PAUSE)
-        state = node.get_json("/v1/epoch")
+        state = node.request_json("/v1/epoch")
     time.sleep(_SETTLED)
-    closing = node.get_json("/v1/epoch")["closing"]
+    closing = node.request_json("/v1/epoch")["closing"]
     return None if closing is None else decode_closing(b64decode(closing))
 
 
@@ -205,8 +206,8 @@ def _wait_for_epoch(node: NodeClient, change: ChangeFile, config: Path) -> int:
     while time.monotonic() < begun + _PATIENCE:
         time.sleep(_PAUSE)
         try:
-            state = node.get_json("/v1/epoch")
-        except RequestError as error:  # the node is briefly unreachable between two epochs
+            state = node.request_json("/v1/epoch")
+        except ClientError as error:  # the node is briefly unreachable between two epochs
             if error.status == HTTPStatus.CONFLICT:
                 raise
             continue

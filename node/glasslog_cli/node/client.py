@@ -1,18 +1,31 @@
-"""An HTTP client for a node, located by its configuration file or by an address and a token file."""
+"""The commands' client for a node, located by its configuration file or by an address and a token file."""
 
 from __future__ import annotations
 
-import json
 import time
 from collections.abc import Callable, Mapping
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Self, TypeAlias, cast
+from typing import TYPE_CHECKING, Any, Self
 
 from glasslog.errors import ProtocolError
-from glasslog_host.errors import RequestError
 from glasslog_host.http.admin_socket import prefers_admin_socket
+from glasslog_host.http.client_errors import (
+    NO_ANSWER,
+    NOT_A_NODE,
+    ClientError,
+    ForeignResponseError,
+    UnacknowledgedError,
+    is_interruption,
+)
+from glasslog_host.http.submission_client import (
+    OUTAGE_SECONDS,
+    RESPONSE_BYTES_MAX,
+    RETRY_AFTER_SECONDS_MAX,
+    SubmissionClient,
+    keep_trying,
+)
 from glasslog_host.node_address import ConfiguredNode
 from glasslog_host.shell_commands import format_command
 
@@ -20,13 +33,11 @@ if TYPE_CHECKING:
     from glasslog_host.http.http_messages import HttpResponse, NoResponseError
 
 STARTING_SECONDS = 60.0  # how long a node may take to answer after it starts, even on a slow disk
-RATE_LIMIT_SECONDS = 60.0  # how long a request waits for a token's rate limit; the slowest limit is one per minute
-_RESPONSE_BYTES_MAX = 256 << 20
-_IsValid: TypeAlias = Callable[[dict[str, Any]], bool] | None  # whether a JSON object can be the node's answer
+_WRONG_ADDRESS_SECONDS = 3.0  # a page, a redirect or a proxy's 4xx usually lasts until somebody corrects a setting
 
 
-class NodeClient:
-    """A client for one node. Every failure is a ``RequestError``."""
+class NodeClient(SubmissionClient):
+    """A client that opens a connection for each request, and fails at once if the node is not running."""
 
     def __init__(
         self,
@@ -41,11 +52,10 @@ class NodeClient:
 
         With ``starts``, an on-demand node runs while the client is used as a context manager.
         """
-        self._address = address
+        super().__init__(address, token, OUTAGE_SECONDS)
         self._to_start = config if starts else None
         self._node_in_use = ExitStack()
         self._config = config
-        self._headers = {"accept": "*/*"} | ({} if token is None else {"authorization": f"Bearer {token}"})
         self._timeout = timeout
 
     def __enter__(self) -> Self:
@@ -60,73 +70,122 @@ class NodeClient:
         self._node_in_use.close()
 
     def get(self, path: str, *, timeout: float | None = None, headers: Mapping[str, str] | None = None) -> HttpResponse:
-        """Send a GET request and return the response.
-
-        Raises:
-            RequestError: the code of the node's problem document, or CLIENT-01 if the node does not answer.
-        """
-        return self._ask(path, None, headers or {}, self._timeout if timeout is None else timeout, again=True)
+        """Send a GET request and return the response; errors as in ``request``."""
+        return self.request(path, None, headers, timeout)
 
     def post(self, path: str, body: bytes, headers: Mapping[str, str], *, again: bool = False) -> HttpResponse:
-        """Send a POST request; errors as in ``get``. Set ``again`` if the request is safe to retry."""
-        return self._ask(path, body, headers, self._timeout, again=again)
+        """Send a POST request; errors as in ``request``. Set ``again`` if the request is safe to retry."""
+        send = partial(self.request, path, body, headers)
+        return _repeat_if_broken_off(send) if again else send()
 
-    def get_json(self, path: str, *, timeout: float | None = None, is_valid: _IsValid = None) -> dict[str, Any]:
-        """Send a GET request and parse the response; errors as in ``get``."""
-        return self._parse(self.get(path, timeout=timeout), is_valid)
+    def submit(self, body: bytes, media_type: str, key: str | None = None, query: str = "") -> dict[str, Any]:
+        """Submit a body, and return the node's acknowledgement. Without a ``key``, a random one makes retries safe.
 
-    def post_json(
-        self, path: str, body: bytes, headers: Mapping[str, str], *, is_valid: _IsValid = None
-    ) -> dict[str, Any]:
-        """Send a POST request and parse the response; errors as in ``get``."""
-        return self._parse(self.post(path, body, headers), is_valid)
+        Once a request may have reached the node, it is repeated through an outage, so that the user learns its fate.
 
-    def _parse(self, response: HttpResponse, is_valid: _IsValid) -> dict[str, Any]:
-        with suppress(ValueError):
-            if isinstance(value := json.loads(response.body), dict):
-                answer = cast("dict[str, Any]", value)
-                if is_valid is None or is_valid(answer):
-                    return answer
-        raise _problem(response, self._address)
+        Raises:
+            UnacknowledgedError: a request may have reached the node, and no acknowledgement came back.
+            ClientError: the node refused the body, or could not be reached.
+        """
+        name = _make_key() if key is None else key
+        may_have_arrived = False
 
-    def _ask(
-        self, path: str, body: bytes | None, headers: Mapping[str, str], timeout: float, *, again: bool
+        def find_patience(error: ClientError) -> float:
+            nonlocal may_have_arrived
+            if error.code not in (NO_ANSWER, NOT_A_NODE):
+                return 0.0
+            may_have_arrived = may_have_arrived or not _is_unsent(error)
+            if not may_have_arrived:
+                return 0.0
+            return _WRONG_ADDRESS_SECONDS if 0 < error.status < 500 else self._outage_seconds
+
+        try:
+            return keep_trying(lambda _failures: self.post_submission(body, media_type, name, query), find_patience)
+        except ClientError as error:
+            if may_have_arrived and (is_interruption(error) or error.status in (401, 403, 500)):
+                raise UnacknowledgedError(error, name) from error
+            raise
+
+    def _exchange(
+        self, path: str, body: bytes | None, headers: Mapping[str, str], silence: float | None
     ) -> HttpResponse:
         from glasslog_host.http.http_client import ConnectionPool  # lazy: help needs no HTTP
-        from glasslog_host.http.http_messages import BrokenOffError, NoResponseError
+        from glasslog_host.http.http_messages import NoResponseError
 
-        pool, sent = ConnectionPool(self._address), {**self._headers, **headers}
-        send = partial(pool.send, path, size_max=_RESPONSE_BYTES_MAX, body=body, headers=sent, silence=timeout)
+        if silence is None:
+            silence = self._timeout
+
+        def send() -> HttpResponse:
+            # A pool sends a request again if a kept connection has closed, which not every POST of a command allows.
+            with closing(ConnectionPool(self.name)) as pool:
+                try:
+                    return pool.send(path, size_max=RESPONSE_BYTES_MAX, body=body, headers=headers, silence=silence)
+                except NoResponseError as error:
+                    raise self._explain(error) from error
+
+        return _repeat_if_broken_off(send) if body is None else send()
+
+    def _find_patience(self, error: ClientError) -> float:
+        """Retry only what a rate limit has refused, because such a request was not carried out."""
+        is_tokens_limit = error.code == "ACCESS-05"
+        is_proxys_limit = isinstance(error, ForeignResponseError) and error.has_retry_after
+        is_limited = error.status == 429 and (is_tokens_limit or is_proxys_limit)
+        if is_limited and error.retry_after <= RETRY_AFTER_SECONDS_MAX:
+            return RETRY_AFTER_SECONDS_MAX
+        return 0.0
+
+    def _read_refusal(self, response: HttpResponse) -> ClientError:
+        """Also read a concise problem document, as the SCITT routes return it (specs/protocol/scrapi.md, E7)."""
+        if response.headers.get("content-type") != "application/concise-problem-details+cbor":
+            return super()._read_refusal(response)
+        from glasslog.encoding import codec
+
         try:
-            try:
-                response = send()
-            except BrokenOffError:
-                if not again:
-                    raise
-                response = send()  # a node closes its connections between two epochs (specs/protocol/epochs.md, Y9)
-            until = time.monotonic() + RATE_LIMIT_SECONDS
-            while (pause := _read_rate_limit(response)) is not None and time.monotonic() < until:
-                time.sleep(pause)
-                response = send()
-        except NoResponseError as error:
-            raise self._explain(error) from error
-        finally:
-            pool.close()
-        if response.is_diverted(path):
-            raise RequestError("CLIENT-02", *response.explain_foreign(self._address), status=response.status)
-        if not response.is_success or len(response.body) > _RESPONSE_BYTES_MAX:
-            raise _problem(response, self._address)
-        return response
+            problem = codec.decode(response.body, size_max=1 << 16)
+        except ProtocolError:
+            return self._explain_foreign(response)
+        if not isinstance(problem, dict) or not problem.keys() >= {-1, -2}:
+            return self._explain_foreign(response)
+        code, _, fact = str(problem[-1]).partition(" ")
+        step = str(problem[-2]).removeprefix("Next: ")
+        return ClientError(code, fact, step, status=response.status, retry_after=response.retry_after or 0.0)
 
-    def _explain(self, error: NoResponseError) -> RequestError:
+    def _explain(self, error: NoResponseError) -> ClientError:
         from glasslog_host.http.http_routes import hide_login
 
-        if isinstance(error.__cause__, PermissionError) and self._address.startswith("unix:"):
+        if isinstance(error.__cause__, PermissionError) and self.name.startswith("unix:"):
             step = "run the command as the user that runs the node"
-            return RequestError("ACCESS-03", f"this user may not open {self._address}", step, status=0)
+            return ClientError("ACCESS-03", f"this user may not open {self.name}", step)
         cause = error.explain()
-        fact = f"no answer from {hide_login(self._address)}: {cause.fact}"
-        return RequestError("CLIENT-01", fact, cause.next_step or _advise(self._config), status=0)
+        fact = f"no answer from {hide_login(self.name)}: {cause.fact}"
+        return ClientError("CLIENT-01", fact, cause.next_step or _advise(self._config))
+
+
+def _repeat_if_broken_off(send: Callable[[], HttpResponse]) -> HttpResponse:
+    """Send a request, and once more if the node closes the connection, as it does between two epochs (Y9)."""
+    from glasslog_host.http.http_messages import BrokenOffError
+
+    try:
+        return send()
+    except ClientError as error:
+        if not isinstance(error.__cause__, BrokenOffError):
+            raise
+    return send()
+
+
+def _make_key() -> str:
+    """Return a random idempotency key. It starts with a letter, because a key must not be only digits."""
+    import secrets  # lazy: it loads OpenSSL, which help does not need
+
+    return secrets.choice("abcdef") + secrets.token_hex(16)[1:]
+
+
+def _is_unsent(error: ClientError) -> bool:
+    """Return whether no connection was made. A ValueError is an invalid address or certificate."""
+    from socket import gaierror
+
+    cause = None if error.__cause__ is None else error.__cause__.__cause__
+    return isinstance(cause, ConnectionRefusedError | FileNotFoundError | gaierror | ValueError)
 
 
 def _advise(config: Path | None) -> str:
@@ -173,12 +232,12 @@ def locate(
     The token in a configuration is read only if ``write`` is set.
 
     Raises:
-        RequestError: CLIENT-03 if the options name no node, or two.
+        ClientError: CLIENT-03 if the options name no node, or two.
         OperatingError: the configuration or the token cannot be read.
     """
     if (config is None) == (url is None):
         fact = "no node was given" if url is None else "two nodes were given"
-        raise RequestError("CLIENT-03", fact, status=0)
+        raise ClientError("CLIENT-03", fact)
     if config is not None:
         node = ConfiguredNode.read(config)
         url, token_file = node.url, node.token_file if write else None
@@ -194,8 +253,8 @@ def ask_status(node: NodeClient, *, is_starting: bool = False) -> dict[str, Any]
     deadline = time.monotonic() + (STARTING_SECONDS if is_starting else 0)
     while True:
         try:
-            return node.get_json("/v1/status")
-        except RequestError as error:
+            return node.request_json("/v1/status")
+        except ClientError as error:
             if error.code != "CLIENT-01" or time.monotonic() >= deadline:
                 raise
             time.sleep(0.5)
@@ -209,36 +268,3 @@ def find_policy(config: Path | None) -> Path | None:
     if not policy.is_file():
         return None
     return policy.relative_to(here) if policy.is_relative_to(here) else policy
-
-
-def _read_rate_limit(response: HttpResponse) -> float | None:
-    """Return the seconds to wait if a rate limit refused the request, which was then not carried out.
-
-    The limit is that of the token, or that of a reverse proxy.
-    """
-    if response.status != 429 or _problem(response, "").code not in ("ACCESS-05", "CLIENT-02"):
-        return None
-    if response.retry_after is None or response.retry_after > RATE_LIMIT_SECONDS:
-        return None
-    return max(response.retry_after, 0.1)
-
-
-def _problem(response: HttpResponse, address: str) -> RequestError:
-    try:
-        if response.headers.get("content-type") == "application/concise-problem-details+cbor":
-            return _concise_problem(response)
-        value: dict[str, Any] = json.loads(response.body)
-        return RequestError(str(value["code"]), str(value["fact"]), str(value["next"]), status=response.status)
-    except (ValueError, TypeError, KeyError, ProtocolError):
-        return RequestError("CLIENT-02", *response.explain_foreign(address), status=response.status)
-
-
-def _concise_problem(response: HttpResponse) -> RequestError:
-    """Parse a concise problem document, as the SCITT routes return it (specs/protocol/scrapi.md, E7)."""
-    from glasslog.encoding import codec
-
-    value = codec.decode(response.body, size_max=1 << 16)
-    if not isinstance(value, dict):
-        raise TypeError("a problem is a map")
-    code, _, fact = str(value[-1]).partition(" ")
-    return RequestError(code, fact, str(value[-2]).removeprefix("Next: "), status=response.status)

@@ -13,7 +13,6 @@ from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.scitt.receipt_keys import TYPES, declare, format_keyring, read_attestation, read_receipt_keys
 from glasslog.trust.policy import Policy, select_validators
 from glasslog_cli.node.client import connect_admin
-from glasslog_cli.node.sending import post_submission
 from glasslog_cli.options import LOG_HELP, ConfigOption, JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_text
 from glasslog_host.errors import OperatingError, RequestError, refuse
@@ -74,7 +73,7 @@ def _declare(path: Path, settings: NodeConfig, signers: list[ReceiptSigner]) -> 
         for signer in signers:
             body = encode_statement(declare(signer, origin, settings.name))
             # The idempotency key is the key's id, so repeating the command declares it only once.
-            post_submission(node, body, "application/cbor", f"receipt-{signer.public.kid.hex()[:48]}")
+            node.submit(body, "application/cbor", f"receipt-{signer.public.kid.hex()[:48]}")
 
 
 def collect_receipt_keys(

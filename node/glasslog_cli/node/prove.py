@@ -21,6 +21,7 @@ from glasslog_cli.output import print_json, print_line
 from glasslog_host.contexts import resolve_publisher
 from glasslog_host.errors import RequestError, refuse
 from glasslog_host.files.output_files import write_output
+from glasslog_host.http.client_errors import ClientError
 from glasslog_host.shell_commands import format_command
 
 _UNSIGNED = "It shows that a quorum logged the entry, but not that the author signed it"
@@ -123,7 +124,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
 def _fetch(node: NodeClient, path: str, entry: str) -> bytes:
     try:
         return node.get(path).body
-    except RequestError as error:
+    except ClientError as error:
         if entry != "latest" or error.code != "HTTP-10":
             raise
         fact = "the node has no submission with the key latest"

@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from glasslog_cli.node.client import NodeClient, connect_admin
-from glasslog_cli.node.sending import wait_until_published
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_result
-from glasslog_host.errors import OperatingError, RequestError, as_operating, refuse
+from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.files.file_io import read_small
+from glasslog_host.http.client_errors import ClientError, describe_forgotten
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import in_utf8
 
@@ -213,15 +213,20 @@ def _send(config: Path, change: dict[str, Any]) -> dict[str, Any]:
 def _post_and_wait(node: NodeClient, config: Path, change: dict[str, Any]) -> dict[str, Any]:
     body = json_format.dumps({name: value for name, value in change.items() if value is not None}).encode()
     try:
-        answer = node.post_json("/v1/publishers", body, {"content-type": "application/json"})
-    except RequestError as error:
+        answer = node.request_json("/v1/publishers", body, {"content-type": "application/json"})
+    except ClientError as error:
         if error.code == "RELAY-01":
             refuse(error.code, error.fact, f"set `relay = true` under [http] in {config}, and restart the node")
         if error.code == "HTTP-01" and "compromised_from" in error.fact:
             refuse(error.code, "the running node is too old to mark a name", "upgrade the node, and restart it")
         raise
     submission = answer["submission"]
-    if submission is not None and wait_until_published(node, submission, PUBLISH_SECONDS)["state"] != "published":
+    if submission is None:
+        return answer
+    state = node.follow(submission, PUBLISH_SECONDS)
+    if state is None:
+        raise describe_forgotten(submission)
+    if state["state"] != "published":
         fact = f"the node accepted the admission of {answer['name']}, but has not published it in {PUBLISH_SECONDS} s"
         refuse("RELAY-09", fact, format_command("node", "status", node=config))
     return answer

@@ -10,7 +10,8 @@ import typer
 from glasslog_cli.node.client import NodeClient
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import EXIT_BROKEN, print_json, print_line
-from glasslog_host.errors import OperatingError, RequestError
+from glasslog_host.errors import OperatingError
+from glasslog_host.http.client_errors import ClientError
 from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode, anchor_bind, read_config
 
 TIMEOUT_SECONDS = 5.0
@@ -33,7 +34,7 @@ def command(
         client, path = NodeClient(ConfiguredNode.read(config).url, None, config=config), "/ready"
     try:
         client.get(path, timeout=TIMEOUT_SECONDS)
-    except RequestError as error:
+    except ClientError as error:
         if json:
             print_json({"ready": False, "code": error.code, "fact": error.fact, "next": error.next_step})
         else:

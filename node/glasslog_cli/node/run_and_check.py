@@ -21,7 +21,6 @@ import typer
 from glasslog.codes import list_families
 from glasslog.encoding.statement import encode_statement
 from glasslog_cli.node.client import connect, connect_admin
-from glasslog_cli.node.sending import post_submission, wait_until_published
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import (
     EXIT_AGAIN,
@@ -34,7 +33,8 @@ from glasslog_cli.output import (
     unwrap_group,
 )
 from glasslog_cli.stop_signals import cancel_when_stopped
-from glasslog_host.errors import OperatingError, RequestError
+from glasslog_host.errors import OperatingError
+from glasslog_host.http.client_errors import ClientError
 from glasslog_host.install_command_hints import read_version
 from glasslog_host.on_demand_node import running_as_service, wait_until_unused
 from glasslog_host.shell_commands import format_command
@@ -96,8 +96,8 @@ def prepare_downgrade(config: ConfigOption, json: JsonFlag = False) -> None:
         raise OperatingError("CONFIG-21", fact, step)
     body = encode_statement(withdrawal_of_rules(member.name, member.vote_key, datetime.now(UTC).date().isoformat()))
     with connect_admin(config) as node:
-        answer = post_submission(node, body, "application/cbor")
-        wait_until_published(node, str(answer["submission"]))
+        answer = node.submit(body, "application/cbor")
+        node.wait_published(str(answer["submission"]))
     if json:
         print_json({"name": settings.name, "submission": answer["submission"]})
         return
@@ -150,8 +150,8 @@ def _fetch_own_status(config: Path, settings: NodeConfig) -> dict[str, Any] | No
     """Return the node's status, or None if it is not running or another node answers at its address."""
     try:
         with connect(config, None, None) as node:
-            status = node.get_json("/v1/status", timeout=5.0)
-    except RequestError:
+            status = node.request_json("/v1/status", silence=5.0)
+    except ClientError:
         return None
     return status if status.get("name") == settings.name else None
 

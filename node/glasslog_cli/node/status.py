@@ -12,7 +12,8 @@ import typer
 from glasslog_cli.node.client import NodeClient, ask_status, connect
 from glasslog_cli.options import ConfigOption, JsonFlag, OptionalConfig, UrlOption
 from glasslog_cli.output import print_json, print_line, print_lines
-from glasslog_host.errors import OperatingError, RequestError, refuse
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.http.client_errors import ClientError
 
 # The problems in a status, including the reasons for a halt and the failures of a store.
 REPORTED_CODES = (
@@ -155,7 +156,7 @@ def command(
                 status = _wait_for_problem(node, code, is_reported=wait_for is not None)
             else:
                 status = wait_until_ready(node) if wait else ask_status(node)
-    except RequestError as error:
+    except ClientError as error:
         if config is not None and error.code == "CLIENT-01":
             from glasslog_node.config import load_config
             from glasslog_store.lmdb_environment import check_room

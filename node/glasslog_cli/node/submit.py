@@ -14,12 +14,12 @@ from glasslog.gate.rejections_and_waivers import format_query, read_waivers
 from glasslog.rule_versions import FIRST, NEWEST, Rules
 from glasslog.text.plurals import count_of
 from glasslog_cli.node.client import NodeClient, connect, connect_to_submit, locate
-from glasslog_cli.node.sending import UnconfirmedError, fetch_progress, post_submission, wait_until_published
 from glasslog_cli.options import AsIs, AuthorName, DryRun, JsonFlag, OptionalConfig, TokenOption, UrlOption, Waivers
 from glasslog_cli.output import print_error, print_json, print_line, print_result
 from glasslog_host.contexts import ADDRESS_PREFIXES, resolve_node, resolve_publisher
 from glasslog_host.entry_preview import AS_IS_ENDING, describe_item, show_entry
 from glasslog_host.errors import OperatingError, RequestError, as_operating
+from glasslog_host.http.client_errors import ClientError, UnacknowledgedError
 from glasslog_host.shell_commands import format_command
 from glasslog_host.submission_reader import CBOR, check_count, detect_format, explain_envelope, list_items
 from glasslog_node.submission.request_body_parser import PresubmissionError, run_presubmission_check
@@ -104,22 +104,21 @@ def _warn_of_subfolders(spool: Path) -> None:
 def _send(node: NodeClient, body: bytes, media_type: str, key: str | None, query: str, *, wait: bool) -> dict[str, Any]:
     """Submit a body. If the node may have it after a failure, say how to repeat the command safely."""
     try:
-        answer = post_submission(node, body, media_type, key, query)
-    except UnconfirmedError as error:
+        answer = node.submit(body, media_type, key, query)
+    except UnacknowledgedError as error:
         _advise_key(error, error.key)
         raise
+    if not wait:
+        return answer
     try:
-        return answer | wait_until_published(node, answer["submission"]) if wait else answer
-    except RequestError as error:
-        if error.code != "HTTP-10":
+        return {**answer, **node.wait_published(answer["submission"])}
+    except ClientError as error:
+        if error.code != "HTTP-10":  # a node that does not know the key cannot recognise a repetition
             _advise_key(error, answer["submission"])
-            raise
-        from glasslog_host.http.submission_retries import describe_forgotten
-
-        raise describe_forgotten(answer["submission"], RequestError) from error
+        raise
 
 
-def _advise_key(error: RequestError, key: str) -> None:
+def _advise_key(error: ClientError, key: str) -> None:
     again = f"repeat this command only with --key {key} and the same input, so that nothing is logged twice"
     error.reword(lambda fact: fact, lambda step: f"{step}; {again}")
 
@@ -189,10 +188,9 @@ def _check_unless_known(
 
 def _is_known(node: NodeClient, key: str) -> bool:
     try:
-        fetch_progress(node, key)
-    except RequestError:
+        return node.knows(key)
+    except ClientError:
         return False
-    return True
 
 
 def _preview(file: str, node: Path | str | None, waivers: frozenset[str], *, as_is: bool) -> list[bytes]:
@@ -240,7 +238,7 @@ def _fetch_rules(node: Path | str | None) -> Rules:
     config, url = (None, setting.value) if setting.value.startswith(ADDRESS_PREFIXES) else (setting.path, None)
     is_sponsor = url is not None and resolve_publisher(url) is not None
     with connect(config, url, None, starts=True) as client, as_operating():
-        version = client.get_json("/v1/relay" if is_sponsor else "/v1/status").get("rules")
+        version = client.request_json("/v1/relay" if is_sponsor else "/v1/status").get("rules")
         return Rules.of(version) if isinstance(version, int) else FIRST
 
 

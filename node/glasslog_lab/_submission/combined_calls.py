@@ -9,8 +9,7 @@ from threading import Condition
 
 from glasslog.encoding.statement import Statement
 from glasslog_host.errors import OperatingError
-from glasslog_host.http.submission_retries import NOT_A_NODE, REJECTED
-from glasslog_lab._submission.node_connection import ClientError
+from glasslog_host.http.client_errors import NOT_A_NODE, REJECTED, ClientError
 from glasslog_lab._submission.receipts import Receipt
 from glasslog_lab.spool import pack
 

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import write_durably
-from glasslog_host.http.submission_retries import NOT_A_NODE, REJECTED
+from glasslog_host.http.client_errors import NOT_ABOUT_THE_BODY, REJECTED
 from glasslog_lab._submission.spool_files import (
     SUBMISSION_NAME,
     encode_record,
@@ -19,9 +19,6 @@ from glasslog_lab._submission.spool_files import (
     read_record,
     writing,
 )
-
-NOT_ABOUT_THE_BODY = frozenset([NOT_A_NODE, "HTTP-05", "HTTP-13"])
-"""The codes of a response that no node wrote, and of a request whose headers were changed on the way to the node."""
 
 
 class Refusal(NamedTuple):

@@ -10,7 +10,7 @@ import pytest
 
 from glasslog.consensus.durable_state import Epoch
 from glasslog_cli.network import check_change
-from glasslog_host.errors import RequestError
+from glasslog_host.http.client_errors import ClientError
 from glasslog_host.keys.key_files import Purpose, read_key
 from glasslog_host.keys.membership_requests import signing_key
 from glasslog_trials.testnet import Testnet as Network
@@ -55,7 +55,7 @@ def answer(monkeypatch: pytest.MonkeyPatch, *states: State | None) -> list[State
 
     def read(*_: object) -> State:
         if (state := left.pop(0)) is None:
-            raise RequestError("CLIENT-01", "no answer", status=0)
+            raise ClientError("CLIENT-01", "no answer", status=0)
         return state
 
     monkeypatch.setattr(check_change, "read_local_state", read)

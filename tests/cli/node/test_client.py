@@ -11,8 +11,7 @@ from contextlib import contextmanager
 import pytest
 
 from glasslog_cli.node.client import NodeClient
-from glasslog_cli.node.sending import wait_until_published
-from glasslog_host.errors import RequestError
+from glasslog_host.http.client_errors import ClientError
 from support.waiting import PATIENCE
 
 
@@ -40,11 +39,11 @@ def answering(answers: Sequence[dict[str, object] | None]) -> Generator[NodeClie
 def test_waiting_for_a_submission_outlasts_the_end_of_an_epoch() -> None:
     published = {"submission": "s", "state": "published", "runs": [{"index": 1, "count": 1}], "checkpoint": 2}
     with answering([{"submission": "s", "state": "sealed"}, None, published]) as node:
-        assert wait_until_published(node, "s") == published
+        assert node.wait_published("s") == published
 
 
 def test_what_may_have_been_taken_is_sent_again_only_where_that_does_no_harm() -> None:
     with answering([None, None, {"epoch": 2}]) as node:
-        with pytest.raises(RequestError, match="CLIENT-01"):
+        with pytest.raises(ClientError, match="CLIENT-01"):
             node.post("/v1/submissions", b"", {})
         assert json.loads(node.post("/v1/epoch/change", b"", {}, again=True).body) == {"epoch": 2}

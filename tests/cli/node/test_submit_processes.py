@@ -15,7 +15,6 @@ from types import SimpleNamespace
 import pytest
 
 from glasslog.encoding.statement import STATEMENT_TYPE, encode_statement, from_json
-from glasslog_host.http import submission_retries
 from glasslog_host.http.http_client import ask
 from glasslog_lab.client import Client, ClientError
 from glasslog_node.config import load_config
@@ -124,7 +123,7 @@ def test_lost_responses_neither_fail_a_command_nor_double_its_input(node, fault,
 
 @pytest.mark.parametrize("method", ["POST", "GET"])
 def test_a_command_that_gives_up_names_the_key_that_makes_its_repeat_safe(node, method, test_label, monkeypatch):
-    monkeypatch.setattr(submission_retries, "OUTAGE_SECONDS", 0.1)
+    monkeypatch.setattr("glasslog_cli.node.client.OUTAGE_SECONDS", 0.1)
     (line,) = make_lines(test_label, 1)
     with proxy(node, **{method: [FAULTS["502"]] * 9}) as url:
         (key,) = re.findall(r"--key (\w+)", node.send("-", "--wait", via=url, stdin=line, status=2).stderr)

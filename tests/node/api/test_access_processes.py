@@ -13,7 +13,6 @@ import pytest
 
 from glasslog_cli.node import tokens
 from glasslog_cli.node.client import connect_admin, connect_to_submit
-from glasslog_host.errors import RequestError
 from glasslog_host.http.http_client import NO_TLS
 from glasslog_lab.client import Client, ClientError
 from glasslog_trials import testnet as testnets
@@ -74,9 +73,9 @@ def test_submit_token_cannot_close_an_epoch_and_the_denial_is_logged(node: testn
             assert outcome(post(node, each, f"/v1/epoch/{route}")) == (403, "ACCESS-03")
     assert outcome(post(node, token, kind=NOTICE)) == (403, "ACCESS-04")
     admin = connect_admin(node.config_path)
-    with pytest.raises(RequestError, match="ACCESS-02"):
+    with pytest.raises(ClientError, match="ACCESS-02"):
         admin.post("/v1/epoch/close", b"", {"authorization": f"Bearer {token.read_text().strip()}"})
-    assert admin.get_json("/v1/epoch")["standing"] == "votes"
+    assert admin.request_json("/v1/epoch")["standing"] == "votes"
     denial = {"token": "ci", "peer": "127.0.0.1", "route": "POST /v1/epoch/close", "result": "denied", "status": 403}
     wait_until(lambda: is_audited(node, "denials", **denial))
     wait_until(lambda: is_audited(node, "requests", token="ci", submission=submission, result="ok"))
@@ -102,7 +101,7 @@ def test_revocation_expiry_and_a_broken_edit_apply_without_a_restart(node: testn
     node.config_path.write_text(text + "expires = 2020-01-01T00:00:00Z\n")
     wait_until(lambda: outcome(post(node, token)) == (401, "ACCESS-01"))
     node.config_path.write_text(text + "expirse = 1\n")
-    wait_until(lambda: "did you mean 'expires'" in str(admin.get_json("/v1/status")["why"]))
+    wait_until(lambda: "did you mean 'expires'" in str(admin.request_json("/v1/status")["why"]))
     assert outcome(post(node, token)) == (503, "ACCESS-06")
     assert outcome(post(node, node.config.token_path)) == (202, None)
     node.config_path.write_text(text)

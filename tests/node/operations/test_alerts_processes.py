@@ -117,7 +117,7 @@ def test_alerts_are_silent_on_a_healthy_network_and_fire_for_each_problem(networ
         with connect_admin(network.config(name)) as node:
             node.post("/v1/epoch/close", b"", {})
     with connect_admin(network.config(first)) as node:
-        wait_until(lambda: node.get_json("/v1/epoch")["closing"])
+        wait_until(lambda: node.request_json("/v1/epoch")["closing"])
     network.submit(first)
     wait_until(lambda: firing("SubmissionStuck") == {first})
     wait_until(lambda: query(f'glasslog_standstill_seconds{{instance="{first}"}} > 5'))

@@ -27,7 +27,8 @@ from glasslog.sealing.commitments import SEALED_ITEM
 from glasslog.sealing.publisher_commitments import attest_item
 from glasslog.text.plurals import count_of
 from glasslog_host.errors import OperatingError, as_operating
-from glasslog_lab._submission.node_connection import ClientError
+from glasslog_host.http.client_errors import ClientError
+from glasslog_host.http.submission_client import POLL_SECONDS
 from glasslog_lab._submission.publisher.folder import PublisherFolder
 from glasslog_lab._submission.publisher.journal import Batch, Journal, open_journal
 from glasslog_lab._submission.publisher.relay_requests import KeyClaim, ProgressClaim, RelayRequests
@@ -174,17 +175,16 @@ class RelayConnection(RelayRequests):
             return
         raise ClientError("PUBLISHER-06", fact, step, status=_DENIED)
 
-    def wait_published(self, key: str, poll_seconds: int) -> Mapping[str, Any]:
+    def wait_published(self, key: str, poll_seconds: int = POLL_SECONDS) -> Mapping[str, Any]:
         """Poll until the verified log has the submission, and return its state. Raises as ``state``."""
-        deadline = time.monotonic() + WAIT_SECONDS_MAX
-        while (state := self.await_state(key, poll_seconds)) is not None:
-            if state["state"] == "published":
-                return state
-            if time.monotonic() >= deadline:
-                fact = f"{self.name} took submission {key}, but the verified log lacks it after {WAIT_SECONDS_MAX:g} s"
-                raise ClientError("PUBLISHER-06", fact, _SEND_AGAIN, status=_DENIED)
-        fact = f"submission {key} was not signed on this machine, or was cancelled when its key was revoked"
-        raise ClientError("PUBLISHER-06", fact, "submit its attestations again", status=_DENIED)
+        state = self.follow(key, WAIT_SECONDS_MAX, poll_seconds)
+        if state is None:
+            fact = f"submission {key} was not signed on this machine, or was cancelled when its key was revoked"
+            raise ClientError("PUBLISHER-06", fact, "submit its attestations again", status=_DENIED)
+        if state["state"] != "published":
+            fact = f"{self.name} took submission {key}, but the verified log lacks it after {WAIT_SECONDS_MAX:g} s"
+            raise ClientError("PUBLISHER-06", fact, _SEND_AGAIN, status=_DENIED)
+        return state
 
     # --- signing and sending ---
 

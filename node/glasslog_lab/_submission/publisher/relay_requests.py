@@ -10,11 +10,10 @@ from glasslog.codes import find_next_step, list_families
 from glasslog.publishers.statements import encode_key
 from glasslog.text.quoting import quote_text
 from glasslog_host.errors import refuse
+from glasslog_host.http.client_errors import ClientError, ForeignResponseError
 from glasslog_host.http.http_messages import HttpResponse
 from glasslog_lab._submission.node_address import NodeAddress
 from glasslog_lab._submission.node_connection import (
-    ClientError,
-    ForeignResponseError,
     NodeConnection,
     unexpected_response,
 )
@@ -67,7 +66,7 @@ class RelayRequests(NodeConnection):
     def post_signed(self, body: bytes, query: str = "") -> str:
         """Send envelopes or a key set, and return the relay's ID for the request."""
         headers = {"content-type": MEDIA_TYPES[".cbor"]}
-        submission = self._request_json(f"/v1/relay{query}", body, headers).get("submission")
+        submission = self.request_json(f"/v1/relay{query}", body, headers).get("submission")
         if not isinstance(submission, str) or not submission.replace("-", "").isalnum():
             raise unexpected_response(self.name, 202)
         return submission
@@ -107,11 +106,11 @@ class RelayRequests(NodeConnection):
     def _fetch_record(self) -> Mapping[str, Any] | None:
         return self._fetch_state(f"/v1/relay/publishers/{self.publisher.id.hex()}", 0)
 
-    def _request(
+    def _request_once(
         self, path: str, body: bytes | None, headers: Mapping[str, str], silence: float | None
     ) -> HttpResponse:
         try:
-            return super()._request(path, body, headers, silence)
+            return super()._request_once(path, body, headers, silence)
         except ClientError as error:
             if error.status == 0 or isinstance(error, ForeignResponseError):
                 raise
@@ -136,7 +135,7 @@ def describe_relay(url: str, patience: float) -> tuple[str, str]:
     """
     connection = NodeConnection(NodeAddress(url), patience, None, None)
     try:
-        answer = connection.fetch_json(RelayRequests.STATUS_PATH)
+        answer = connection.request_json(RelayRequests.STATUS_PATH)
     except ClientError as error:
         if error.next_step != find_next_step(error.code) and error.code.startswith("CLIENT-"):
             raise  # the cause is on the way to the server, and the error says what to do about it
