@@ -15,15 +15,15 @@ from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, SEALED, STATEM
 from glasslog.predicates.files_digest import digest_files
 from glasslog.predicates.model import DEFAULT_READING
 from glasslog_api.arguments import OnProgress, StrPath
+from glasslog_artifacts.files.file_roles import is_training_state
+from glasslog_artifacts.files.locations import Location, as_location, is_url, mask_credentials
+from glasslog_artifacts.model_layout import is_metadata
+from glasslog_artifacts.progress_steps import READING_BYTES, count_steps
+from glasslog_artifacts.weights.weight_variants import is_weights_file
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab._file_roles import is_training_state
-from glasslog_lab._locations import Location, as_location, is_url, mask_credentials
-from glasslog_lab._model_layout import is_metadata
-from glasslog_lab._progress_steps import READING_BYTES, count_steps
-from glasslog_lab._weights.weight_variants import is_weights_file
 
 if TYPE_CHECKING:
-    from glasslog_lab._weights.model_digests import ModelMeasurement
+    from glasslog_artifacts.weights.model_digests import ModelMeasurement
 
 EARLIER_ROOT = f"{TENSORS} (reading 1)"
 _DIGEST = re.compile(r"(?:(?P<name>[A-Za-z0-9][A-Za-z0-9_.+-]*):)?(?P<hex>[0-9a-fA-F]{32,128})")
@@ -72,14 +72,14 @@ def resolve_digests(sought: StrPath, on_progress: OnProgress | None = None) -> t
 
 
 def _measure(text: str, on_progress: OnProgress | None) -> tuple[Location, ModelMeasurement]:
-    from glasslog_lab._weights.model_identity import measure_identity
+    from glasslog_artifacts.weights.model_identity import measure_identity
 
     location = as_location(text, weights_only=True)
     return location, measure_identity(location, report_reading(location, on_progress))
 
 
 def _list_search_digests(location: Location, measured: ModelMeasurement) -> Digests:
-    from glasslog_lab._weights.model_identity import name_digests
+    from glasslog_artifacts.weights.model_identity import name_digests
 
     others = {
         f"{TENSORS} (reading {number})": root
@@ -174,8 +174,8 @@ def _identify_files(text: str, no_root: OperatingError) -> WeightsIdentity:
 
 def _digest_files(text: str) -> tuple[bytes | None, ModelMeasurement]:
     """Return the files digest, from the subjects that ``publish`` would give these files, and the files."""
-    from glasslog_lab._weights.attestation import make_model, make_model_attestation
-    from glasslog_lab._weights.model_digests import measure
+    from glasslog_artifacts.weights.attestation import make_model, make_model_attestation
+    from glasslog_artifacts.weights.model_digests import measure
 
     files = measure(as_location(text), skip=is_metadata, as_files=True)
     statement, _ = make_model_attestation(make_model(files, name="model"), manifest=True)
@@ -186,9 +186,9 @@ def read_digests(location: Location, on_progress: OnProgress | None = None) -> D
     """Return the content root of the model at a location, and the file's own digest if it is one file.
 
     Raises:
-        OperatingError: as ``glasslog_lab._weights.model_identity.list_digests``.
+        OperatingError: as ``glasslog_artifacts.weights.model_identity.list_digests``.
     """
-    from glasslog_lab._weights.model_identity import list_digests
+    from glasslog_artifacts.weights.model_identity import list_digests
 
     return list_digests(location, report_reading(location, on_progress))
 
@@ -197,9 +197,9 @@ def report_reading(location: Location, on_progress: OnProgress | None) -> Callab
     """Adapt ``on_progress`` to the thread-safe ``on_read`` callback that ``measure`` takes."""
     if on_progress is None:
         return lambda _count: None
-    from glasslog_lab._file_listing import find_size
-    from glasslog_lab._weights.model_listing import list_model
-    from glasslog_lab._weights.reading_versions import newest_version
+    from glasslog_artifacts.files.file_listing import find_size
+    from glasslog_artifacts.weights.model_listing import list_model
+    from glasslog_artifacts.weights.reading_versions import newest_version
 
     total, lock = 0, Lock()
     with suppress(OperatingError, OSError):  # reading the model reports the error

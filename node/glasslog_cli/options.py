@@ -185,7 +185,7 @@ def location_argument(about: str, *, dataset: bool = False, metavar: str | None 
     """Declare an argument that names a model or dataset. ``about`` is the start of its help.
 
     Annotate it as ``str``, because ``Path`` collapses the two slashes of a URL. Resolve the value once with
-    ``glasslog_lab._locations.resolve`` and then use the ``Location``, which masks credentials.
+    ``glasslog_artifacts.files.locations.resolve`` and then use the ``Location``, which masks credentials.
     """
     return typer.Argument(help=_describe(about, dataset=dataset), metavar=metavar)
 

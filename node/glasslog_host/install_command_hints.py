@@ -37,7 +37,13 @@ _EXTRA_OF = {
     "pkcs11": "pkcs11",
     "distributed": "cluster",
 }
-_LAB_MODULES = ("glasslog_lab", "glasslog_api", "glasslog_cli.publish", "glasslog_cli.investigate")
+_LAB_MODULES = (
+    "glasslog_artifacts",
+    "glasslog_lab",
+    "glasslog_api",
+    "glasslog_cli.publish",
+    "glasslog_cli.investigate",
+)
 _FRAMEWORKS = frozenset({"jax", "lightning", "optax", "peft", "safetensors", "tokenizers", "torch", "transformers"})
 
 

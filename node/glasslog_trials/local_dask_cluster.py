@@ -12,11 +12,11 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from glasslog_artifacts.datasets.dataset_digests import ExecutionOptions
+from glasslog_artifacts.progress_steps import READING_BYTES
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.install_command_hints import advise_extra
 from glasslog_host.task_executors import open_cluster
-from glasslog_lab._datasets.dataset_digests import ExecutionOptions
-from glasslog_lab._progress_steps import READING_BYTES
 
 _START_SECONDS = 120.0
 _HOST = "127.0.0.1"

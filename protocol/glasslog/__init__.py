@@ -46,8 +46,8 @@ if TYPE_CHECKING:
     from glasslog_api.verify.result import VerificationError, VerifiedModel
     from glasslog_api.version import __version__ as __version__
     from glasslog_api.withdraw.release import WithdrawResult, withdraw
+    from glasslog_artifacts.datasets.options import CsvOptions, ReadOptions
     from glasslog_host.errors import OperatingError
-    from glasslog_lab._datasets.options import CsvOptions, ReadOptions
 
 __all__ = [
     "AssessResult",
@@ -92,8 +92,8 @@ if not TYPE_CHECKING:  # type checkers use the imports above, and so still repor
             "glasslog_api.verify.result": ["VerificationError", "VerifiedModel"],
             "glasslog_api.version": ["__version__"],
             "glasslog_api.withdraw.release": ["WithdrawResult", "withdraw"],
+            "glasslog_artifacts.datasets.options": ["CsvOptions", "ReadOptions"],
             "glasslog_host.errors": ["OperatingError"],
-            "glasslog_lab._datasets.options": ["CsvOptions", "ReadOptions"],
         },
     )
 

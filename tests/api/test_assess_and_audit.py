@@ -17,11 +17,11 @@ from glasslog_api.attest.dataset import attest_dataset
 from glasslog_api.attest.model import attest_model
 from glasslog_api.audit_log import audit
 from glasslog_api.model_lineage import lineage
+from glasslog_artifacts.files.locations import resolve
+from glasslog_artifacts.weights.attestation import make_model, make_model_attestation
+from glasslog_artifacts.weights.model_digests import measure
 from glasslog_host.contexts import Context, edit_contexts
 from glasslog_host.errors import OperatingError
-from glasslog_lab._locations import resolve
-from glasslog_lab._weights.attestation import make_model, make_model_attestation
-from glasslog_lab._weights.model_digests import measure
 from support.audit_ledger import LAB, write_tiles_folder
 from support.claims_ledger import Step, Story, root
 from support.command_line import run_command

@@ -15,8 +15,8 @@ from glasslog.predicates.field_types import RECORDS, TENSORS
 from glasslog.weights.tensors import content_root
 from glasslog_api.attest.dataset import attest_dataset, index_dataset
 from glasslog_api.attest.model import attest_model
+from glasslog_artifacts.files.locations import resolve
 from glasslog_host.errors import OperatingError
-from glasslog_lab._locations import resolve
 from support.command_line import run_command
 from support.hub_server import Hub, serve_hub
 from support.waiting import PATIENCE

@@ -15,8 +15,8 @@ from glasslog.predicates.pin import Pin
 from glasslog_api.arguments import ignore_progress
 from glasslog_api.model_argument_resolution import identify_weights
 from glasslog_api.pin.reading import SelectedFiles, add_files
-from glasslog_lab._locations import as_location
-from glasslog_lab._weights.hashing import job
+from glasslog_artifacts.files.locations import as_location
+from glasslog_artifacts.weights.hashing import job
 from support.approved_models import ApprovedModels, cite, codes
 from support.audit_ledger import LAB, OTHER_LAB
 from support.monitored_log import withdraw

@@ -17,8 +17,8 @@ from glasslog_api.pin import relatives
 from glasslog_api.pin.renames import Renames
 from glasslog_api.publish import stage_discovery
 from glasslog_api.publish.submission import IN_THE_LOG, LogSession
+from glasslog_artifacts.files.locations import resolve
 from glasslog_host.errors import OperatingError
-from glasslog_lab._locations import resolve
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_reader._log_view import open_lookup
 from support.command_line import run_cli

@@ -458,7 +458,8 @@ def test_dataset_is_asked_about_once_on_a_terminal(monkeypatch: pytest.MonkeyPat
     keyboard, terminal = pty.openpty()
     os.write(keyboard, b"made up\nsynthetic\nCC0-1.0\n")
     program = (
-        "from glasslog_lab import _progress as p; from glasslog_cli.__main__ import main; p.BAR_SECONDS = 0; main()"
+        "from glasslog_artifacts import progress; from glasslog_cli.__main__ import main; "
+        "progress.BAR_SECONDS = 0; main()"
     )
     command = [sys.executable, "-c", program, *words, "--dry-run"]
     screen, printed = b"", Path("printed.json")

@@ -13,12 +13,12 @@ from glasslog.encoding.statement import from_json
 from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.predicates.pin import Pin
 from glasslog_api.pin.reading import SelectedFiles, fit_files
-from glasslog_lab import _hub_transfers
+from glasslog_artifacts.hub import hub_transfers
+from glasslog_artifacts.weights.attestation import make_model
+from glasslog_artifacts.weights.hashing import file_digests, job
+from glasslog_artifacts.weights.model_digests import measure
 from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
 from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
-from glasslog_lab._weights.attestation import make_model
-from glasslog_lab._weights.hashing import file_digests, job
-from glasslog_lab._weights.model_digests import measure
 from support.approved_models import ApprovedModels, codes, make_pin
 from support.audit_ledger import LAB, OTHER_LAB
 from support.fingerprint_models import draw, save
@@ -123,7 +123,7 @@ def test_pin_reads_a_shard_while_another_is_being_downloaded(pins, passes, monke
     index = {"weight_map": write_weights(first, pins.label) | write_weights(second, pins.label)}
     Path("model/model.safetensors.index.json").write_text(json.dumps(index))
     pins.push(files={WEIGHTS: None} | {path.name: path.read_bytes() for path in Path("model").iterdir()})
-    is_read, fetch, read_early = threading.Event(), _hub_transfers._fetch, SelectedFiles.read_early
+    is_read, fetch, read_early = threading.Event(), hub_transfers._fetch, SelectedFiles.read_early
 
     def fetch_second_last(hub, pin, name, *arguments):
         assert name != second or is_read.wait(PATIENCE)
@@ -134,7 +134,7 @@ def test_pin_reads_a_shard_while_another_is_being_downloaded(pins, passes, monke
         if passes:
             is_read.set()
 
-    monkeypatch.setattr(_hub_transfers, "_fetch", fetch_second_last)
+    monkeypatch.setattr(hub_transfers, "_fetch", fetch_second_last)
     monkeypatch.setattr(SelectedFiles, "read_early", read_and_tell)
     pinned = predicate(pins.pin(fingerprint=True))
     assert passes == [(first, True), (second, True)]

@@ -13,8 +13,8 @@ import pytest
 import glasslog
 from api.test_verdict import scene
 from glasslog_api.verify.files.absent_files import Download, choose_download
+from glasslog_artifacts.weights.reading_versions import VERSION_2
 from glasslog_host.errors import OperatingError
-from glasslog_lab._weights.reading_versions import VERSION_2
 from support.audit_ledger import LAB
 from support.published_models import SHARDS, make_tensors, save_model, write_files
 from support.weights_files import make_gguf, make_onnx, make_safetensors, onnx_external, onnx_of, torch_zip_of
@@ -118,7 +118,7 @@ def test_a_pointer_to_an_ignored_file_is_refused(scene, name, fields):
 def test_a_released_pointer_to_other_weights_is_refused(scene, monkeypatch):
     pointing = json.dumps({"transformers_weights": "alt/w.safetensors"})
     with monkeypatch.context() as earlier:  # publish it as 0.3.0 did, without this check
-        earlier.setattr("glasslog_lab._weights.loader_pointers._is_model", lambda *_: True)
+        earlier.setattr("glasslog_artifacts.weights.loader_pointers._is_model", lambda *_: True)
         release(scene, {**PLAIN, "config.json": pointing, "alt/w.safetensors": OTHER_WEIGHTS}, main="model.safetensors")
     assert refusal(scene) == (1, [("unverified-pointer", "config.json")])
 

@@ -11,8 +11,8 @@ from glasslog.predicates.field_types import STATEMENT, File, Resource
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
 from glasslog_api.verify.files.model_files import ModelFiles, digest_manifest
-from glasslog_lab._weights.attestation import make_model, make_model_attestation
-from glasslog_lab._weights.model_digests import measure
+from glasslog_artifacts.weights.attestation import make_model, make_model_attestation
+from glasslog_artifacts.weights.model_digests import measure
 from support.approved_models import ApprovedModels, codes, make_pin
 from support.audit_ledger import LAB, OTHER_LAB
 from support.command_line import run_cli

@@ -10,8 +10,8 @@ import pytest
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import STATEMENT, Resource
 from glasslog.predicates.pin import Pin
-from glasslog_lab._weights.attestation import make_model
-from glasslog_lab._weights.model_digests import measure
+from glasslog_artifacts.weights.attestation import make_model
+from glasslog_artifacts.weights.model_digests import measure
 from support.approved_models import COMMIT, THIRD_LAB, ApprovedModels, codes, weights
 from support.audit_ledger import LAB, OTHER_LAB
 from support.command_line import run_cli

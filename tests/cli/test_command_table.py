@@ -89,13 +89,14 @@ def test_verify_pays_for_no_lab(tmp_path: Path) -> None:
     (tmp_path / "bundle").write_bytes(b"\x80")
     code = (
         "import atexit, sys\nfrom glasslog_cli.__main__ import main\n"
-        "lab = lambda: sorted(name for name in sys.modules if name.startswith('glasslog_lab'))\n"
+        "packages = 'glasslog_artifacts', 'glasslog_lab'\n"
+        "lab = lambda: sorted(name for name in sys.modules if name.startswith(packages))\n"
         "atexit.register(lambda: print(lab(), file=sys.stderr))\n"
         "main()"
     )
     done = run(tmp_path, "verify", tmp_path / "bundle", "--policy", tmp_path / "bundle", code=code)
     assert done.returncode in {1, 2}
-    assert set(done.stderr.splitlines()[-1].strip("[]").replace("'", "").split(", ")) <= {"glasslog_lab", ""}
+    assert done.stderr.splitlines()[-1] == "[]"
 
 
 @pytest.mark.extended

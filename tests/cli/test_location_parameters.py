@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 import typer
 
+from glasslog_artifacts.files.locations import resolve
+from glasslog_artifacts.weights.model_digests import measure
 from glasslog_cli.command_dispatch import build_app
 from glasslog_cli.options import DATASET_LOCATION_HELP, LOCATION_HELP
-from glasslog_lab._locations import resolve
-from glasslog_lab._weights.model_digests import measure
 from support.command_line import run_cli
 from support.fingerprint_models import make_model, save
 from support.hub_server import Hub, serve_hub

@@ -78,9 +78,12 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
         ("status --json --url {address}", LOGS + KEYS + "glasslog.codec"),
         ("submit m.json --url {address}", LOGS + KEYS + "glasslog.predicates.dataset"),
         ("verify bundle --policy policy", LOGS + "http"),
-        ("audit replica --policy policy", "glasslog_lab glasslog_node.network"),
+        ("audit replica --policy policy", "glasslog_artifacts glasslog_lab glasslog_node.network"),
         ("attest dataset rows.jsonl --source synthetic", LOGS + KEYS + "http glasslog_lab._formats.croissant"),
-        ("attest model w.safetensors --no-cache", LOGS + KEYS + "http glasslog_lab.recorder glasslog_lab._datasets"),
+        (
+            "attest model w.safetensors --no-cache",
+            LOGS + KEYS + "http glasslog_lab.recorder glasslog_artifacts.datasets",
+        ),
     ],
 )
 def test_command_loads_nothing_heavy_that_it_does_not_use(words: str, unused: str, folder: Path, address: str) -> None:

@@ -22,9 +22,9 @@ from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_api.verify.files.model_files import cite_main
-from glasslog_lab._weights.attestation import make_model, make_model_attestation
-from glasslog_lab._weights.manifest import write_manifest
-from glasslog_lab._weights.model_digests import measure
+from glasslog_artifacts.weights.attestation import make_model, make_model_attestation
+from glasslog_artifacts.weights.manifest import write_manifest
+from glasslog_artifacts.weights.model_digests import measure
 from glasslog_reader._log_view import open_lookup
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Said, Step, Story, key_of

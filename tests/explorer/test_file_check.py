@@ -34,7 +34,7 @@ from glasslog.predicates.base import Subject
 from glasslog.predicates.import_record import ImportRecord
 from glasslog_api.verify.model import verify
 from glasslog_api.verify.result import VerificationError
-from glasslog_lab._weights.model_digests import measure
+from glasslog_artifacts.weights.model_digests import measure
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Step, Story
 from support.relayed_story import ACME

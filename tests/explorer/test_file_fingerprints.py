@@ -18,6 +18,10 @@ from explorer.javascript import ask
 from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.ledger.entry import number_entry
 from glasslog.text.sentences import say
+from glasslog_artifacts.weights.dequantize import BY_GGUF, COUNTS, PACKINGS, read_numbers
+from glasslog_artifacts.weights.model_digests import measure
+from glasslog_artifacts.weights.readers.dtypes import GGML_TYPES, SAFETENSORS_BITS
+from glasslog_artifacts.weights.unread_weights import list_packed
 from glasslog_explorer.search_index import update_index
 from glasslog_lab._detection.fingerprint.attestations import (
     LoggedFingerprint,
@@ -40,10 +44,6 @@ from glasslog_lab._detection.fingerprint.matrix_sampling import flatten
 from glasslog_lab._detection.fingerprint.model_matching import match_weights
 from glasslog_lab._detection.fingerprint.simhash import EPOCH, choose, count_signs, read_signs
 from glasslog_lab._detection.fingerprint.unlearned_matrix_filter import FORMULAS, name_formula
-from glasslog_lab._weights.dequantize import BY_GGUF, COUNTS, PACKINGS, read_numbers
-from glasslog_lab._weights.model_digests import measure
-from glasslog_lab._weights.readers.dtypes import GGML_TYPES, SAFETENSORS_BITS
-from glasslog_lab._weights.unread_weights import list_packed
 from glasslog_trials.bench.synthetic_log import ENTRY_BYTES
 from support import weights_files
 from support.audit_ledger import LAB, OTHER_LAB, World, make_statement

@@ -21,9 +21,9 @@ from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
 from explorer.javascript import ask
+from glasslog_artifacts.weights.model_digests import measure
+from glasslog_artifacts.weights.readers.dtypes import GGML_TYPES, SAFETENSORS_BITS
 from glasslog_host.errors import OperatingError
-from glasslog_lab._weights.model_digests import measure
-from glasslog_lab._weights.readers.dtypes import GGML_TYPES, SAFETENSORS_BITS
 from support.weights_files import (
     Given,
     gguf_pair,

@@ -14,7 +14,7 @@ from glasslog.predicates.publishers import Admission, Quota
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.publishers.statements import make_admission
-from glasslog_lab._weights.attestation import make_model, make_model_attestation
+from glasslog_artifacts.weights.attestation import make_model, make_model_attestation
 from support.audit_ledger import LAB, OTHER_LAB
 from support.publisher_log import PublisherLog
 from verdict.downloads import get_download

@@ -9,9 +9,9 @@ from hypothesis import strategies as st
 
 from explorer import text_questions
 from explorer.javascript import ask
-from glasslog_lab._datasets.canonical_json import write
-from glasslog_lab._datasets.record_digests import _normalise_text
-from glasslog_lab._datasets.text_lookup import LINES_MAX, digest_text
+from glasslog_artifacts.datasets.canonical_json import write
+from glasslog_artifacts.datasets.record_digests import _normalise_text
+from glasslog_artifacts.datasets.text_lookup import LINES_MAX, digest_text
 from support.example_counts import few
 
 NEWER = "a\U00010efd\u0334 \U000105d2\u0307"  # a mark of Unicode 15, and two that Unicode 16 composes

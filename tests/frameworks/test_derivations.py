@@ -14,9 +14,9 @@ import pytest
 
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Derivation, Model
+from glasslog_artifacts.weights.model_digests import measure
 from glasslog_host.errors import OperatingError
 from glasslog_lab._derivation.model_linking import Link, Weights, link_model, link_start, redo
-from glasslog_lab._weights.model_digests import measure
 from glasslog_lab.recorder._journal import list_journals
 from support.waiting import PATIENCE
 

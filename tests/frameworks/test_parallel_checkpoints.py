@@ -13,7 +13,7 @@ import pytest
 import glasslog
 from frameworks.stack_processes import require, run_python
 from glasslog.custody import Event, EventKind, Record
-from glasslog_lab._weights.model_digests import measure
+from glasslog_artifacts.weights.model_digests import measure
 from glasslog_lab.recorder._artifact_locations import read_inputs
 from glasslog_lab.recorder._checkpoint_files import verify_checkpoint
 from glasslog_lab.recorder._digests import Memory, content_root

@@ -14,7 +14,7 @@ import pytest
 
 from glasslog.custody import EventKind, Record
 from glasslog.predicates.training import TrainingSegment
-from glasslog_lab._weights.model_digests import measure
+from glasslog_artifacts.weights.model_digests import measure
 from glasslog_lab.recorder import Recorder
 from glasslog_lab.recorder._artifact_locations import BaseInput, read_inputs
 from glasslog_lab.recorder._attestations import journal_statements

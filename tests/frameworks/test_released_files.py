@@ -17,8 +17,8 @@ import pytest
 from glasslog.encoding.statement import from_json
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
+from glasslog_artifacts.weights.model_digests import measure
 from glasslog_lab._derivation.model_linking import Weights, redo
-from glasslog_lab._weights.model_digests import measure
 from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._tensor_lists import states_folder
 from support.command_line import invoke

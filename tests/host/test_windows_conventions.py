@@ -6,19 +6,19 @@ from types import SimpleNamespace
 
 import pytest
 
+from glasslog_artifacts import file_names
 from glasslog_cli import system_requirements
 from glasslog_cli.command_table import build_tree
 from glasslog_cli.system_requirements import NEED_LINUX, NEED_LINUX_OR_MACOS
 from glasslog_host import shell_commands, text_files
 from glasslog_host.shell_commands import format_command, quote_word, split_words
-from glasslog_lab import _file_names
 from support.command_line import run_cli
 from support.paths import SPECS
 
 
 @pytest.fixture
 def on_windows(monkeypatch):
-    for module in (shell_commands, text_files, _file_names):
+    for module in (shell_commands, text_files, file_names):
         monkeypatch.setattr(module, "os", SimpleNamespace(name="nt", environ={}))
 
 
@@ -56,9 +56,9 @@ def test_command_line_keeps_its_backslashes(on_windows):
 
 @pytest.mark.parametrize("name", ["C:/secret", "sub/C:secret", r"\secret", r"\\server\share", "config.json:stream"])
 def test_drive_or_stream_escapes_a_folder_only_on_windows(request, name):
-    assert not _file_names.escapes_folder(name)
+    assert not file_names.escapes_folder(name)
     request.getfixturevalue("on_windows")
-    assert _file_names.escapes_folder(name)
+    assert file_names.escapes_folder(name)
 
 
 def test_requirements_name_commands_and_the_manual_lists_them():

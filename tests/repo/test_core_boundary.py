@@ -24,10 +24,10 @@ CONTRACT = next(
 # An importer, the import that is added to it, and whether the contract must refuse that.
 PLANTED = [
     ("glasslog_api.verify.rules.selection", "glasslog_lab.recorder", True),
-    ("glasslog_api.pin.history", "glasslog_lab._datasets.facts", True),
-    ("glasslog_api.parts.runs", "glasslog_lab._datasets.options", True),  # an attachment point is no free pass
+    ("glasslog_api.pin.history", "glasslog_artifacts.datasets.facts", True),
+    ("glasslog_api.parts.runs", "glasslog_artifacts.datasets.options", True),  # an attachment point is no free pass
     ("glasslog.sealing.commitments", "glasslog.sealing.field_commitments", True),  # core, in a part's package
-    ("glasslog_lab._file_listing", "glasslog_kernel", True),
+    ("glasslog_artifacts.files.file_listing", "glasslog_kernel", True),
     ("glasslog_api.withdraw.pins", "glasslog.sealing.commitments", False),
     ("glasslog_lab._sealing.vault", "glasslog_lab._formats.dvc", False),
 ]

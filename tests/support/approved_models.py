@@ -14,9 +14,9 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin, refer_to_source
 from glasslog.predicates.release import Release
 from glasslog_api.verify.files.model_files import cite_main
-from glasslog_lab._model_layout import is_metadata
-from glasslog_lab._weights.attestation import make_model
-from glasslog_lab._weights.model_digests import measure
+from glasslog_artifacts.model_layout import is_metadata
+from glasslog_artifacts.weights.attestation import make_model
+from glasslog_artifacts.weights.model_digests import measure
 from support.audit_ledger import LAB, OTHER_LAB, make_author
 from support.command_line import run_cli
 from support.published_models import save_model

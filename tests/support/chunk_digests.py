@@ -8,9 +8,9 @@ from dataclasses import replace
 from hypothesis import strategies as st
 
 from glasslog.records import Blinding
+from glasslog_artifacts.datasets.chunks import Chunk, DigestOptions, join_digests
+from glasslog_artifacts.datasets.ngrams.record_texts import SequenceKeying
 from glasslog_host.errors import OperatingError
-from glasslog_lab._datasets.chunks import Chunk, DigestOptions, join_digests
-from glasslog_lab._detection.overlap.record_texts import SequenceKeying
 
 PLAIN = DigestOptions(blinding=None, normal=True, normal_fields=())
 _BLINDING = Blinding(bytes(range(32)))

@@ -12,12 +12,12 @@ from typing import Any
 import pytest
 
 from glasslog.records import Blinding
+from glasslog_artifacts.datasets.dataset_digests import ExecutionOptions, measure_dataset
+from glasslog_artifacts.datasets.execution import resume, scheduler
+from glasslog_artifacts.datasets.ngrams.ngram_index import IndexMaker
+from glasslog_artifacts.datasets.options import ReadOptions
+from glasslog_artifacts.datasets.readers import source_files
 from glasslog_host.errors import OperatingError
-from glasslog_lab._datasets.dataset_digests import ExecutionOptions, measure_dataset
-from glasslog_lab._datasets.execution import resume, scheduler
-from glasslog_lab._datasets.options import ReadOptions
-from glasslog_lab._datasets.readers import source_files
-from glasslog_lab._detection.overlap.ngram_index import IndexMaker
 
 _WORDS = ["the", "quick", "brown", "fox", "jumps", "over", "a", "lazy", "dog", "while", "größer", "東京", "sleeps"]
 PIECE_BYTES = 4_096

@@ -10,8 +10,8 @@ from pathlib import Path
 from glasslog.predicates._source_names import FORMER_NAME
 from glasslog.predicates.pin import Pin, refer_to_source
 from glasslog_api.verify.search.pinned_references import cite_reference
-from glasslog_lab._locations import resolve
-from glasslog_lab._weights.loader_pointers import check_pointers
+from glasslog_artifacts.files.locations import resolve
+from glasslog_artifacts.weights.loader_pointers import check_pointers
 from support.approved_models import make_pin, weights
 from support.audit_ledger import LAB
 from support.command_line import run_process

@@ -29,7 +29,7 @@ SILENCE, HANG_UP = 0, -1
 _API = re.compile(r"/api/(?:models/)?(?P<repository>.+?)(?:/(?P<what>revision|tree)/(?P<revision>[^/]+))?")
 _FILE = re.compile(r"/(?P<repository>.+?)/resolve/(?P<revision>[^/]+)/(?P<name>.+)")
 _WRITE = re.compile(r"/api/models/(?P<repository>.+?)/(?P<action>preupload|commit)/(?P<branch>[^/]+)")
-_REQUESTS_MODULE = "glasslog_lab._hub_requests"
+_REQUESTS_MODULE = "glasslog_artifacts.hub.hub_requests"
 _LFS_SUFFIXES = (".safetensors", ".bin", ".gguf")
 
 

@@ -25,7 +25,7 @@ import numpy as np
 import torch
 from safetensors.torch import save
 
-from glasslog_lab._weights.readers.dtypes import GGML_TYPES
+from glasslog_artifacts.weights.readers.dtypes import GGML_TYPES
 from support.quantized_vectors import VECTORS
 
 PACKAGES = ("auto_gptq", "autoawq", "bitsandbytes", "compressed-tensors", "mlx", "mlx-cpu")

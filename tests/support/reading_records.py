@@ -4,8 +4,8 @@ That script imports this module together with the code of release 0.4.0, so use 
 """
 
 from glasslog.predicates.base import statement_id
+from glasslog_artifacts.weights.attestation import make_model, make_model_attestation
 from glasslog_host.errors import OperatingError
-from glasslog_lab._weights.attestation import make_model, make_model_attestation
 
 
 def write_files(folder, files):

@@ -8,12 +8,12 @@ from dataclasses import replace
 from pathlib import Path
 from unittest.mock import patch
 
+from glasslog_artifacts.weights.readers.dispatch import Reader
+from glasslog_artifacts.weights.readers.random_access import MemoryWindow
+from glasslog_artifacts.weights.readers.safetensors import read_safetensors
+from glasslog_artifacts.weights.readers.tensor_layout import Owner, Span
+from glasslog_artifacts.weights.reading_versions import VERSION_2, VERSIONS
 from glasslog_host.errors import refuse
-from glasslog_lab._weights.readers.dispatch import Reader
-from glasslog_lab._weights.readers.random_access import MemoryWindow
-from glasslog_lab._weights.readers.safetensors import read_safetensors
-from glasslog_lab._weights.readers.tensor_layout import Owner, Span
-from glasslog_lab._weights.reading_versions import VERSION_2, VERSIONS
 from support.reading_records import write_files
 from support.weights_files import make_given, make_npz, make_safetensors
 

@@ -24,10 +24,10 @@ from glasslog.predicates.registry import PREDICATES
 from glasslog.predicates.schema import ListKind, RecordKind, list_members
 from glasslog_api.monitor import watchlist
 from glasslog_api.publish import project_file
+from glasslog_artifacts.datasets.facts import MEASURED
 from glasslog_cli.command_table import build_tree
 from glasslog_host import contexts
 from glasslog_host.errors import OperatingError
-from glasslog_lab._datasets.facts import MEASURED
 from glasslog_lab._detection.watermark import plan_settings
 from glasslog_node.config import NodeConfig
 

@@ -225,7 +225,7 @@ print(path.read_text())
 """
 REWRITE_WHILE_OPEN = """
 import os
-from glasslog_lab._weights.model_files import open_file
+from glasslog_artifacts.weights.model_files import open_file
 with open("weights", "wb") as file:
     file.write(b"old")
 os.utime("weights", (0, 0))

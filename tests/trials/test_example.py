@@ -27,8 +27,8 @@ from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
+from glasslog_artifacts.weights.model_digests import measure
 from glasslog_host.errors import OperatingError
-from glasslog_lab._weights.model_digests import measure
 from glasslog_lab.recorder._digests import content_root
 from glasslog_lab.recorder._journal import read_journal
 from glasslog_trials.digits import data, digits, training

@@ -8,10 +8,10 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from glasslog.predicates.field_types import TENSORS
-from glasslog_lab._weights.attestation import make_model
-from glasslog_lab._weights.manifest import write_manifest
-from glasslog_lab._weights.model_digests import measure
-from glasslog_lab._weights.variant_roots import cite_variants
+from glasslog_artifacts.weights.attestation import make_model
+from glasslog_artifacts.weights.manifest import write_manifest
+from glasslog_artifacts.weights.model_digests import measure
+from glasslog_artifacts.weights.variant_roots import cite_variants
 from support.weights_files import Given, gguf_pair, gguf_text, make_gguf, make_safetensors
 from verdict.record import Contents
 

@@ -9,10 +9,10 @@ from glasslog_api.attest.attestation_lookup import LookupSources
 from glasslog_api.attest.publisher_references import identify, name_author
 from glasslog_api.publish.base_commit import UnknownCommitError, choose_base_commit, find_unnamed_commit
 from glasslog_api.publish.own_entries import OwnEntries
+from glasslog_artifacts.files.locations import Location
+from glasslog_artifacts.hub.hub_addresses import HubPin
 from glasslog_host.contexts import resolve_log, resolve_node, resolve_policy
 from glasslog_host.errors import OperatingError
-from glasslog_lab._hub_addresses import HubPin
-from glasslog_lab._locations import Location
 from glasslog_reader._log_view import open_lookup
 
 

@@ -31,34 +31,34 @@ from glasslog_api.attest.attestation_lookup import LookupSources, make_sources
 from glasslog_api.attest.overlap_case_reader import list_files, read_case
 from glasslog_api.attest.references import References
 from glasslog_api.attest.submission import Attestation, Submitter
-from glasslog_host.advice import python_interface
-from glasslog_host.errors import as_operating, refuse
-from glasslog_host.native_extension import describe_native_extension
-from glasslog_host.shell_commands import format_command
-from glasslog_lab._datasets.attestation import build_statement, check_facts, needs_manifest
-from glasslog_lab._datasets.croissant import open_croissant
-from glasslog_lab._datasets.dataset_digests import (
+from glasslog_artifacts.datasets.attestation import build_statement, check_facts, needs_manifest
+from glasslog_artifacts.datasets.croissant import Croissant
+from glasslog_artifacts.datasets.dataset_digests import (
     DatasetMeasurement,
     ExecutionOptions,
     load_measurement,
     measure_dataset,
     open_blinding,
 )
-from glasslog_lab._datasets.facts import Facts, read_contact, read_croissant_facts, read_facts, read_size
-from glasslog_lab._datasets.index.index_file import (
+from glasslog_artifacts.datasets.facts import Facts, read_contact, read_facts, read_size
+from glasslog_artifacts.datasets.index.index_file import (
     find_answerable_index,
     find_work_folder,
     keep_manifest,
     list_ngram_indexes,
 )
-from glasslog_lab._datasets.options import ReadOptions
-from glasslog_lab._digest_cache import Cache, find_cache_folder
-from glasslog_lab._file_listing import reduced_gc
-from glasslog_lab._locations import Location, as_location, is_url
+from glasslog_artifacts.datasets.options import ReadOptions
+from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
+from glasslog_artifacts.files.file_listing import reduced_gc
+from glasslog_artifacts.files.locations import Location, as_location, is_url
+from glasslog_host.advice import python_interface
+from glasslog_host.errors import as_operating, refuse
+from glasslog_host.native_extension import describe_native_extension
+from glasslog_host.shell_commands import format_command
 
 if TYPE_CHECKING:
     from glasslog.detection.overlap.overlap_inputs import OverlapCase
-    from glasslog_lab._detection.overlap.ngram_index import IndexMaker, IndexSummary
+    from glasslog_artifacts.datasets.ngrams.ngram_index import IndexMaker, IndexSummary
 
 _MANY_RECORDS, _MANY_BYTES = 100_000, 256 << 20  # from either on, Python alone takes several seconds longer
 
@@ -215,10 +215,10 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
             derivedFrom=list_values(derived_from),
             rights=list_values(rights),
         )
-        description = (None, ()) if croissant is None else read_croissant_facts(open_croissant(croissant))
+        described, description = _read_description(croissant)
         if from_index is not None:
             has_reading = plain or (dataset, index) != (None, None) or options not in (None, ReadOptions())
-            indexed = _open_index(Path(from_index), secret, croissant, has_reading=has_reading)
+            indexed = _open_index(Path(from_index), secret, described, has_reading=has_reading)
         else:
             indexed = index_dataset(
                 dataset,
@@ -226,7 +226,7 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
                 secret=secret,
                 plain=plain,
                 options=options,
-                croissant=croissant,
+                croissant=described,
                 ngrams=ngrams,
                 exclude=[*list_values(facts), *list_values(exclude), *(() if case is None else list_files(case))],
                 jobs=jobs,
@@ -270,7 +270,7 @@ def index_dataset(  # noqa: PLR0913  optional keyword arguments
     secret: Path | None = None,
     plain: bool = False,
     options: ReadOptions | None = None,
-    croissant: Path | None = None,
+    croissant: Croissant | None = None,
     ngrams: _OverlapPlan | None = None,
     exclude: Sequence[StrPath] = (),
     jobs: int | None = None,
@@ -323,11 +323,21 @@ def _check_outputs(submitter: Submitter, secret: Path | None, *, plain: bool) ->
         refuse("DATA-34", "--plain and --secret exclude one another", "leave one of them out")
 
 
+def _read_description(path: Path | None) -> tuple[Croissant | None, tuple[Facts | None, Sequence[str]]]:
+    """Return the Croissant description in a file, if one is given, and its facts with the remarks on them."""
+    if path is None:
+        return None, (None, ())
+    from glasslog_lab._formats.croissant_input import open_croissant, read_croissant_facts  # slow to import
+
+    croissant = open_croissant(path)
+    return croissant, read_croissant_facts(croissant)
+
+
 def _default_secret(index: Path) -> Path:
     return Path(f"{index}.secret")
 
 
-def _open_index(index: Path, secret: Path | None, croissant: Path | None, *, has_reading: bool) -> IndexedDataset:
+def _open_index(index: Path, secret: Path | None, croissant: Croissant | None, *, has_reading: bool) -> IndexedDataset:
     """Open an existing index. ``has_reading`` says that reading options were given too, which is an error."""
     if has_reading:
         refuse("DATA-34", "--from-index reads no data, but a dataset or reading options are also given")
@@ -347,8 +357,8 @@ class _OverlapPlan:
 
     def prepare(self, location: Location, index: Path, blinding: Blinding | None, options: ReadOptions) -> IndexMaker:
         """Return the n-gram index's writer. Each sampling seed (epoch) has its own file beside the records index."""
+        from glasslog_artifacts.datasets.ngrams.ngram_index import IndexMaker
         from glasslog_lab._detection.overlap.challenge_sampling import find_owner
-        from glasslog_lab._detection.overlap.ngram_index import IndexMaker
 
         case, path = self.case, location.path or Path(location.name)
         place = Path(f"{index}.overlap" + ("" if case is None else f"-{self.epoch.hex()[:8]}"))

@@ -30,24 +30,24 @@ from glasslog_api.attest.origin_request import OriginRequest
 from glasslog_api.attest.submission import Attestation, Submitter
 from glasslog_api.model_argument_resolution import report_reading
 from glasslog_api.parts import runs
-from glasslog_host.advice import python_interface
-from glasslog_host.errors import refuse
-from glasslog_host.files.output_files import write_output
-from glasslog_host.text_files import quote
-from glasslog_lab._digest_cache import Cache, find_cache_folder
-from glasslog_lab._file_listing import reduced_gc
-from glasslog_lab._locations import Location, as_location
-from glasslog_lab._weights.attestation import (
+from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
+from glasslog_artifacts.files.file_listing import reduced_gc
+from glasslog_artifacts.files.locations import Location, as_location
+from glasslog_artifacts.weights.attestation import (
     check_facts,
     check_room,
     make_model,
     make_model_attestation,
     measure_to_attest,
 )
-from glasslog_lab._weights.hashing.file_digests import DIGESTS, hash_file
-from glasslog_lab._weights.model_digests import MeasureOptions, ModelMeasurement, measure
-from glasslog_lab._weights.model_files import list_files, open_file
-from glasslog_lab._weights.reading_versions import VERSIONS, newest_version
+from glasslog_artifacts.weights.hashing.file_digests import DIGESTS, hash_file
+from glasslog_artifacts.weights.model_digests import MeasureOptions, ModelMeasurement, measure
+from glasslog_artifacts.weights.model_files import list_files, open_file
+from glasslog_artifacts.weights.reading_versions import VERSIONS, newest_version
+from glasslog_host.advice import python_interface
+from glasslog_host.errors import refuse
+from glasslog_host.files.output_files import write_output
+from glasslog_host.text_files import quote
 
 NEWEST_READING = newest_version().number
 
@@ -257,7 +257,7 @@ def _attest(
     location = as_location(model)
     measured = reader.read_model(location, has_manifest=outputs.manifest is not None)
     if outputs.tensors is not None and not measured.read:
-        from glasslog_lab._weights.model_identity import require_tensors
+        from glasslog_artifacts.weights.model_identity import require_tensors
 
         require_tensors(location, measured)
     origin = None if find_origin is None else find_origin(location, measured)

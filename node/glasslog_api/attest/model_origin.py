@@ -13,17 +13,17 @@ from glasslog_api.attest.attestation_lookup import LookupSources
 from glasslog_api.attest.base_check import choose_cited_commit
 from glasslog_api.attest.origin_request import OPERATIONS, ModelOrigin, NoOriginError, OriginRequest
 from glasslog_api.publish.base_commit import is_recomputed
+from glasslog_artifacts.files.locations import Location, as_location
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
-from glasslog_lab._locations import Location, as_location
 
 if TYPE_CHECKING:
+    from glasslog_artifacts.weights.model_digests import ModelMeasurement
     from glasslog_lab._derivation.model_linking import Link, Weights
     from glasslog_lab._derivation.run_states import Run
     from glasslog_lab._derivation.state_search import Search
-    from glasslog_lab._weights.model_digests import ModelMeasurement
 
 _RUNS_NAMED = 3
 

@@ -29,13 +29,13 @@ from glasslog_api.attest.attestation_lookup import (
     is_envelope,
     is_id,
 )
+from glasslog_artifacts.files.locations import as_location, mask_credentials
+from glasslog_artifacts.files.placeholder_files import POINTER_BYTES_MAX, recognise_pointer
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.files.file_io import digest_file
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._digest_algorithms import DIGEST_HEX
-from glasslog_lab._locations import as_location, mask_credentials
-from glasslog_lab._placeholder_files import POINTER_BYTES_MAX, recognise_pointer
 
 if TYPE_CHECKING:
     from glasslog.predicates.reference_fields import ReferenceTarget
@@ -309,7 +309,7 @@ def _cite_remote_model(word: str, field: str, places: LookupSources) -> Resource
 
 
 def _is_weights_file(path: Path) -> bool:
-    from glasslog_lab._weights.reading_versions import is_weights
+    from glasslog_artifacts.weights.reading_versions import is_weights
 
     return path.is_file() and is_weights(path.name)
 
@@ -319,7 +319,7 @@ def _read_index(path: Path) -> bytes | None:
     with path.open("rb") as file:
         if file.read(len(_INDEX)) != _INDEX:
             return None
-    from glasslog_lab._datasets.index.index_file import RecordsIndex
+    from glasslog_artifacts.datasets.index.index_file import RecordsIndex
 
     with RecordsIndex(path) as index:
         return index.exact.roots.records
@@ -463,7 +463,7 @@ def _read_digest(word: str) -> Resource | None:
 
 
 def _looks_like_path(word: str) -> bool:
-    from glasslog_lab._weights.reading_versions import is_weights
+    from glasslog_artifacts.weights.reading_versions import is_weights
 
     path = PurePosixPath(word)
     is_named_so = path.suffix.lower() in _FILE_SUFFIXES or is_weights(path.name)

@@ -11,12 +11,12 @@ from pathlib import Path
 from glasslog_api.arguments import OnNote, OnProgress, ignore_progress
 from glasslog_api.attest.dataset import index_dataset
 from glasslog_api.model_argument_resolution import report_reading
+from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
+from glasslog_artifacts.files.locations import Location, Where, resolve
+from glasslog_artifacts.weights.model_digests import ModelMeasurement, measure
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import cannot_write, hold_lock, make_private_folder
 from glasslog_lab._dataset_input import DatasetInput
-from glasslog_lab._digest_cache import Cache, find_cache_folder
-from glasslog_lab._locations import Location, Where, resolve
-from glasslog_lab._weights.model_digests import ModelMeasurement, measure
 from glasslog_lab.recorder._artifact_locations import BaseInput, RunInputs
 
 _DETAILED_DATASETS_MAX = 10  # with more, progress counts datasets instead of the stages of each

@@ -26,10 +26,10 @@ from glasslog.predicates.publishers import Envelope
 from glasslog.predicates.release import Release
 from glasslog.publishers.statements import unwrap
 from glasslog_api.model_argument_resolution import identify_weights, resolve_digests
+from glasslog_artifacts.files.locations import as_location, is_url, mask_credentials
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import TextError, on_one_line, parse_table, quote
-from glasslog_lab._locations import as_location, is_url, mask_credentials
 from glasslog_reader._trust_files import about_file
 
 if TYPE_CHECKING:

@@ -11,8 +11,8 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from glasslog_api.arguments import OnNote
-from glasslog_lab._locations import Location
-from glasslog_lab._weights.model_digests import ModelMeasurement
+from glasslog_artifacts.files.locations import Location
+from glasslog_artifacts.weights.model_digests import ModelMeasurement
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -16,10 +16,10 @@ from glasslog_api.pin.hub_commit import HubCommit, read_commit
 from glasslog_api.pin.source_files import SourceFiles
 from glasslog_api.pin.targets import Target
 from glasslog_api.publish.own_entries import OwnEntries
+from glasslog_artifacts.hub.hub_addresses import find_hub_repository, parse_hub_url
+from glasslog_artifacts.hub.hub_errors import is_gone
+from glasslog_artifacts.weights.loader_references import LoaderReference
 from glasslog_host.errors import OperatingError
-from glasslog_lab._hub_addresses import find_hub_repository, parse_hub_url
-from glasslog_lab._hub_errors import is_gone
-from glasslog_lab._weights.loader_references import LoaderReference
 
 _REFERENCES_MAX = 64  # for one model, because the Hub limits the rate of requests
 _EXCUSE = 'its rule has accept_warnings = ["outside-reference"]'

@@ -15,18 +15,18 @@ from glasslog.text.plurals import count_of
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.pin.targets import is_selected
 from glasslog_api.publish.file_selection import format_size
+from glasslog_artifacts.file_names import escapes_folder
+from glasslog_artifacts.hub import hub_cache as cache
+from glasslog_artifacts.hub.hub_addresses import HUB_WEBSITE, HubPin, find_repository
+from glasslog_artifacts.hub.hub_errors import Failure, Foreign, HubError
+from glasslog_artifacts.hub.hub_requests import asking_hub
+from glasslog_artifacts.hub.hub_transfers import fetch_files, list_files, read_past_cache
+from glasslog_artifacts.model_layout import is_metadata
+from glasslog_artifacts.weights.model_files import HashedFile
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import open_plain
 from glasslog_host.shell_commands import format_command, join_words
 from glasslog_host.text_files import quote
-from glasslog_lab import _hub_cache as cache
-from glasslog_lab._file_names import escapes_folder
-from glasslog_lab._hub_addresses import HUB_WEBSITE, HubPin, find_repository
-from glasslog_lab._hub_errors import Failure, Foreign, HubError
-from glasslog_lab._hub_requests import asking_hub
-from glasslog_lab._hub_transfers import fetch_files, list_files, read_past_cache
-from glasslog_lab._model_layout import is_metadata
-from glasslog_lab._weights.model_files import HashedFile
 
 _SHA1, _SHA256 = re.compile("[0-9a-f]{40}"), re.compile("[0-9a-f]{64}")
 _CHUNK_BYTES = 1 << 20

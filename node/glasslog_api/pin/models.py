@@ -28,12 +28,12 @@ from glasslog_api.pin.result import PinnedModel, PinResult
 from glasslog_api.pin.targets import Target, list_targets
 from glasslog_api.publish.submission import TIMEOUT_SECONDS, LogSession, adapting_next_steps, open_session
 from glasslog_api.verify.result import Reason
+from glasslog_artifacts.files.locations import mask_credentials
+from glasslog_artifacts.weights.loader_references import format_address
 from glasslog_host.advice import fit_error, python_interface
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._locations import mask_credentials
-from glasslog_lab._weights.loader_references import format_address
 
 _CORRUPT = ("PIN-03", "PIN-04")
 _NODE_FAILURES = ("CLIENT-01", "HTTP-02", "PUBLISH-08", "WITNESS-")  # every further model would fail in the same way

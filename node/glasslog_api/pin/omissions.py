@@ -7,10 +7,10 @@ from glob import escape
 
 from glasslog.text.plurals import count_of
 from glasslog_api.verify.files.absent_files import Download
+from glasslog_artifacts.weights.reading_versions import newest_version
+from glasslog_artifacts.weights.weight_variants import is_weights_file, list_variants
 from glasslog_host.shell_commands import join_words
 from glasslog_host.text_files import quote
-from glasslog_lab._weights.reading_versions import newest_version
-from glasslog_lab._weights.weight_variants import is_weights_file, list_variants
 
 _LISTED = 12
 

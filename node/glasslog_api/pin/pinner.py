@@ -50,13 +50,13 @@ from glasslog_api.publish.file_selection import format_size
 from glasslog_api.publish.submission import LogSession, PlannedAttestation
 from glasslog_api.verify.files.model_files import digest_manifest
 from glasslog_api.verify.result import Reason
+from glasslog_artifacts.files.locations import Location, resolve
+from glasslog_artifacts.hub.hub_errors import is_gone
+from glasslog_artifacts.weights.loader_references import format_address
+from glasslog_artifacts.weights.model_digests import ModelMeasurement
+from glasslog_artifacts.weights.model_files import list_entries
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab._hub_errors import is_gone
-from glasslog_lab._locations import Location, resolve
-from glasslog_lab._weights.loader_references import format_address
-from glasslog_lab._weights.model_digests import ModelMeasurement
-from glasslog_lab._weights.model_files import list_entries
 from glasslog_reader._lineage_rules_precheck import make_pending_entries
 from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._status_search import search_pin_status

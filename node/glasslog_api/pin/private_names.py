@@ -9,9 +9,9 @@ from glasslog.predicates.pin import HUB_PREFIX, Pin, is_on_hub
 from glasslog.text.quoting import quote_source
 from glasslog_api.pin.hub_commit import HubCommit
 from glasslog_api.verify.search.pinned_references import list_pinned_references
-from glasslog_lab._hub_addresses import find_hub_repository
-from glasslog_lab._hub_errors import GONE, Failure, HubError
-from glasslog_lab._hub_requests import asking_hub
+from glasslog_artifacts.hub.hub_addresses import find_hub_repository
+from glasslog_artifacts.hub.hub_errors import GONE, Failure, HubError
+from glasslog_artifacts.hub.hub_requests import asking_hub
 
 _PERMANENT = "Everybody who can read the log sees that, and it cannot be removed."
 

@@ -26,18 +26,18 @@ from glasslog_api.parts.model_cards import ADAPTER_CONFIGURATION, BASES_MAX, CAR
 from glasslog_api.publish.main_weights import SEVERAL_MODELS, choose_main, find_without_main
 from glasslog_api.publish.weights_choice import rank_weights
 from glasslog_api.verify.files.model_files import cite_main, digest_manifest
+from glasslog_artifacts.files.locations import Location, resolve
+from glasslog_artifacts.progress_steps import READING_BYTES, count_steps
+from glasslog_artifacts.weights.attestation import make_model, measure_to_attest
+from glasslog_artifacts.weights.hashing.job import HashedFiles
+from glasslog_artifacts.weights.manifest import MANIFEST_NAME, MANIFEST_TYPE, write_manifest
+from glasslog_artifacts.weights.model_digests import ModelMeasurement, measure
+from glasslog_artifacts.weights.readers.dispatch import is_transient
+from glasslog_artifacts.weights.reading_versions import list_versions
+from glasslog_artifacts.weights.variant_roots import cite_variants
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.install_command_hints import advise_extra
 from glasslog_host.text_files import quote
-from glasslog_lab._locations import Location, resolve
-from glasslog_lab._progress_steps import READING_BYTES, count_steps
-from glasslog_lab._weights.attestation import make_model, measure_to_attest
-from glasslog_lab._weights.hashing.job import HashedFiles
-from glasslog_lab._weights.manifest import MANIFEST_NAME, MANIFEST_TYPE, write_manifest
-from glasslog_lab._weights.model_digests import ModelMeasurement, measure
-from glasslog_lab._weights.readers.dispatch import is_transient
-from glasslog_lab._weights.reading_versions import list_versions
-from glasslog_lab._weights.variant_roots import cite_variants
 
 if TYPE_CHECKING:
     from glasslog_api.parts.fingerprints import Fingerprinter

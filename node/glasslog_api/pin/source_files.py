@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from functools import cache, partial
 
 from glasslog_api.pin.hub_commit import HubCommit
-from glasslog_lab._locations import Location
-from glasslog_lab._weights.loader_pointers import CONFIGURATION_BYTES_MAX, Pointers, check_pointers, read_pointers
+from glasslog_artifacts.files.locations import Location
+from glasslog_artifacts.weights.loader_pointers import CONFIGURATION_BYTES_MAX, Pointers, check_pointers, read_pointers
 
 
 @dataclass(frozen=True, slots=True)

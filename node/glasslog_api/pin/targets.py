@@ -10,13 +10,13 @@ from fnmatch import fnmatchcase
 from glob import escape
 
 from glasslog.predicates.pin import HUB_PREFIX, is_on_hub
+from glasslog_artifacts.files.locations import is_url, mask_credentials
+from glasslog_artifacts.hub.hub_addresses import find_repository, parse_hub_url
+from glasslog_artifacts.model_layout import is_metadata
+from glasslog_artifacts.weights.loader_references import format_address
 from glasslog_host.errors import refuse
 from glasslog_host.shell_commands import join_words
 from glasslog_host.text_files import quote
-from glasslog_lab._hub_addresses import find_repository, parse_hub_url
-from glasslog_lab._locations import is_url, mask_credentials
-from glasslog_lab._model_layout import is_metadata
-from glasslog_lab._weights.loader_references import format_address
 
 _SOURCE = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+:[!-~]{1,1900}")  # a one-letter scheme is a Windows drive
 _ABSOLUTE = re.compile(r"[/\\~]|[A-Za-z]:[/\\]")

@@ -13,10 +13,10 @@ from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source
 from glasslog_api.pin.source_files import SourceFiles
 from glasslog_api.pin.targets import Target, is_selected
 from glasslog_api.verify.search.pinned_references import list_pinned_references
+from glasslog_artifacts.hub.hub_addresses import DEFAULT_BRANCH
+from glasslog_artifacts.weights.loader_references import format_address
 from glasslog_host.errors import OperatingError
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._hub_addresses import DEFAULT_BRANCH
-from glasslog_lab._weights.loader_references import format_address
 
 
 def describe_unrecorded(

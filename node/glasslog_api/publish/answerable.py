@@ -8,13 +8,13 @@ from glasslog.detection.overlap.text_sampling import ANSWERABLE_ONE_IN
 from glasslog.encoding.statement import Statement, to_json
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.attest.dataset import index_dataset, plan_answerable
+from glasslog_artifacts.datasets.attestation import build_statement
+from glasslog_artifacts.datasets.facts import MEASURED, Facts
+from glasslog_artifacts.datasets.index.index_file import IndexMetadata, RecordsIndex, find_answerable_index
+from glasslog_artifacts.datasets.options import ReadOptions
+from glasslog_artifacts.datasets.text_lookup import TEXT_FIELD
 from glasslog_host.errors import OperatingError
 from glasslog_lab._dataset_input import DatasetInput
-from glasslog_lab._datasets.attestation import build_statement
-from glasslog_lab._datasets.facts import MEASURED, Facts
-from glasslog_lab._datasets.index.index_file import IndexMetadata, RecordsIndex, find_answerable_index
-from glasslog_lab._datasets.options import ReadOptions
-from glasslog_lab._datasets.text_lookup import TEXT_FIELD
 
 DISCLOSURE = (
     "People can ask whether their text is in {}, if you make it answerable. The log then also shows the root of a "

@@ -41,15 +41,15 @@ from glasslog_api.publish.provenance import Provenance, RecordedRun
 from glasslog_api.publish.submission import PlannedAttestation, compare_with_log
 from glasslog_api.verify.files.model_files import cite_main
 from glasslog_api.verify.result import Reason
+from glasslog_artifacts.files.locations import Location
+from glasslog_artifacts.hub.hub_addresses import HubPin
+from glasslog_artifacts.model_layout import RECORDS_FOLDER, is_metadata
+from glasslog_artifacts.progress_steps import READING_BYTES, count_steps
+from glasslog_artifacts.weights.model_digests import ModelMeasurement, measure
+from glasslog_artifacts.weights.model_files import Progress, list_entries
+from glasslog_artifacts.weights.variant_roots import cite_variants
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab._hub_addresses import HubPin
-from glasslog_lab._locations import Location
-from glasslog_lab._model_layout import RECORDS_FOLDER, is_metadata
-from glasslog_lab._progress_steps import READING_BYTES, count_steps
-from glasslog_lab._weights.model_digests import ModelMeasurement, measure
-from glasslog_lab._weights.model_files import Progress, list_entries
-from glasslog_lab._weights.variant_roots import cite_variants
 from glasslog_reader._lineage_rules_precheck import Problem, make_pending_entries, precheck
 from glasslog_reader._searching.log_entry import select
 from glasslog_reader._status_search import search_status

@@ -22,12 +22,12 @@ from glasslog_api.attest.publisher_references import add_id, find_by_id
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.provenance import Provenance
 from glasslog_api.verify.search.proof_file import proof_name, read_proof
+from glasslog_artifacts.files.locations import Location, resolve
+from glasslog_artifacts.model_layout import is_metadata
+from glasslog_artifacts.weights.model_digests import measure
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
-from glasslog_lab._locations import Location, resolve
-from glasslog_lab._model_layout import is_metadata
-from glasslog_lab._weights.model_digests import measure
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup
 

@@ -23,10 +23,10 @@ from glasslog_api.parts.model_cards import CARD_NAME
 from glasslog_api.publish.author_search import AuthorSearch
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.source_pins import SourcePins
+from glasslog_artifacts.files.locations import Location, find_snapshot_pin
+from glasslog_artifacts.hub.hub_addresses import DEFAULT_BRANCH, HubPin, find_hub_repository, parse_hub_url
+from glasslog_artifacts.model_layout import is_metadata
 from glasslog_host.errors import OperatingError
-from glasslog_lab._hub_addresses import DEFAULT_BRANCH, HubPin, find_hub_repository, parse_hub_url
-from glasslog_lab._locations import Location, find_snapshot_pin
-from glasslog_lab._model_layout import is_metadata
 from glasslog_reader._entry_claims import make_claims
 
 _COMMITS_SHOWN = 5

@@ -18,13 +18,13 @@ from glasslog_api.attest.run_input_hashing import index_input
 from glasslog_api.publish.answerable import DISCLOSURE, add_answerable_index, may_have_text
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.project_file import PROJECT_NAME, Project
+from glasslog_artifacts.datasets.dataset_digests import load_measurement
+from glasslog_artifacts.datasets.facts import read_contact, read_facts
+from glasslog_artifacts.datasets.passage_lookup import find_answerable
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_host.text_files import quote
 from glasslog_lab._dataset_input import DatasetInput
-from glasslog_lab._datasets.dataset_digests import load_measurement
-from glasslog_lab._datasets.facts import read_contact, read_facts
-from glasslog_lab._datasets.passage_lookup import find_answerable
 
 SOURCES: tuple[str, ...] = get_args(SourceCategory)
 UNKNOWN_LICENSE = "unknown"

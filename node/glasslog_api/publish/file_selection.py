@@ -20,14 +20,14 @@ from glasslog_api.publish.unintended_files import (
 )
 from glasslog_api.publish.weights_choice import find_step
 from glasslog_api.verify.result import Reason
+from glasslog_artifacts.files.file_listing import Place, find_size
+from glasslog_artifacts.files.locations import Location
+from glasslog_artifacts.model_layout import is_metadata
+from glasslog_artifacts.weights.model_files import list_entries, list_files
+from glasslog_artifacts.weights.weight_variants import is_weights_file
 from glasslog_host.errors import refuse
 from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import quote
-from glasslog_lab._file_listing import Place, find_size
-from glasslog_lab._locations import Location
-from glasslog_lab._model_layout import is_metadata
-from glasslog_lab._weights.model_files import list_entries, list_files
-from glasslog_lab._weights.weight_variants import is_weights_file
 
 _ANSWERS = ("yes", "no", "stop")
 _UNITS = ((10**12, "TB"), (10**9, "GB"), (10**6, "MB"), (10**3, "kB"))

@@ -15,13 +15,13 @@ from glasslog_api.parts.model_cards import list_stated_licences, read_card
 from glasslog_api.publish.file_selection import FileSelection
 from glasslog_api.publish.unintended_files import UNFINISHED, find_unintended, list_names
 from glasslog_api.verify.result import Reason
+from glasslog_artifacts.files.locations import Location, as_location, find_snapshot_pin
+from glasslog_artifacts.hub.hub_addresses import find_repository
+from glasslog_artifacts.model_layout import is_metadata
+from glasslog_artifacts.weights.weight_variants import is_weights_file
 from glasslog_host.errors import OperatingError
 from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import TextError, parse_table, quote
-from glasslog_lab._hub_addresses import find_repository
-from glasslog_lab._locations import Location, as_location, find_snapshot_pin
-from glasslog_lab._model_layout import is_metadata
-from glasslog_lab._weights.weight_variants import is_weights_file
 
 _CARD, _CONFIG, _ADAPTER_CONFIG = "README.md", "config.json", "adapter_config.json"
 _TEXT_BYTES_MAX = 4 << 20

@@ -6,9 +6,9 @@ import re
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 
+from glasslog_artifacts.files.locations import Location
 from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
-from glasslog_lab._locations import Location
 
 GITIGNORE = ".gitignore"
 _GITIGNORE_BYTES_MAX = 1 << 20

@@ -15,6 +15,9 @@ from glasslog_api.attest.origin_request import NoOriginError
 from glasslog_api.publish.base_commit import add_recorded_commit
 from glasslog_api.publish.provenance import Provenance, RecordedRun
 from glasslog_api.publish.stage_discovery import StageFinder, cite_base, link_base, was_saved_to
+from glasslog_artifacts.files.locations import Location, resolve
+from glasslog_artifacts.model_layout import RECORDS_FOLDER
+from glasslog_artifacts.weights.model_digests import ModelMeasurement
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import TextError, parse_table, quote
 from glasslog_lab._derivation.model_linking import Link, Start, link_files, link_model, link_start
@@ -25,9 +28,6 @@ from glasslog_lab._derivation.state_search import UncheckedError, UnrelatedExpor
 from glasslog_lab._derivation.tensor_names import is_adapter
 from glasslog_lab._derivation.tensor_reader import Weights
 from glasslog_lab._derivation.unchecked_links import link_despite, link_to_end
-from glasslog_lab._locations import Location, resolve
-from glasslog_lab._model_layout import RECORDS_FOLDER
-from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab.recorder._artifact_locations import RunInputs, read_inputs
 from glasslog_lab.recorder._environment import SAME_RUN
 from glasslog_lab.recorder._journal import list_journals, read_start, sharing_journals

@@ -9,8 +9,8 @@ from glasslog.predicates.base import Predicate
 from glasslog.predicates.model import DEFAULT_READING
 from glasslog_api.publish.weights_choice import is_loaded_by_default, rank_weights
 from glasslog_api.verify.files.model_files import MAIN_FILE
+from glasslog_artifacts.weights.model_digests import ModelMeasurement
 from glasslog_host.errors import OperatingError
-from glasslog_lab._weights.model_digests import ModelMeasurement
 
 SEVERAL_MODELS, NO_MODEL = "MODEL-01", "MODEL-02"
 

@@ -12,15 +12,15 @@ from glasslog_api.publish.assembly import PublishRequest
 from glasslog_api.publish.main_weights import NO_MODEL, SEVERAL_MODELS, choose_main, find_without_main
 from glasslog_api.publish.own_entries import LoggedVersion
 from glasslog_api.publish.weights_choice import rank_weights
+from glasslog_artifacts.files.file_listing import find_size
+from glasslog_artifacts.weights.attestation import measure_to_attest
+from glasslog_artifacts.weights.hashing.job import HashedFiles
+from glasslog_artifacts.weights.loader_pointers import check_pointers
+from glasslog_artifacts.weights.model_digests import ModelMeasurement
+from glasslog_artifacts.weights.reading_versions import find_attested_version
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import quote
-from glasslog_lab._file_listing import find_size
-from glasslog_lab._weights.attestation import measure_to_attest
-from glasslog_lab._weights.hashing.job import HashedFiles
-from glasslog_lab._weights.loader_pointers import check_pointers
-from glasslog_lab._weights.model_digests import ModelMeasurement
-from glasslog_lab._weights.reading_versions import find_attested_version
 
 _NAMES_ABSENT_FILE = ("INDEX-03", "INDEX-05", "WEIGHTS-52", NO_MODEL)
 

@@ -29,12 +29,12 @@ from glasslog_api.attest.logged_runs import describe_branches, find_logged_run
 from glasslog_api.parts.model_cards import drop_card
 from glasslog_api.publish.own_entries import LoggedVersion, OwnEntries
 from glasslog_api.publish.provenance import Checkpoint, Provenance, RecordedRun
+from glasslog_artifacts.weights.attestation import make_model, make_model_attestation
+from glasslog_artifacts.weights.model_digests import ModelMeasurement
+from glasslog_artifacts.weights.variant_roots import cite_variants
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
-from glasslog_lab._weights.attestation import make_model, make_model_attestation
-from glasslog_lab._weights.model_digests import ModelMeasurement
-from glasslog_lab._weights.variant_roots import cite_variants
 from glasslog_reader._searching.log_entry import select
 
 _RESULT = re.compile(

@@ -9,10 +9,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import cast
 
+from glasslog_artifacts.files.locations import is_url
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import read_small, write_atomically
 from glasslog_host.text_files import TextError, decode_text, parse_table, quote
-from glasslog_lab._locations import is_url
 
 PROJECT_NAME = "glasslog.toml"
 _BYTES_MAX = 1 << 20

@@ -22,11 +22,11 @@ from glasslog_api.verify.search.proof_file import (
     read_proof,
     read_signed_checkpoint,
 )
+from glasslog_artifacts.files.locations import Location, find_snapshot_pin
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
-from glasslog_lab._locations import Location, find_snapshot_pin
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._proof_entries import list_proof_entries
 

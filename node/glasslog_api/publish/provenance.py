@@ -12,8 +12,8 @@ from glasslog.encoding.statement import Statement
 from glasslog.predicates.field_types import TENSORS, Resource
 from glasslog.predicates.model import Model
 from glasslog_api.publish.base_commit import is_recomputed
+from glasslog_artifacts.files.locations import Location
 from glasslog_lab._dataset_input import DatasetInput
-from glasslog_lab._locations import Location
 
 
 @dataclass(frozen=True, slots=True)

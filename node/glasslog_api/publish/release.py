@@ -53,11 +53,11 @@ from glasslog_api.publish.submission import (
 from glasslog_api.publish.unintended_files import UnintendedFile
 from glasslog_api.verify.result import Reason
 from glasslog_api.verify.start.facts import describe_evaluation
+from glasslog_artifacts.files.file_listing import reduced_gc
+from glasslog_artifacts.files.locations import Location, resolve
 from glasslog_host.advice import python_interface
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import as_operating, refuse
-from glasslog_lab._file_listing import reduced_gc
-from glasslog_lab._locations import Location, resolve
 
 _KINDS = {"imprint": "fingerprint", "training-run": "run", "training-segment": "segment"}
 

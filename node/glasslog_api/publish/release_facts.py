@@ -9,9 +9,9 @@ from glasslog.predicates.licences import check_licence, correct_case
 from glasslog.text.pasted_text import clean_value
 from glasslog_api.publish.project_file import PROJECT_NAME, Project
 from glasslog_api.verify.rules.requirements import split_name
+from glasslog_artifacts.weights.attestation import check_facts
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
-from glasslog_lab._weights.attestation import check_facts
 
 # Control characters, line separators, the zero-width space, the byte order mark and text-direction overrides.
 _CONTROL = re.compile(r"[\x00-\x1f\x7f-\x9f\u200b\u2028-\u202e\u2066-\u2069\ufeff]")

@@ -14,7 +14,7 @@ from glasslog.claims.lineage.pinned_sources import digest_names
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source, is_on_hub
 from glasslog_api.publish.author_search import AuthorSearch
 from glasslog_api.verify.search.pinned_names import ALL_PINS, HubNames, find_by_names, list_repositories, query_subject
-from glasslog_lab._hub_errors import Failure
+from glasslog_artifacts.hub.hub_errors import Failure
 from glasslog_reader._searching.log_entry import Entry, select
 from glasslog_reader._searching.query import Query
 

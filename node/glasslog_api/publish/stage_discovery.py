@@ -17,14 +17,14 @@ from glasslog.predicates.model import Model
 from glasslog_api.arguments import OnNote
 from glasslog_api.parts.model_cards import cite_hub_base
 from glasslog_api.publish.provenance import Checkpoint, RecordedRun
+from glasslog_artifacts.files.locations import Location
+from glasslog_artifacts.weights.model_digests import ModelMeasurement
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._derivation.model_linking import Link, Start, link_model, link_start
 from glasslog_lab._derivation.run_catalog import RunCatalog, TrainedWeights, ensure_segment
 from glasslog_lab._derivation.run_states import Run
 from glasslog_lab._derivation.tensor_reader import Weights
-from glasslog_lab._locations import Location
-from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab.recorder._artifact_locations import RunInputs, read_inputs
 from glasslog_lab.recorder._attestations import RunDetails, journal_statements
 from glasslog_lab.recorder._environment import DATASETS, describe_claim

@@ -28,12 +28,12 @@ from glasslog.weights.tensor_proofs import encode_list
 from glasslog_api.arguments import StrPath, translate_errors
 from glasslog_api.attest.publisher_references import name_author
 from glasslog_api.publish.own_entries import LoggedVersion, OwnEntries
+from glasslog_artifacts.files.locations import mask_credentials
+from glasslog_artifacts.weights.model_digests import ModelMeasurement
 from glasslog_host.contexts import ADDRESS_PREFIXES, OPTION, Setting, resolve_policy, resolve_token_file
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._locations import mask_credentials
 from glasslog_lab._submission.rejected_keys import skip_rejected
-from glasslog_lab._weights.model_digests import ModelMeasurement
 from glasslog_lab.client import Client, ClientError
 from glasslog_lab.spool import Waiting, pack
 from glasslog_reader._entry_claims import make_claims

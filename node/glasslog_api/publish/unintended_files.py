@@ -6,10 +6,10 @@ import re
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 
+from glasslog_artifacts.files.file_roles import find_checkpoint, is_training_state
+from glasslog_artifacts.model_layout import RECORDS_FOLDER
+from glasslog_artifacts.weights.weight_variants import is_weights_file
 from glasslog_host.text_files import quote
-from glasslog_lab._file_roles import find_checkpoint, is_training_state
-from glasslog_lab._model_layout import RECORDS_FOLDER
-from glasslog_lab._weights.weight_variants import is_weights_file
 
 CHECKPOINT, IGNORED, UNFINISHED = "checkpoint", "gitignored", "unfinished-download"
 _NAMES_SHOWN = 6

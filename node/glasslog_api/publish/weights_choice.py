@@ -6,9 +6,9 @@ import re
 from collections.abc import Mapping
 
 from glasslog_api.publish.unintended_files import find_unintended
-from glasslog_lab._model_layout import STANDARD_WEIGHTS
-from glasslog_lab._weights.reading_versions import newest_version
-from glasslog_lab._weights.weight_variants import list_variants
+from glasslog_artifacts.model_layout import STANDARD_WEIGHTS
+from glasslog_artifacts.weights.reading_versions import newest_version
+from glasslog_artifacts.weights.weight_variants import list_variants
 
 # What from_pretrained looks for, in its order: transformers, then PEFT, then diffusers.
 _LOADED = (

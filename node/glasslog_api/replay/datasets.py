@@ -12,13 +12,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from glasslog_api.arguments import OnNote
+from glasslog_artifacts.datasets.dataset_digests import DatasetMeasurement, measure_dataset, open_blinding
+from glasslog_artifacts.datasets.index.index_file import RecordsIndex
+from glasslog_artifacts.datasets.options import FORMATS, READING, ReadOptions, RecordFormat
+from glasslog_artifacts.datasets.readers.format_detection import RECORD_FORMS
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_host.text_files import quote
-from glasslog_lab._datasets.dataset_digests import DatasetMeasurement, measure_dataset, open_blinding
-from glasslog_lab._datasets.index.index_file import RecordsIndex
-from glasslog_lab._datasets.options import FORMATS, READING, ReadOptions, RecordFormat
-from glasslog_lab._datasets.readers.format_detection import RECORD_FORMS
 from glasslog_lab.recorder._artifact_locations import read_inputs
 from glasslog_lab.recorder._environment import list_dataset_roots
 from glasslog_lab.recorder._journal import read_start

@@ -14,9 +14,9 @@ from glasslog.claims.verdict.objections import Objection
 from glasslog_api.arguments import OneOrMany, StrPath
 from glasslog_api.verify.files.comparison import Scope
 from glasslog_api.verify.rules.requirements import Requirements
+from glasslog_artifacts.files.locations import Location
 from glasslog_host.contexts import Setting, find_selected, resolve_explicit, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab._locations import Location
 from glasslog_reader._trust_files import load_policy
 
 if TYPE_CHECKING:

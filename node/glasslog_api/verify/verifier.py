@@ -49,10 +49,10 @@ from glasslog_api.verify.rules.selection import Accepted, Candidate, Outcome, se
 from glasslog_api.verify.search.evidence import Evidence, Wanted
 from glasslog_api.verify.search.proof_file import VerifiedProof
 from glasslog_api.verify.start.accepted_model import VerifiedFiles, describe_accepted
+from glasslog_artifacts.files.locations import Location, mask_credentials, resolve
+from glasslog_artifacts.hub.hub_addresses import find_hub_repository, parse_hub_url
 from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab._hub_addresses import find_hub_repository, parse_hub_url
-from glasslog_lab._locations import Location, mask_credentials, resolve
 
 if TYPE_CHECKING:
     from glasslog_api.verify.rules.references import CheckedReference, Outcomes

@@ -23,11 +23,11 @@ from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.source_pins import SourcePins
 from glasslog_api.withdraw.stopped import Stopped, find_stopped
 from glasslog_api.withdraw.veto import PinCopy, is_by, list_foreign_pins, plan_copies, prefer_known
+from glasslog_artifacts.files.locations import mask_credentials
+from glasslog_artifacts.hub.hub_addresses import respell_revision
 from glasslog_host.errors import refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
-from glasslog_lab._hub_addresses import respell_revision
-from glasslog_lab._locations import mask_credentials
 from glasslog_reader._lineage_rules_precheck import make_pending_entries
 from glasslog_reader._searching.log_entry import Entry, select
 from glasslog_reader._weights_search import find_same_weights

@@ -12,11 +12,11 @@ from glasslog.errors import ProtocolError
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import RECORDS, Commitment, Resource
 from glasslog.text.quoting import quote_name
+from glasslog_artifacts.datasets.attestation import read_dataset
+from glasslog_artifacts.datasets.passage_lookup import find_answerable
 from glasslog_host.contexts import resolve_log, resolve_node
 from glasslog_host.errors import OperatingError
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._datasets.attestation import read_dataset
-from glasslog_lab._datasets.passage_lookup import find_answerable
 
 _FILES_MAX = 5_000  # JSON files that are examined beside an attestation
 _HEAD_BYTES = 1 << 16

@@ -25,6 +25,13 @@ from glasslog.predicates.schema import dump_record
 from glasslog.records import Blinding, Inclusion, encode_proof
 from glasslog.text.plurals import count_of
 from glasslog_api.attest.overlap_case_reader import list_files, read_case
+from glasslog_artifacts.datasets.dataset_digests import open_blinding
+from glasslog_artifacts.datasets.index.index_file import list_ngram_indexes
+from glasslog_artifacts.datasets.ngrams.ngram_index import OverlapIndex, blind_index
+from glasslog_artifacts.datasets.ngrams.record_texts import SequenceSet
+from glasslog_artifacts.datasets.options import READING
+from glasslog_artifacts.files.locations import Location, as_location
+from glasslog_artifacts.progress import show_stages
 from glasslog_cli.investigate.trusted_publishers import TrustedIds, read_trusted_ids
 from glasslog_cli.options import (
     BeaconInstitute,
@@ -43,14 +50,7 @@ from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files.file_io import read_small
 from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._datasets.dataset_digests import open_blinding
-from glasslog_lab._datasets.index.index_file import list_ngram_indexes
-from glasslog_lab._datasets.options import READING
 from glasslog_lab._detection.overlap.challenge_sampling import DataFiles, measure_texts, sample_challenge
-from glasslog_lab._detection.overlap.ngram_index import OverlapIndex, blind_index
-from glasslog_lab._detection.overlap.record_texts import SequenceSet
-from glasslog_lab._locations import Location, as_location
-from glasslog_lab._progress import show_stages
 
 IndexFile = Annotated[Path, typer.Option("--index", help="The n-gram index that `attest dataset --overlap` wrote.")]
 

@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING, Annotated, Any, NamedTuple
 import typer
 
 from glasslog_api.model_argument_resolution import read_model
+from glasslog_artifacts.files.locations import as_location
+from glasslog_artifacts.progress import show_reading
 from glasslog_cli.investigate.trusted_publishers import TrustedIds, read_trusted, select_ids
 from glasslog_cli.options import Indexed, LogOption, PolicyOption, location_argument, location_option
 from glasslog_cli.output import is_output_separate, print_error, print_json, print_line
@@ -21,8 +23,6 @@ from glasslog_host.contexts import describe_policy
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.files.file_io import read_small
 from glasslog_host.install_command_hints import advise_extra
-from glasslog_lab._locations import as_location
-from glasslog_lab._progress import show_reading
 
 if TYPE_CHECKING:
     from glasslog.claims import Claims
@@ -181,10 +181,10 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
     require_numpy()
     from glasslog.predicates.field_types import Organisation
     from glasslog.predicates.schema import dump_record
+    from glasslog_artifacts.weights.model_identity import require_tensors
     from glasslog_cli.verify.audit import show_audit_progress
     from glasslog_lab._detection.fingerprint.findings import Suspect
     from glasslog_lab._detection.fingerprint.model_matching import match_weights
-    from glasslog_lab._weights.model_identity import require_tensors
     from glasslog_reader._log_view import LogView
 
     check_destination(to)

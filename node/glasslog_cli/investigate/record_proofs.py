@@ -28,21 +28,14 @@ from glasslog.records.text_lookup_messages import (
     FILE_BYTES_MAX,
 )
 from glasslog.text.plurals import count_of
-from glasslog_cli.options import JsonFlag, location_argument
-from glasslog_cli.output import EXIT_UNCONFIRMED, print_json, print_line
-from glasslog_cli.publish.dataset_options import Secret
-from glasslog_host.errors import OperatingError, as_operating, refuse
-from glasslog_host.files.file_io import read_small
-from glasslog_host.files.output_files import write_output
-from glasslog_host.shell_commands import format_command
-from glasslog_lab._datasets.attestation import read_dataset
-from glasslog_lab._datasets.canonical_json import JsonError
-from glasslog_lab._datasets.dataset_digests import open_blinding
-from glasslog_lab._datasets.index.index_file import IndexMetadata, RecordsIndex
-from glasslog_lab._datasets.options import READING
-from glasslog_lab._datasets.readers.content_kinds import choose_field, classify_lines, classify_values
-from glasslog_lab._datasets.record_digests import Record, digest_asked
-from glasslog_lab._datasets.single_record import (
+from glasslog_artifacts.datasets.attestation import read_dataset
+from glasslog_artifacts.datasets.canonical_json import JsonError
+from glasslog_artifacts.datasets.dataset_digests import open_blinding
+from glasslog_artifacts.datasets.index.index_file import IndexMetadata, RecordsIndex
+from glasslog_artifacts.datasets.options import READING
+from glasslog_artifacts.datasets.readers.content_kinds import choose_field, classify_lines, classify_values
+from glasslog_artifacts.datasets.record_digests import Record, digest_asked
+from glasslog_artifacts.datasets.single_record import (
     KINDS_BY_HAND,
     classify_record_file,
     list_roundings,
@@ -50,12 +43,19 @@ from glasslog_lab._datasets.single_record import (
     read_files,
     read_text,
 )
-from glasslog_lab._datasets.text_lookup import (
+from glasslog_artifacts.datasets.text_lookup import (
     LookupScope,
     find_attested_scope,
     find_indexed_scope,
 )
-from glasslog_lab._locations import is_url, mask_credentials
+from glasslog_artifacts.files.locations import is_url, mask_credentials
+from glasslog_cli.options import JsonFlag, location_argument
+from glasslog_cli.output import EXIT_UNCONFIRMED, print_json, print_line
+from glasslog_cli.publish.dataset_options import Secret
+from glasslog_host.errors import OperatingError, as_operating, refuse
+from glasslog_host.files.file_io import read_small
+from glasslog_host.files.output_files import write_output
+from glasslog_host.shell_commands import format_command
 
 _WITH_TYPES = ("parquet:", "arrow:")
 _AS_STORED = ", with its numbers rounded to the 32- or 16-bit floats that the dataset stores"

@@ -25,6 +25,13 @@ from glasslog.records.text_lookup_messages import (
     parse_question,
 )
 from glasslog.text.plurals import count_of
+from glasslog_artifacts.datasets.attestation import read_dataset
+from glasslog_artifacts.datasets.dataset_digests import open_blinding
+from glasslog_artifacts.datasets.index.index_file import RecordsIndex, find_answerable_index
+from glasslog_artifacts.datasets.index.record_key_storage import KeysReader
+from glasslog_artifacts.datasets.ngrams.ngram_index import OverlapIndex, blind_index
+from glasslog_artifacts.datasets.passage_lookup import Lookup, find_answerable
+from glasslog_artifacts.datasets.text_lookup import find_indexed_scope
 from glasslog_cli.investigate.answerable_sources import describe_sources, find_sources, read_head
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import EXIT_UNCONFIRMED, print_json, print_line, print_lines
@@ -33,13 +40,6 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import read_small
 from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._datasets.attestation import read_dataset
-from glasslog_lab._datasets.dataset_digests import open_blinding
-from glasslog_lab._datasets.index.index_file import RecordsIndex, find_answerable_index
-from glasslog_lab._datasets.index.record_key_storage import KeysReader
-from glasslog_lab._datasets.passage_lookup import Lookup, find_answerable
-from glasslog_lab._datasets.text_lookup import find_indexed_scope
-from glasslog_lab._detection.overlap.ngram_index import OverlapIndex, blind_index
 
 # Where `attest dataset`, `record` and `publish` write indexes.
 _INDEXES = ("*.records", "datasets/*/*.records", "glasslog-records/datasets/*/*.records")

@@ -10,6 +10,7 @@ import typer
 
 from glasslog.detection.overlap.ngrams import ONE_IN
 from glasslog_api.attest import dataset
+from glasslog_artifacts.progress import show_stages
 from glasslog_cli.options import (
     BeaconInstitute,
     Between,
@@ -23,7 +24,6 @@ from glasslog_cli.output import print_error
 from glasslog_cli.publish.dataset_options import Contact, DataOptions, Secret, with_data_options
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
 from glasslog_host.errors import refuse
-from glasslog_lab._progress import show_stages
 
 IndexFile = Annotated[
     Path | None,

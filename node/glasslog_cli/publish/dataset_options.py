@@ -9,10 +9,10 @@ from typing import Annotated
 
 import typer
 
+from glasslog_artifacts.datasets.options import FORMATS, READING, CsvOptions, ReadOptions, RecordFormat
+from glasslog_artifacts.datasets.readers.source_files import EXPANSION_MAX
 from glasslog_cli.options import with_headings, with_options
 from glasslog_host.errors import refuse
-from glasslog_lab._datasets.options import FORMATS, READING, CsvOptions, ReadOptions, RecordFormat
-from glasslog_lab._datasets.readers.source_files import EXPANSION_MAX
 
 Secret = Annotated[
     Path | None, typer.Option("--secret", help="The file with the dataset's secret. Default: INDEX.secret.")

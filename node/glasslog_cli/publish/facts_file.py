@@ -23,10 +23,10 @@ from glasslog.predicates.schema import ValueKind, list_members
 from glasslog.predicates.undeclared_fields import list_misspelt
 from glasslog.predicates.watermark import Random
 from glasslog_api.attest.references import parse_resource
+from glasslog_artifacts.files.locations import is_url, mask_credentials, resolve
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import TextError, parse_table
-from glasslog_lab._locations import is_url, mask_credentials, resolve
 
 _MEMBER = re.compile(r"predicate\.([A-Za-z0-9]+)")
 _HEX = "0123456789abcdef" * 4
@@ -87,8 +87,8 @@ def _read_location(word: str) -> field_types.Resource | None:
     """Hash a model folder to its content root, or a remote file to its digest. HTTP URLs are not fetched."""
     if not (is_url(word) or (word.strip() and Path(word).is_dir())) or word.lower().startswith(("http:", "https:")):
         return None
-    from glasslog_lab._progress import show_reading
-    from glasslog_lab._weights.model_digests import measure
+    from glasslog_artifacts.progress import show_reading
+    from glasslog_artifacts.weights.model_digests import measure
 
     location = resolve(word, weights_only=True)
     with show_reading(location) as on_read:

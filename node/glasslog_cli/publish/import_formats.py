@@ -66,12 +66,12 @@ def import_(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     The contents are verified against the keys, certificates and files that you give. Everything else is marked as
     self-reported.
     """
+    from glasslog_artifacts.files.locations import as_location
     from glasslog_lab._formats.autodetect import ImportOptions, import_path
     from glasslog_lab._formats.certificates import read_roots
     from glasslog_lab._formats.dsse_keys import read_public_key
     from glasslog_lab._formats.sigstore import TrustedSigners
     from glasslog_lab._formats.to_attestations import make_attestations
-    from glasslog_lab._locations import as_location
 
     roots = [certificate for place in root or [] for certificate in read_roots(place)]
     trust = TrustedSigners(keys=[read_public_key(place) for place in key or []], roots=roots)

@@ -14,14 +14,14 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from glasslog.text.plurals import count_of
+from glasslog_artifacts.progress import show_stages
+from glasslog_artifacts.progress_steps import Steps
 from glasslog_cli.options import AsIs, JsonFlag, TokenOption, Waivers, location_argument, location_option, with_headings
 from glasslog_cli.output import print_error, print_json, print_lines, print_prompt
 from glasslog_cli.publish.release_summary import describe_publication, is_summarised
 from glasslog_host.contexts import ADDRESS_PREFIXES, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command, join_words
-from glasslog_lab._progress import show_stages
-from glasslog_lab._progress_steps import Steps
 
 if TYPE_CHECKING:
     from glasslog_api.publish.release import Publication
@@ -315,7 +315,7 @@ def _describe_next(publication: Publication, model: str, policy: Path | None, *,
     """Yield what was written, and the command that verifies it."""
     from glasslog.bundle.model_proof import PROOF_NAME
     from glasslog_api.publish.file_selection import format_size
-    from glasslog_lab._locations import mask_credentials
+    from glasslog_artifacts.files.locations import mask_credentials
 
     files = f"{count_of(len(publication.files), 'file')} ({format_size(publication.size)})"
     copy = publication.destination

@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING, Annotated, Any, cast
 
 import typer
 
+from glasslog_artifacts.files.locations import Location, as_location, is_url
+from glasslog_artifacts.progress import show_reading, show_stages
 from glasslog_cli.options import JsonFlag, LookedUpIn, TrustedIn, location_argument, location_option, with_headings
 from glasslog_cli.output import print_error, print_json, print_line, print_result
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
@@ -17,16 +19,14 @@ from glasslog_host.files.file_io import read_small
 from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
-from glasslog_lab._locations import Location, as_location, is_url
-from glasslog_lab._progress import show_reading, show_stages
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from glasslog.weights.tensors import Tensor
-    from glasslog_lab._digest_cache import Cache
-    from glasslog_lab._weights.diff import Closeness, Difference
-    from glasslog_lab._weights.model_identity import KnownModel
+    from glasslog_artifacts.files.digest_cache import Cache
+    from glasslog_artifacts.weights.diff import Closeness, Difference
+    from glasslog_artifacts.weights.model_identity import KnownModel
 
 EXIT_DIFFERENT = 1
 EXIT_NO_ORIGIN = 1
@@ -211,7 +211,7 @@ def diff(
 
     Exit status: 0 identical tensors, 1 different.
     """
-    from glasslog_lab._weights.diff import Closeness, compare_tensors
+    from glasslog_artifacts.weights.diff import Closeness, compare_tensors
 
     closeness: Closeness | None = None
     left, right = (as_location(where, weights_only=main is None) for where in (first, second))
@@ -252,7 +252,7 @@ def _measure_closeness(
     sides: Sequence[tuple[Location, Sequence[Tensor]]], found: Difference, *, main: str | None, follow: bool, pair: bool
 ) -> Closeness | None:
     """Return the distances between differing tensors, and the pairing; None if values or NumPy are unavailable."""
-    from glasslog_lab._weights.model_identity import is_document
+    from glasslog_artifacts.weights.model_identity import is_document
 
     if any(is_document(path) for path, _ in sides):
         return None
@@ -308,7 +308,7 @@ def verify_tensor(
     from glasslog.errors import ProtocolError
     from glasslog.weights.tensor_proofs import PROOF_BYTES_MAX, TensorProof
     from glasslog.weights.tensor_proofs import verify_tensor as verify
-    from glasslog_lab._weights.model_identity import read_root
+    from glasslog_artifacts.weights.model_identity import read_root
 
     trusted = read_root(root, statement)
     data = read_small(proof, PROOF_BYTES_MAX)
@@ -332,7 +332,7 @@ def verify_tensor(
 
 
 def _read_side(path: Location, *, main: str | None, follow: bool, cache: bool) -> KnownModel:
-    from glasslog_lab._weights.model_identity import identify_model
+    from glasslog_artifacts.weights.model_identity import identify_model
 
     with show_reading(path) as on_read:
         side = identify_model(path, main=main, follow=follow, cache=_open_cache(cache), on_read=on_read)
@@ -342,15 +342,15 @@ def _read_side(path: Location, *, main: str | None, follow: bool, cache: bool) -
 
 
 def _open_cache(enabled: bool) -> Cache | None:
-    from glasslog_lab._digest_cache import Cache, find_cache_folder
+    from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
 
     return Cache(find_cache_folder()) if enabled else None
 
 
 def _hash_content(path: Location, name: str) -> bytes:
     """Return the BLAKE3 of the named tensor in a model, or of the whole file if it has no tensors."""
-    from glasslog_lab._weights.model_digests import measure
-    from glasslog_lab._weights.model_identity import require_tensors
+    from glasslog_artifacts.weights.model_digests import measure
+    from glasslog_artifacts.weights.model_identity import require_tensors
 
     with show_reading(path) as on_read:
         measured = measure(path, digests=["tensors"], on_read=on_read)

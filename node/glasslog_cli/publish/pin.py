@@ -223,8 +223,8 @@ def _advise_pins(command: str | None) -> list[str]:
 
 def _advise_verify(model: str, pinner: str, node: str | None, policy: Path | None, log: str | None) -> str:
     """Return the command that verifies a new pin, with the log and its trust policy unless they are the defaults."""
+    from glasslog_artifacts.files.locations import is_url, mask_credentials
     from glasslog_cli.node.client import find_policy
-    from glasslog_lab._locations import is_url, mask_credentials
 
     used, default = resolve_node(node), resolve_policy()
     is_default = used is None or (default is not None and default.source == used.source)

@@ -14,10 +14,10 @@ import typer
 
 from glasslog.errors import ProtocolError
 from glasslog.text.plurals import count_of
+from glasslog_artifacts.progress import show_stages
 from glasslog_cli.options import location_option, with_headings
 from glasslog_cli.output import print_error
 from glasslog_host.errors import OperatingError
-from glasslog_lab._progress import show_stages
 from glasslog_lab.recorder import Recorder
 from glasslog_lab.recorder._artifact_locations import RunInputs
 from glasslog_lab.recorder._environment import DATASETS

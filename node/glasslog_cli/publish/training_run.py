@@ -14,11 +14,11 @@ from glasslog.predicates.schema import dump_record
 from glasslog.predicates.training import TrainingRun
 from glasslog_api.attest.attestation_lookup import LookupSources
 from glasslog_api.attest.references import References
+from glasslog_artifacts.progress import show_stages
 from glasslog_cli.options import JsonFlag, LookedUpIn, TrustedIn, location_option
 from glasslog_cli.output import print_error, print_json, print_line, print_lines, print_result
 from glasslog_cli.publish.destination import Destination, publish_option, with_destination
 from glasslog_host.errors import OperatingError
-from glasslog_lab._progress import show_stages
 from glasslog_lab.recorder._attestations import PUBLISHABLE, RunDetails
 from glasslog_lab.recorder._data_order import order_path, read_order
 from glasslog_lab.recorder._environment import (
@@ -189,9 +189,9 @@ def _read_parent(word: str, places: LookupSources) -> tuple[Resource, Weights | 
     from glasslog_api.attest.base_check import choose_cited_commit
     from glasslog_api.attest.run_input_hashing import measure_base
     from glasslog_api.parts.model_cards import cite_hub_base
+    from glasslog_artifacts.files.locations import is_url, resolve
+    from glasslog_artifacts.weights.reading_versions import is_weights
     from glasslog_lab._derivation.tensor_reader import Weights
-    from glasslog_lab._locations import is_url, resolve
-    from glasslog_lab._weights.reading_versions import is_weights
 
     path = Path(word)
     is_local = bool(word) and (os.path.isdir(path) or (os.path.isfile(path) and is_weights(path.name)))  # noqa: PTH112, PTH113  raise nothing

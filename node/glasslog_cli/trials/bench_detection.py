@@ -100,7 +100,7 @@ def bench_fingerprint(
 
 
 def _try_changes(weights: str, *, as_json: bool) -> None:
-    from glasslog_lab._locations import as_location
+    from glasslog_artifacts.files.locations import as_location
     from glasslog_trials.calibration.weight_modifications import try_changes
 
     with temporary_folder() as scratch:

@@ -14,13 +14,13 @@ from typing import Annotated
 import trio
 import typer
 
+from glasslog_artifacts.files.locations import Location, is_url, mask_credentials, resolve
 from glasslog_cli.options import location_option
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_cli.stop_signals import cancel_when_stopped
 from glasslog_host.errors import OperatingError
 from glasslog_host.install_command_hints import advise_extra
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._locations import Location, is_url, mask_credentials, resolve
 from glasslog_trials.demo.progress_bar import PrintLine, Screen, is_terminal
 from glasslog_trials.demo.scenario import DemoResult, create_network, run_demo
 from glasslog_trials.demo.suggestions import suggest

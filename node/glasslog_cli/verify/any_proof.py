@@ -349,8 +349,8 @@ def _delegate(command: Callable[_P, None], *arguments: _P.args, **options: _P.kw
 
 
 def _verify_tensor(given: _ProofInput) -> None:
+    from glasslog_artifacts.weights.model_identity import read_root
     from glasslog_cli.publish.model_weights import verify_tensor
-    from glasslog_lab._weights.model_identity import read_root
 
     given.need(given.statement or given.root, "add --statement with the model's attestation")
     read_root(given.root, given.statement)

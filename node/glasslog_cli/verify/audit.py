@@ -144,7 +144,7 @@ def show_audit_progress(*, suggests_index: bool = False) -> Generator[OnProgress
                     show_audit = stack.enter_context(show_progress("auditing", "audited"))
                 show_audit(done, total)
                 return
-            from glasslog_lab._progress import show_stages
+            from glasslog_artifacts.progress import show_stages
 
             show_reading = show_reading or stack.enter_context(show_stages())
             show_reading(stage, done, total)

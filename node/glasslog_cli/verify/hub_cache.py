@@ -17,12 +17,12 @@ from glasslog_api.verify.search.hub_cache import has_model, list_snapshots
 from glasslog_api.verify.start.accepted_model import VerifiedFiles
 from glasslog_api.verify.start.isolation import order_snapshots
 from glasslog_api.verify.verifier import Verifier
+from glasslog_artifacts.hub.hub_cache import find_hub_cache
+from glasslog_artifacts.progress import show_stages
 from glasslog_cli.output import format_row, print_error, print_json, print_line
 from glasslog_cli.verify import command
 from glasslog_cli.verify.model import WARN_ONLY
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab._hub_cache import find_hub_cache
-from glasslog_lab._progress import show_stages
 
 _Verdict: TypeAlias = VerifiedModel | VerificationError
 

@@ -16,13 +16,13 @@ from glasslog_api.verify.request import Loading, Options
 from glasslog_api.verify.result import REFUSED, VerificationError, VerifiedModel
 from glasslog_api.verify.start.accepted_model import VerifiedFiles
 from glasslog_api.verify.verifier import Verifier
+from glasslog_artifacts.files.locations import find_snapshot_pin, is_url, resolve
+from glasslog_artifacts.progress import show_stages
 from glasslog_cli.output import print_error, print_json
 from glasslog_cli.verdicts import print_with_verdict
 from glasslog_cli.verify import command
 from glasslog_cli.verify.model_verdict import describe_failure, describe_success
 from glasslog_host.errors import OperatingError
-from glasslog_lab._locations import find_snapshot_pin, is_url, resolve
-from glasslog_lab._progress import show_stages
 
 if TYPE_CHECKING:
     from glasslog_api.verify.search.chosen_snapshot import SkippedCommit

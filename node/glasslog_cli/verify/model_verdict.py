@@ -22,13 +22,13 @@ from glasslog_api.verify.result import (
     VerifiedModel,
     name_attested,
 )
+from glasslog_artifacts.files.locations import is_url, mask_credentials
+from glasslog_artifacts.hub.hub_addresses import find_hub_repository
 from glasslog_cli.output import format_row
 from glasslog_cli.verdicts import describe_operator, describe_policy_briefly
 from glasslog_cli.verify.bundle_output import REVOCATION_CHECKED, REVOCATION_UNCHECKED
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.text_files import quote
-from glasslog_lab._hub_addresses import find_hub_repository
-from glasslog_lab._locations import is_url, mask_credentials
 
 _REASONS_SHOWN = 20
 _ABSENT_SHOWN = 12

@@ -259,13 +259,13 @@ def _replay_command(
 
 
 def _resolve_models(options: _Options) -> list[Path]:
-    from glasslog_lab._locations import resolve
+    from glasslog_artifacts.files.locations import resolve
 
     return [resolve(where, weights_only=True).require_path(_NEEDS_FILES) for where in options.base or ()]
 
 
 def _resolve_data(options: _Options) -> list[Path]:
-    from glasslog_lab._locations import resolve
+    from glasslog_artifacts.files.locations import resolve
 
     return [resolve(where, "dataset").require_path(_NEEDS_FILES) for where in options.data or ()]
 

@@ -73,7 +73,7 @@ def read_steps_roots(text: str | None, statement: Path | None) -> list[bytes]:
     from glasslog.predicates.field_types import STEPS
     from glasslog.predicates.training import TrainingSegment
     from glasslog_api.attest.attestation_lookup import read_statements
-    from glasslog_lab._weights.model_identity import parse_root
+    from glasslog_artifacts.weights.model_identity import parse_root
 
     if (text is None) == (statement is None):
         refuse("STEP-13", "give exactly one of the segment's root and the run's attestations")
@@ -95,9 +95,9 @@ def read_steps_roots(text: str | None, statement: Path | None) -> list[bytes]:
 
 def _check_model(model: str, proof: StepProof, params: bytes | None) -> str:
     """Check that a model has the weights that the step proof records, and return its location for printing."""
+    from glasslog_artifacts.files.locations import resolve
+    from glasslog_artifacts.weights.model_digests import measure
     from glasslog_lab._derivation.tensor_list_guessing import is_state
-    from glasslog_lab._locations import resolve
-    from glasslog_lab._weights.model_digests import measure
 
     if params is None:
         fact = "the proved record has no weight commitment, so no weights can be compared with it"

@@ -12,6 +12,7 @@ from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import TENSORS, Commitment
 from glasslog.predicates.model import Model
 from glasslog.weights.tensors import Tensor, sort_tensors
+from glasslog_artifacts.weights.quantization_state import find_quantization_state
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._derivation.recipe import FLOATS, TensorSet
@@ -22,7 +23,6 @@ from glasslog_lab._derivation.tensor_list_guessing import compute_root, guess_pa
 from glasslog_lab._derivation.tensor_matching import list_namesakes
 from glasslog_lab._derivation.tensor_names import STATISTICS, find_layer, parse_lora
 from glasslog_lab._derivation.tensor_reader import Weights
-from glasslog_lab._weights.quantization_state import find_quantization_state
 
 _NAME_CHARACTERS = 48
 _SAME_BASE = (

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from glasslog.predicates.model import Operation
+from glasslog_artifacts.weights.model_digests import measure
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._derivation.initial_weights_derivation import Start, link_start
@@ -24,7 +25,6 @@ from glasslog_lab._derivation.tensor_list_guessing import read_ties
 from glasslog_lab._derivation.tensor_matching import list_namesakes
 from glasslog_lab._derivation.tensor_names import has_lora, is_adapter
 from glasslog_lab._derivation.tensor_reader import Weights
-from glasslog_lab._weights.model_digests import measure
 
 __all__ = ["Link", "Start", "Weights", "link_average", "link_files", "link_found", "link_model", "link_start", "redo"]
 

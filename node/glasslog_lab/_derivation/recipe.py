@@ -12,8 +12,8 @@ from glasslog.encoding import codec
 from glasslog.errors import ProtocolError
 from glasslog.weights.tensor_proofs import decode_list, encode_list
 from glasslog.weights.tensors import Tensor, content_root
+from glasslog_artifacts.weights.readers.dtypes import BITS
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab._weights.readers.dtypes import BITS
 
 LABEL = "glasslog/recipe/v1"
 LABEL_V2 = "glasslog/recipe/v2"  # adds `interleave`, and is written only for recipes that need it

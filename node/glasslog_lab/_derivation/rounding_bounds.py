@@ -11,7 +11,7 @@ from typing import Any, TypeAlias
 
 import numpy as np
 
-from glasslog_lab._weights.readers.dtypes import BITS
+from glasslog_artifacts.weights.readers.dtypes import BITS
 
 Array: TypeAlias = Any  # a NumPy array of any dtype and shape
 Interval: TypeAlias = tuple[Array, Array]

@@ -15,8 +15,8 @@ from urllib.parse import unquote
 
 from glasslog.crypto import merkle
 from glasslog.weights.tensors import Tensor
+from glasslog_artifacts.weights.model_digests import ModelMeasurement
 from glasslog_lab._derivation.tensor_names import PEFT_PREFIX, list_splits, parse_lora, plain
-from glasslog_lab._weights.model_digests import ModelMeasurement
 
 Tensors: TypeAlias = Sequence[Tensor]
 

@@ -9,12 +9,12 @@ from blake3 import blake3
 
 from glasslog.predicates.model import EXPORT_FORMATS
 from glasslog.weights.tensors import Tensor
+from glasslog_artifacts.files.locations import Where, as_location
+from glasslog_artifacts.weights.model_digests import ModelMeasurement
+from glasslog_artifacts.weights.tensor_access import StoredTensor, find_tensors
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._derivation.recipe import TensorSet
-from glasslog_lab._locations import Where, as_location
-from glasslog_lab._weights.model_digests import ModelMeasurement
-from glasslog_lab._weights.tensor_access import StoredTensor, find_tensors
 
 
 class Weights:

@@ -14,6 +14,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from glasslog.rule_versions import FIRST, Rules
+from glasslog_artifacts.files.locations import Where
+from glasslog_artifacts.files.placeholder_files import recognise
+from glasslog_artifacts.weights.readers.random_access import MemoryWindow
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import in_utf8
@@ -31,10 +34,7 @@ from glasslog_lab._formats.parsing import DOCUMENT_BYTES_MAX, Cursor
 from glasslog_lab._formats.safe_yaml import end_lines, load_yaml
 from glasslog_lab._formats.sigstore import TrustedSigners, import_sigstore
 from glasslog_lab._formats.spdx import import_document
-from glasslog_lab._locations import Where
-from glasslog_lab._placeholder_files import recognise
 from glasslog_lab._strict_json import Json, load_json, refusal
-from glasslog_lab._weights.readers.random_access import MemoryWindow
 
 HEAD_BYTES = 1 << 20  # bytes inspected for detection; a card's front matter can be long
 _COMPARE_THEMSELVES = ("oms", "lfs", "sigstore")

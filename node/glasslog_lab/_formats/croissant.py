@@ -16,10 +16,11 @@ from urllib.parse import unquote
 from glasslog.predicates.base import Subject
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.spdx_licence_ids import LICENCES
+from glasslog_artifacts.datasets.croissant import DescribedFile, DescribedSet
+from glasslog_artifacts.file_names import is_name
 from glasslog_host.errors import OperatingError
-from glasslog_lab._file_names import is_name
 from glasslog_lab._formats.bom import drop_empty, hex_digests
-from glasslog_lab._formats.import_result import DatasetFacts, Digests, FileFact, Imported, Original, Reference
+from glasslog_lab._formats.import_result import DatasetFacts, FileFact, Imported, Original, Reference
 from glasslog_lab._formats.licences import note_unknown, read_licences
 from glasslog_lab._formats.omissions import Omissions
 from glasslog_lab._formats.parsing import Cursor, find_cycle, is_digest, keep_own_digests, split_identifier
@@ -178,34 +179,6 @@ def _activity(dataset: Dataset) -> dict[str, object] | None:
 
 def _encoding(name: str) -> str:
     return next((kind for suffix, kind in _TYPES.items() if name.endswith(suffix)), "application/octet-stream")
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DescribedFile:
-    """A Croissant FileObject.
-
-    ``path`` is relative to the description, or None for a remote file or one inside an archive. ``address`` is the raw
-    ``contentUrl``. ``stated`` has the sha256 and md5 values as written, and ``digests`` only the valid ones.
-    """
-
-    identifier: str
-    name: str
-    address: str | None
-    path: str | None
-    inside: tuple[str, ...]
-    size: int | None
-    stated: tuple[tuple[str, str], ...]
-    digests: Digests
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DescribedSet:
-    """A Croissant FileSet: glob patterns relative to the description or to the ``inside`` containers."""
-
-    identifier: str
-    includes: tuple[str, ...]
-    excludes: tuple[str, ...]
-    inside: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)

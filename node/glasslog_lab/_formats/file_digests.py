@@ -15,19 +15,19 @@ from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO, NamedTuple, Protocol, TypeVar, cast
 
 from glasslog.text.plurals import count_of
+from glasslog_artifacts.file_names import UnicodeNames, locate
+from glasslog_artifacts.files.file_listing import Place, find_size
+from glasslog_artifacts.files.locations import Location, Where, as_location, list_link_targets
+from glasslog_artifacts.progress import show_transfer
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import cannot_read, open_plain
 from glasslog_lab._digest_algorithms import DIGEST_HEX, WEAK_DIGESTS
-from glasslog_lab._file_listing import Place, find_size
-from glasslog_lab._file_names import UnicodeNames, locate
 from glasslog_lab._formats.import_result import DatasetFacts, Digests, FileFact, Imported, ModelFacts
 from glasslog_lab._formats.parsing import check_name, find_inside
-from glasslog_lab._locations import Location, Where, as_location, list_link_targets
-from glasslog_lab._progress import show_transfer
 from glasslog_lab._strict_json import refusal
 
 if TYPE_CHECKING:
-    from glasslog_lab._object_stores import StoredObject
+    from glasslog_artifacts.files.object_stores import StoredObject
 
 _CHUNK_BYTES = 4 << 20
 _FILES_MAX = 10_000
@@ -203,7 +203,7 @@ def _hash_range(algorithms: Collection[str], on_read: Callable[[int], None], par
 def _open(place: Place) -> BinaryIO:
     if isinstance(place, str | Path):
         return open_plain(Path(place), follow=False)
-    from glasslog_lab._object_stores import ObjectReader
+    from glasslog_artifacts.files.object_stores import ObjectReader
 
     return cast("BinaryIO", ObjectReader(place))
 

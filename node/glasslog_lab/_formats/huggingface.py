@@ -13,6 +13,8 @@ from typing import NamedTuple
 
 from glasslog.predicates.licences import is_expression
 from glasslog.predicates.model import Model
+from glasslog_artifacts.files.locations import Where
+from glasslog_artifacts.hub.hub_addresses import HUB_WEBSITE, REPOSITORY_NAME, find_repository
 from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.bom import drop_empty, hex_digests
 from glasslog_lab._formats.file_digests import find_file
@@ -28,8 +30,6 @@ from glasslog_lab._formats.import_result import (
 from glasslog_lab._formats.licences import note_unknown, read_card_licence
 from glasslog_lab._formats.parsing import Cursor, format_decimal
 from glasslog_lab._formats.safe_yaml import end_lines, load_yaml, split_front_matter
-from glasslog_lab._hub_addresses import HUB_WEBSITE, REPOSITORY_NAME, find_repository
-from glasslog_lab._locations import Where
 from glasslog_lab._strict_json import Json, refusal
 
 _RELATIONS = ("finetune", "adapter", "merge", "quantized")

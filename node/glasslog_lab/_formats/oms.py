@@ -23,9 +23,11 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from glasslog.bundle.model_proof import PROOF_BYTES_MAX, PROOF_HEADS
 from glasslog.encoding.statement import STATEMENT_TYPE
+from glasslog_artifacts.file_names import UnicodeNames, escapes_folder
+from glasslog_artifacts.files.file_listing import Place, find_size
+from glasslog_artifacts.files.locations import Location, Where, as_location
+from glasslog_artifacts.model_layout import PROOF_NAME
 from glasslog_host.errors import OperatingError
-from glasslog_lab._file_listing import Place, find_size
-from glasslog_lab._file_names import UnicodeNames, escapes_folder
 from glasslog_lab._formats.certificates import read_certificate
 from glasslog_lab._formats.dsse import (
     DsseEnvelope,
@@ -41,8 +43,6 @@ from glasslog_lab._formats.import_result import Checked, FileFact, Imported, Mod
 from glasslog_lab._formats.intoto import keep_loggable
 from glasslog_lab._formats.parsing import Cursor, check_name, find_inside, is_digest
 from glasslog_lab._formats.sigstore import BUNDLE_MEDIA_TYPE, Material, TrustedSigners, read_top, verify
-from glasslog_lab._locations import Location, Where, as_location
-from glasslog_lab._model_layout import PROOF_NAME
 from glasslog_lab._strict_json import refusal
 
 OMS_TYPE = "https://model_signing/signature/v1.0"

@@ -15,12 +15,12 @@ from decimal import Decimal, InvalidOperation
 from graphlib import CycleError, TopologicalSorter
 from pathlib import Path, PurePosixPath
 
+from glasslog_artifacts.file_names import escapes_folder, is_name
+from glasslog_artifacts.files.locations import list_link_targets
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import read_small
 from glasslog_lab._digest_algorithms import DIGEST_HEX
-from glasslog_lab._file_names import escapes_folder, is_name
 from glasslog_lab._formats.omissions import Omissions
-from glasslog_lab._locations import list_link_targets
 from glasslog_lab._strict_json import EXACT_MAX, Json, refusal
 
 DOCUMENT_BYTES_MAX = 64 << 20

@@ -19,8 +19,9 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ed25519
 
 from glasslog.rule_versions import FIRST, Rules
+from glasslog_artifacts.files.file_listing import Place, find_size
+from glasslog_artifacts.files.locations import Where
 from glasslog_host.files.file_io import read_small
-from glasslog_lab._file_listing import Place, find_size
 from glasslog_lab._formats.certificates import describe_identity, read_certificate, verify_chain
 from glasslog_lab._formats.dsse import read_envelope, read_payload, require_intoto
 from glasslog_lab._formats.dsse_keys import VerifyingKey, check_public
@@ -28,7 +29,6 @@ from glasslog_lab._formats.file_digests import find_file
 from glasslog_lab._formats.import_result import Checked, FileFact, Imported, ModelFacts, Original, Signing
 from glasslog_lab._formats.intoto import import_payload
 from glasslog_lab._formats.parsing import DOCUMENT_BYTES_MAX, Cursor, decode_base64
-from glasslog_lab._locations import Where
 from glasslog_lab._strict_json import load_json, refusal
 
 BUNDLE_MEDIA_TYPE = "application/vnd.dev.sigstore.bundle.v0.3+json"

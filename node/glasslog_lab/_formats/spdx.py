@@ -17,6 +17,7 @@ from glasslog.predicates.base import Subject
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import DigestSet, File
 from glasslog.predicates.model import Model
+from glasslog_artifacts.weights.reading_versions import is_weights
 from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.bom import Bom, drop_empty, hex_digests, list_tested_on, list_trained_on, name_dataset, slug
 from glasslog_lab._formats.dsse import dump_json
@@ -41,7 +42,6 @@ from glasslog_lab._formats.parsing import (
     split_identifier,
 )
 from glasslog_lab._strict_json import load_json, refusal
-from glasslog_lab._weights.reading_versions import is_weights
 
 _CONTEXT = "https://spdx.org/rdf/3.0.1/spdx-context.jsonld"
 _OURS = "urn:spdx:glasslog:"

@@ -18,10 +18,10 @@ from pathlib import Path
 from typing import NoReturn
 
 from glasslog.predicates.field_types import Resource
+from glasslog_artifacts.file_names import is_name
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import cannot_read, cannot_write, destroy, digest_file, open_plain, sync_folder
 from glasslog_host.files.temporary_files import temporary_file
-from glasslog_lab._file_names import is_name
 
 ORIGINAL_BYTES_MAX = 1 << 30
 _DIGEST = re.compile("[0-9a-f]{64}")

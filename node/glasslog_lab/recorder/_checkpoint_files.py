@@ -19,10 +19,10 @@ from typing import TYPE_CHECKING, NamedTuple
 from blake3 import blake3
 
 from glasslog.encoding import codec
+from glasslog_artifacts.model_layout import PROOF_NAME
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_read, open_plain, read_small, write_durably
 from glasslog_host.text_files import quote
-from glasslog_lab._model_layout import PROOF_NAME
 from glasslog_lab.recorder._artifact_locations import read_inputs
 from glasslog_lab.recorder._exit_report import print_warning
 

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Generic, NamedTuple, TypeAlias, TypeVar, 
 from glasslog.crypto import merkle
 from glasslog.encoding import codec
 from glasslog.weights.tensors import TENSOR_DOMAIN, Tensor
-from glasslog_lab._weights.readers.dtypes import BITS, byte_count
+from glasslog_artifacts.weights.readers.dtypes import BITS, byte_count
 
 if TYPE_CHECKING:
     from blake3 import blake3

@@ -18,8 +18,8 @@ from itertools import count
 from pathlib import Path
 from typing import Any, Literal
 
+from glasslog_artifacts.files.file_roles import find_checkpoint
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._file_roles import find_checkpoint
 
 NOTES = "GLASSLOG_RECORD_NOTES"
 DEFAULT_FOLDER = Path("glasslog-records")

@@ -53,7 +53,15 @@ _HARMLESS = re.compile(  # they locate, report or authenticate, or the replay se
     r"|(GLASSLOG|HF|MASTER|SLURM|WANDB|XDG)_.*|(.*_)?(KEY|PASSWORD|SECRET|TOKEN)"
 )
 _SYSTEM = "/proc/", "/sys/", "/dev/", "/etc/", "/run/", "/usr/lib/", "/usr/share/", "/usr/bin/", "/bin/", "/lib/"
-_OWN = "glasslog", "glasslog_api", "glasslog_host", "glasslog_kernel", "glasslog_lab", "glasslog_reader"
+_OWN = (
+    "glasslog",
+    "glasslog_api",
+    "glasslog_artifacts",
+    "glasslog_host",
+    "glasslog_kernel",
+    "glasslog_lab",
+    "glasslog_reader",
+)
 _INSTALLED = re.compile(r"/((site|dist)-packages|__pycache__|[^/]*\.(egg|dist)-info)/")
 
 

@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
-from glasslog_lab._model_layout import PROOF_NAME
+from glasslog_artifacts.model_layout import PROOF_NAME
 from glasslog_lab.recorder._checkpoint_files import list_entries
 
 _CLOCK_SECONDS = 0.02  # file times come from a coarse clock

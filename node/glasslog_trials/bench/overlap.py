@@ -13,8 +13,8 @@ from glasslog.detection.overlap.challenge_file_formats import QUESTIONS_USUAL, r
 from glasslog.detection.overlap.confidence_interval import WHOLE, bound_share
 from glasslog.detection.overlap.ngrams import WORDS, split_words
 from glasslog.detection.overlap.overlap_inputs import PUBLIC_EPOCH
+from glasslog_artifacts.datasets.ngrams.ngram_hashing import Hasher
 from glasslog_host.files.file_io import read_small
-from glasslog_lab._detection.overlap.ngram_hashing import Hasher
 
 if TYPE_CHECKING:
     import numpy as np

@@ -13,9 +13,9 @@ from typing import Any
 import trio
 
 from glasslog_api.audit_log import audit
+from glasslog_artifacts.files.locations import Location, as_location
 from glasslog_host.errors import OperatingError
 from glasslog_host.install_command_hints import advise_extra
-from glasslog_lab._locations import Location, as_location
 from glasslog_trials.demo.cli_driver import PATIENCE_SECONDS, PublishedBatch, glasslog, open_command_server, run, submit
 from glasslog_trials.demo.lineage_trace import DemoLineage, follow
 from glasslog_trials.demo.model_family import ModelFamily

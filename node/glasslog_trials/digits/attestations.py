@@ -16,11 +16,11 @@ from glasslog.predicates.dataset import Dataset, NormalForms
 from glasslog.predicates.evaluation import Evaluation, EvaluationBar
 from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Commitment, File, Resource
 from glasslog.predicates.release import Release
-from glasslog_lab._datasets.dataset_digests import DatasetMeasurement
-from glasslog_lab._datasets.record_digests import NORMAL_FORM
-from glasslog_lab._weights.attestation import make_model
-from glasslog_lab._weights.attestation import make_model_attestation as state_weights
-from glasslog_lab._weights.model_digests import measure
+from glasslog_artifacts.datasets.dataset_digests import DatasetMeasurement
+from glasslog_artifacts.datasets.record_digests import NORMAL_FORM
+from glasslog_artifacts.weights.attestation import make_model
+from glasslog_artifacts.weights.attestation import make_model_attestation as state_weights
+from glasslog_artifacts.weights.model_digests import measure
 from glasslog_lab.recorder._attestations import PUBLISHABLE, RunDetails, run_statement, segment_statement
 from glasslog_lab.recorder._journal import Journal
 from glasslog_trials.digits import perceptron

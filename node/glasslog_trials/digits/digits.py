@@ -19,9 +19,9 @@ from typing import Annotated, Any
 import typer
 
 from glasslog.encoding.statement import to_json
+from glasslog_artifacts.datasets.dataset_digests import DatasetMeasurement, measure_dataset
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import cannot_write
-from glasslog_lab._datasets.dataset_digests import DatasetMeasurement, measure_dataset
 from glasslog_lab.recorder._attestations import replay_statement
 from glasslog_lab.recorder._journal import Journal, read_journal
 from glasslog_lab.recorder._replay.segments import replay_run

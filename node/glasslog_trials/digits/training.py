@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from glasslog.custody import EventKind, Record
+from glasslog_artifacts.datasets.dataset_digests import DatasetMeasurement
 from glasslog_host.errors import OperatingError
-from glasslog_lab._datasets.dataset_digests import DatasetMeasurement
 from glasslog_lab.recorder import Level, Recorder
 from glasslog_lab.recorder._digests import batch_digest, content_root
 from glasslog_lab.recorder._journal import Journal

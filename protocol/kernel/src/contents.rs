@@ -1,4 +1,4 @@
-//! The keys of records that are whole files, or samples of such (D2, D15). `glasslog_lab/_datasets/record_digests.py` defines them.
+//! The keys of records that are whole files, or samples of such (D2, D15). `glasslog_artifacts/datasets/record_digests.py` defines them.
 
 use crate::boundary::{pack_numbers, Arguments, Misuse, Parts};
 use crate::canonical::compare_names;

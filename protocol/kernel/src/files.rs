@@ -7,7 +7,7 @@ use crate::utf8;
 
 /// Takes the files' bytes, one after another; their sizes; and how many bytes of each are its head.
 ///
-/// Answers with their digests, and a byte for each: 1 where `is_text` of `glasslog_lab/_datasets/readers/magic_bytes.py` is sure
+/// Answers with their digests, and a byte for each: 1 where `is_text` of `glasslog_artifacts/datasets/readers/magic_bytes.py` is sure
 /// to be true of its head.
 pub fn describe_files(arguments: &mut Arguments) -> Result<Parts, Misuse> {
     let (mut rest, sizes, head_size) = (arguments.bytes()?, arguments.bytes()?, arguments.number()?);

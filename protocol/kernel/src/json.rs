@@ -1,6 +1,6 @@
 //! Reads JSON into a tree, and writes its values canonically (D3) or as their normal forms (D15).
 //!
-//! It reads no text that `glasslog_lab/_datasets/canonical_json.py` refuses, and never says why it reads none.
+//! It reads no text that `glasslog_artifacts/datasets/canonical_json.py` refuses, and never says why it reads none.
 
 use crate::canonical::{compare_names, needs_escape, read_escape, read_string, write_escape, Number};
 use crate::normal::{write_nothing, write_word, Normaliser};

@@ -1,4 +1,4 @@
-//! The keys of records that are lines, of text or of JSON (D3). `glasslog_lab/_datasets/readers/lines.py` defines them.
+//! The keys of records that are lines, of text or of JSON (D3). `glasslog_artifacts/datasets/readers/lines.py` defines them.
 
 use crate::boundary::{pack_numbers, Arguments, Misuse, Parts};
 use crate::json::{Tree, Type, Value};
@@ -170,7 +170,7 @@ impl Record {
         }
     }
 
-    /// Two values have one outline just where they have one shape (`glasslog_lab/_datasets/record_schema.py`).
+    /// Two values have one outline just where they have one shape (`glasslog_artifacts/datasets/record_schema.py`).
     fn draw_outline(&mut self, tree: &Tree, value: Value) {
         if value.of_type != Type::Object {
             return self.outline.push(b'0');

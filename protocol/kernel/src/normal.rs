@@ -1,4 +1,4 @@
-//! The normal form of a record (D15), as canonical JSON. `glasslog_lab/_datasets/record_digests.py` defines it.
+//! The normal form of a record (D15), as canonical JSON. `glasslog_artifacts/datasets/record_digests.py` defines it.
 //!
 //! Every text that is given has to be valid UTF-8 (`utf8::is_valid`). Where a function returns None, the record is
 //! Python's, and what was written is of no use. A list is `[`, the normal forms of all its items between commas, `]`.

@@ -1,4 +1,4 @@
-//! Tables of text: where regular rows end, and their keys. `glasslog_lab/_datasets/readers/csv_chunks.py` defines them.
+//! Tables of text: where regular rows end, and their keys. `glasslog_artifacts/datasets/readers/csv_chunks.py` defines them.
 
 use crate::boundary::{pack_numbers, Arguments, Misuse, Parts};
 use crate::rows::Rows;

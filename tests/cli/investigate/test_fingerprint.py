@@ -14,9 +14,9 @@ from glasslog.bundle.disclosure import open_bundle
 from glasslog.encoding.statement import from_json
 from glasslog.ledger.entry import SealedEntry, encode_leaf
 from glasslog.sealing.commitments import seal_item
+from glasslog_artifacts.weights.model_digests import measure
 from glasslog_cli.__main__ import run
 from glasslog_lab._sealing.vault import Vault
-from glasslog_lab._weights.model_digests import measure
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder._attestations import run_statement
 from glasslog_lab.recorder._journal import read_journal

@@ -20,10 +20,10 @@ from glasslog.claims.lineage.lineage import Derivation, Node
 from glasslog.claims.lineage.lineage_parts import PartKind
 from glasslog.predicates.field_types import TENSORS
 from glasslog.report.builder import PARTS_MAX, truncate_lineage
+from glasslog_artifacts.weights.attestation import make_model, make_model_attestation
+from glasslog_artifacts.weights.model_digests import measure
+from glasslog_artifacts.weights.model_identity import list_digests
 from glasslog_cli.investigate.lineage_text import draw_text
-from glasslog_lab._weights.attestation import make_model, make_model_attestation
-from glasslog_lab._weights.model_digests import measure
-from glasslog_lab._weights.model_identity import list_digests
 from glasslog_reader._lineage.svg import draw_svg
 from support.audit_ledger import LAB, write_tiles_folder
 from support.claims_ledger import Step, Story, root

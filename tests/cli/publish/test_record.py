@@ -17,7 +17,7 @@ import pytest
 from glasslog.predicates.field_types import RECORDS, STATEMENT, Resource
 from glasslog.predicates.training import TrainingRun
 from glasslog_api.attest.dataset import attest_dataset
-from glasslog_lab._weights.model_digests import measure
+from glasslog_artifacts.weights.model_digests import measure
 from glasslog_lab.recorder import Recorder
 from glasslog_lab.recorder._artifact_locations import BaseInput, RunInputs
 from glasslog_lab.recorder._attestations import RunDetails, run_statement

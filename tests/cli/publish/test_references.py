@@ -25,12 +25,12 @@ from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.usage_terms_and_reports import ApiUsage, Rights
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_api.attest.references import References, parse_resource
+from glasslog_artifacts.datasets.dataset_digests import measure_dataset
 from glasslog_cli.command_dispatch import build_app
 from glasslog_cli.command_table import COMMANDS
 from glasslog_cli.publish.generated_attest import make_command
 from glasslog_cli.publish.record import _make_data_options, _resolve_roots
 from glasslog_host.errors import OperatingError
-from glasslog_lab._datasets.dataset_digests import measure_dataset
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.spool import Spool, pack
 from lab.formats.world import (

@@ -3,7 +3,7 @@
 import pytest
 
 from glasslog.predicates.field_types import File
-from glasslog_lab._weights.model_digests import measure
+from glasslog_artifacts.weights.model_digests import measure
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import root
 from support.fingerprint_models import make_model, save

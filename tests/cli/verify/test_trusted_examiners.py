@@ -13,7 +13,7 @@ from glasslog.predicates.examiner_results import Replay, ReplayedSegment
 from glasslog.predicates.field_types import HEAD, STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.release import Release
 from glasslog_api.publish.submission import make_proof
-from glasslog_lab._weights.attestation import make_model, make_model_attestation
+from glasslog_artifacts.weights.attestation import make_model, make_model_attestation
 from glasslog_reader._auditing.auditor import AuditOptions, open_auditor
 from glasslog_reader._log_view import open_lookup
 from reader.auditing.test_reused_results import PicklingExecutor

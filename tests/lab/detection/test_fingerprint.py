@@ -16,6 +16,8 @@ from glasslog.detection.grading import recompute_grade
 from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.fingerprint import WeightFingerprint
+from glasslog_artifacts.weights.model_digests import measure
+from glasslog_artifacts.weights.model_files import OpenFile
 from glasslog_host.errors import OperatingError
 from glasslog_lab._detection.fingerprint.attestations import (
     LoggedFingerprint,
@@ -40,8 +42,6 @@ from glasslog_lab._detection.fingerprint.findings import (
 from glasslog_lab._detection.fingerprint.model_matching import ModelMatch, match_weights
 from glasslog_lab._detection.fingerprint.significance import MATCH, compare_signs, sidak_correction
 from glasslog_lab._detection.fingerprint.simhash import EPOCH, choose, count_signs, read_signs
-from glasslog_lab._weights.model_digests import measure
-from glasslog_lab._weights.model_files import OpenFile
 from support.fingerprint_models import LAYERS, OTHER, OWNER, Weights, draw, make_model, quantise, save
 from support.weights_files import (
     Given,

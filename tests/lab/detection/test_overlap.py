@@ -20,7 +20,7 @@ from glasslog.detection.overlap.challenge_file_formats import Challenge, rank
 from glasslog.detection.overlap.ngrams import WORDS, hash_sequence, largest_kept, split_words
 from glasslog.detection.overlap.overlap_inputs import PUBLIC_EPOCH
 from glasslog.encoding.statement import from_json
-from glasslog_lab._detection.overlap.ngram_hashing import Hasher
+from glasslog_artifacts.datasets.ngrams.ngram_hashing import Hasher
 from support.audit_ledger import LAB, OTHER_LAB, World, make_single_operator
 from support.example_counts import few
 from support.overlap_cases import EXAMINER, CaseFolder, change_words, find_index, make_case, make_texts, run, write_rows
@@ -365,7 +365,7 @@ def test_questions_show_records_of_whatever_files(tmp_path: Path, form: str) -> 
 
 def test_many_long_texts_are_read_some_at_a_time(monkeypatch: pytest.MonkeyPatch) -> None:
     whole = Hasher(EPOCH, 3).find(STRANGE)
-    monkeypatch.setattr("glasslog_lab._detection.overlap.ngram_hashing._TOGETHER_CHARACTERS", 1_000)
+    monkeypatch.setattr("glasslog_artifacts.datasets.ngrams.ngram_hashing._TOGETHER_CHARACTERS", 1_000)
     for part, expected in zip(Hasher(EPOCH, 3).find(STRANGE), whole, strict=True):
         assert part.tolist() == expected.tolist()
 

@@ -5,12 +5,12 @@ from contextlib import closing
 import numpy as np
 import pytest
 
+from glasslog_artifacts.weights.readers.tensor_layout import Span
 from glasslog_lab._detection.fingerprint.extraction import PUBLIC, compute_fingerprint
 from glasslog_lab._detection.fingerprint.matrix_sampling import Matrix
 from glasslog_lab._detection.fingerprint.sign_sampler import SignSampler
 from glasslog_lab._detection.fingerprint.simhash import EPOCH
 from glasslog_lab._detection.fingerprint.watched_fingerprint import WatchedFingerprint
-from glasslog_lab._weights.readers.tensor_layout import Span
 from support.fingerprint_models import draw, make_model, save, tune
 
 

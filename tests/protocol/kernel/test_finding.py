@@ -14,8 +14,8 @@ import pytest
 from release import write_kernel
 
 from glasslog.records import Blinding
+from glasslog_artifacts.datasets.dataset_digests import measure_dataset
 from glasslog_host import native_extension
-from glasslog_lab._datasets.dataset_digests import measure_dataset
 from support.native_switch import needs_kernel, without_kernel
 from support.paths import ROOT
 

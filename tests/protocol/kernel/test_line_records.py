@@ -15,12 +15,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from glasslog.records import Blinding
-from glasslog_lab._datasets.chunks import Chunk, DigestOptions
-from glasslog_lab._datasets.options import ReaderNotes, ReadOptions
-from glasslog_lab._datasets.readers.json_reader import _JsonReader, read_json
-from glasslog_lab._datasets.readers.lines import LineReader, LinesChunk, _TextReader, _want, read_text_lines
-from glasslog_lab._datasets.readers.source_files import ByteStream
-from glasslog_lab._datasets.record_digests import RECORD_BYTES_MAX, TEXT_BYTES_MAX
+from glasslog_artifacts.datasets.chunks import Chunk, DigestOptions
+from glasslog_artifacts.datasets.options import ReaderNotes, ReadOptions
+from glasslog_artifacts.datasets.readers.json_reader import _JsonReader, read_json
+from glasslog_artifacts.datasets.readers.lines import LineReader, LinesChunk, _TextReader, _want, read_text_lines
+from glasslog_artifacts.datasets.readers.source_files import ByteStream
+from glasslog_artifacts.datasets.record_digests import RECORD_BYTES_MAX, TEXT_BYTES_MAX
 from support.chunk_digests import KEYINGS, PLAIN, TEXTS, key_all
 from support.native_switch import needs_kernel, without_kernel
 from support.unusual_json import draw_line, draw_number

@@ -9,8 +9,8 @@ from unicodedata import combining, decomposition, normalize
 
 import pytest
 
-from glasslog_lab._datasets.canonical_json import write
-from glasslog_lab._datasets.record_digests import _normalise_text
+from glasslog_artifacts.datasets.canonical_json import write
+from glasslog_artifacts.datasets.record_digests import _normalise_text
 from support.native_switch import needs_kernel
 
 pytestmark = needs_kernel

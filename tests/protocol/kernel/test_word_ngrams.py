@@ -9,7 +9,7 @@ from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
 from glasslog.detection.overlap.ngrams import WORDS, hash_sequence, largest_kept, split_words
-from glasslog_lab._detection.overlap.ngram_hashing import Hasher
+from glasslog_artifacts.datasets.ngrams.ngram_hashing import Hasher
 from support.example_counts import few
 from support.native_switch import needs_kernel, without_kernel
 

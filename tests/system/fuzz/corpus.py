@@ -21,7 +21,7 @@ REGRESSIONS = "regressions"
 FILES_MAX = 40
 FILE_BYTES_MAX = 2_048
 CANDIDATES_MAX = 400
-_PRODUCT = ("/glasslog/", "/glasslog_node/", "/glasslog_lab/")
+_PRODUCT = ("/glasslog/", "/glasslog_node/", "/glasslog_lab/", "/glasslog_artifacts/")
 
 Arc = tuple[str, int, int]
 

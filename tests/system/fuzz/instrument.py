@@ -8,7 +8,7 @@ import io
 from contextlib import redirect_stderr
 from typing import Any
 
-PRODUCT = ("glasslog", "glasslog_host", "glasslog_node", "glasslog_lab")
+PRODUCT = ("glasslog", "glasslog_host", "glasslog_node", "glasslog_lab", "glasslog_artifacts")
 
 
 def has_atheris() -> bool:

@@ -22,10 +22,10 @@ from glasslog.errors import ProtocolError
 from glasslog.ledger.entry_screening import check_entries
 from glasslog.rule_versions import FIRST
 from glasslog.trust.policy import Policy
+from glasslog_artifacts.weights.model_file_grouping import read_index
+from glasslog_artifacts.weights.readers.random_access import MemoryWindow
+from glasslog_artifacts.weights.readers.safetensors import read_safetensors
 from glasslog_host.errors import OperatingError
-from glasslog_lab._weights.model_file_grouping import read_index
-from glasslog_lab._weights.readers.random_access import MemoryWindow
-from glasslog_lab._weights.readers.safetensors import read_safetensors
 from glasslog_node.config import load_config
 from glasslog_node.network.frames import frame_header, join_payloads, split_payloads
 from glasslog_node.network.transport import Lane

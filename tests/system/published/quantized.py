@@ -17,6 +17,8 @@ import torch
 from huggingface_hub import hf_hub_download
 from safetensors.torch import load_file, save_file
 
+from glasslog_artifacts.weights.dequantize import PACKINGS
+from glasslog_artifacts.weights.logical_tensors import find_logical_tensors
 from glasslog_lab._detection.fingerprint.attestations import (
     LoggedFingerprints,
     make_fingerprint_attestation,
@@ -24,8 +26,6 @@ from glasslog_lab._detection.fingerprint.attestations import (
 )
 from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
 from glasslog_lab._detection.fingerprint.model_matching import match_weights
-from glasslog_lab._weights.dequantize import PACKINGS
-from glasslog_lab._weights.logical_tensors import find_logical_tensors
 from support.quantizers import GGML, PACKERS, pack_ggml
 
 ORIGINAL, UNRELATED = (

@@ -28,7 +28,7 @@ import numpy as np
 import glasslog
 from glasslog.trust.policy import Policy
 from glasslog.weights.tensors import Tensor, content_root
-from glasslog_lab._weights.model_digests import measure
+from glasslog_artifacts.weights.model_digests import measure
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder._form_lists import AVERAGE, FormLists, write_forms
 from glasslog_node.config import load_config

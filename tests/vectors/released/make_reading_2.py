@@ -19,6 +19,7 @@ from pathlib import Path
 from glasslog_lab._weights import model_file_grouping
 from glasslog_lab._weights.model_digests import measure
 from glasslog_lab._weights.weight_variants import list_variants
+
 from support import weights_files as make
 from support.reading_records import describe_reading, describe_roles, write_files
 

@@ -9,11 +9,11 @@ from typing import Protocol
 
 from glasslog.bundle.model_proof import PROOF_BYTES_MAX
 from glasslog_api.publish.unintended_files import list_names
+from glasslog_artifacts.files.locations import Location
+from glasslog_artifacts.model_layout import is_metadata
+from glasslog_artifacts.weights.model_digests import measure
+from glasslog_artifacts.weights.model_files import HashedFile, Progress, list_entries
 from glasslog_host.errors import refuse
-from glasslog_lab._locations import Location
-from glasslog_lab._model_layout import is_metadata
-from glasslog_lab._weights.model_digests import measure
-from glasslog_lab._weights.model_files import HashedFile, Progress, list_entries
 
 _PROOF_START = b"glasslog/model-proof/"
 _PROOF_START_BYTES = 64

@@ -7,11 +7,11 @@ from importlib import import_module
 from typing import Any
 
 from glasslog_api.publish.destinations.base import ReleaseCopy, find_copied
+from glasslog_artifacts.files.locations import Location, mask_credentials, resolve
+from glasslog_artifacts.files.object_stores import Store
+from glasslog_artifacts.model_layout import PROOF_NAME
+from glasslog_artifacts.weights.model_files import Progress
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab._locations import Location, mask_credentials, resolve
-from glasslog_lab._model_layout import PROOF_NAME
-from glasslog_lab._object_stores import Store
-from glasslog_lab._weights.model_files import Progress
 
 
 class BucketDestination:

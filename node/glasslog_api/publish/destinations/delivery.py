@@ -16,10 +16,10 @@ from glasslog_api.publish.destinations.hub import HubDestination
 from glasslog_api.verify.files.file_comparison import compare
 from glasslog_api.verify.files.model_files import ModelFiles
 from glasslog_api.verify.search.proof_file import proof_name
+from glasslog_artifacts.files.locations import Location, as_location, is_url, mask_credentials, resolve
+from glasslog_artifacts.progress_steps import count_steps
+from glasslog_artifacts.weights.model_digests import ModelMeasurement
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab._locations import Location, as_location, is_url, mask_credentials, resolve
-from glasslog_lab._progress_steps import count_steps
-from glasslog_lab._weights.model_digests import ModelMeasurement
 
 _COPYING = "copying"
 

@@ -10,12 +10,12 @@ from pathlib import Path
 
 from glasslog_api.publish.destinations.base import ReleaseCopy, check_none_overwritten, find_copied
 from glasslog_api.publish.file_selection import format_size
+from glasslog_artifacts.files.file_listing import FileKey
+from glasslog_artifacts.files.locations import Location, as_location
+from glasslog_artifacts.weights.model_files import Progress
 from glasslog_host.errors import refuse
 from glasslog_host.files.file_io import cannot_write, replace_file
 from glasslog_host.text_files import quote
-from glasslog_lab._file_listing import FileKey
-from glasslog_lab._locations import Location, as_location
-from glasslog_lab._weights.model_files import Progress
 
 PARTIAL_NAME = ".glasslog-partial"
 """The file that is being copied. The name is fixed, so that a rerun can remove what a killed process left."""

@@ -13,14 +13,14 @@ from glasslog_api.arguments import OnNote
 from glasslog_api.publish.destinations.base import ReleaseCopy, check_no_others, check_none_overwritten
 from glasslog_api.publish.ignore_patterns import GITIGNORE, Patterns
 from glasslog_api.publish.unintended_files import list_names
+from glasslog_artifacts.files.locations import mask_credentials
+from glasslog_artifacts.hub.hub_addresses import DEFAULT_BRANCH, HubPin
+from glasslog_artifacts.hub.hub_errors import LOG_IN, Failure, Foreign, HubError, import_hub
+from glasslog_artifacts.hub.hub_requests import asking_hub, uploading
+from glasslog_artifacts.hub.hub_transfers import list_files, read_past_cache
+from glasslog_artifacts.weights.model_files import Progress
 from glasslog_host.advice import may_show_progress
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab._hub_addresses import DEFAULT_BRANCH, HubPin
-from glasslog_lab._hub_errors import LOG_IN, Failure, Foreign, HubError, import_hub
-from glasslog_lab._hub_requests import asking_hub, uploading
-from glasslog_lab._hub_transfers import list_files, read_past_cache
-from glasslog_lab._locations import mask_credentials
-from glasslog_lab._weights.model_files import Progress
 
 _URL = re.compile(
     r"hf://(?:models/)?(?!datasets/|spaces/)(?P<repository>\w[\w.-]*/\w[\w.-]*)(?:@(?P<branch>[\w.-]+))?/?",

@@ -10,11 +10,11 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from functools import cached_property
 
+from glasslog_artifacts.files.file_roles import find_checkpoint, is_document, is_training_state
+from glasslog_artifacts.weights.reading_versions import ReadingVersion, list_versions
+from glasslog_artifacts.weights.weight_variants import MODEL, NATIVE, OTHER, Variant, find_defaults, list_variants
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
-from glasslog_lab._file_roles import find_checkpoint, is_document, is_training_state
-from glasslog_lab._weights.reading_versions import ReadingVersion, list_versions
-from glasslog_lab._weights.weight_variants import MODEL, NATIVE, OTHER, Variant, find_defaults, list_variants
 
 _EXPORT_FOLDERS = ("coreml/", "gguf/", "metal/", "mlx/", "onnx/", "openvino/", "original/", "tflite/")
 

@@ -16,16 +16,16 @@ from glasslog_api.verify.files import difference_causes as causes
 from glasslog_api.verify.files.model_files import ModelFiles, Reading, find_main
 from glasslog_api.verify.result import Reason
 from glasslog_api.verify.search.evidence import Attested
+from glasslog_artifacts.files.file_roles import is_document
+from glasslog_artifacts.model_layout import SIGNATURE_NAME
+from glasslog_artifacts.weights.hashing.file_digests import Digest
+from glasslog_artifacts.weights.loader_pointers import Pointers
+from glasslog_artifacts.weights.loader_references import LoaderReference
+from glasslog_artifacts.weights.model_files import HashedFile
+from glasslog_artifacts.weights.reading_versions import ReadingVersion
+from glasslog_artifacts.weights.weight_variants import is_weights_file
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab._file_roles import is_document
-from glasslog_lab._model_layout import SIGNATURE_NAME
-from glasslog_lab._weights.hashing.file_digests import Digest
-from glasslog_lab._weights.loader_pointers import Pointers
-from glasslog_lab._weights.loader_references import LoaderReference
-from glasslog_lab._weights.model_files import HashedFile
-from glasslog_lab._weights.reading_versions import ReadingVersion
-from glasslog_lab._weights.weight_variants import is_weights_file
 
 _SIGNATURE_BYTES_MAX = 16 << 20
 _SIGNATURE_TYPE = "application/vnd.dev.sigstore.bundle"

@@ -11,11 +11,11 @@ from unicodedata import is_normalized, normalize
 
 from glasslog.predicates.field_types import File
 from glasslog_api.verify.result import Reason
+from glasslog_artifacts.files.locations import Location, find_in_cache
+from glasslog_artifacts.files.placeholder_files import HEAD_BYTES, recognise_pointer
+from glasslog_artifacts.weights.model_files import Entry
 from glasslog_host.shell_commands import join_words
 from glasslog_host.text_files import quote
-from glasslog_lab._locations import Location, find_in_cache
-from glasslog_lab._placeholder_files import HEAD_BYTES, recognise_pointer
-from glasslog_lab._weights.model_files import Entry
 
 DOWNLOAD_AGAIN = "do not load it; download it again from the publisher"
 LINK_CODE = "FILE-02"  # a link that is not followed says nothing against the model, so it gives no verdict

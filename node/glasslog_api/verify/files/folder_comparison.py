@@ -15,11 +15,11 @@ from glasslog_api.verify.files.comparison import Comparison, Match
 from glasslog_api.verify.files.model_files import ALL_DIGESTS, Reading, digest_manifest
 from glasslog_api.verify.files.tensor_comparison import explain_tensors, has_content_root, is_same_model
 from glasslog_api.verify.result import Reason
+from glasslog_artifacts.model_layout import SIGNATURE_NAME
+from glasslog_artifacts.weights.loader_pointers import check_pointers
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import quote
-from glasslog_lab._model_layout import SIGNATURE_NAME
-from glasslog_lab._weights.loader_pointers import check_pointers
 
 _OPTIONS_SHOWN = 8
 _LIKE_A_FILE = re.compile(r"\.(?:json|jinja|model|txt|safetensors|bin|py)|_file")  # loaders search a folder's listing

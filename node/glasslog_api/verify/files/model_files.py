@@ -17,17 +17,22 @@ from glasslog.predicates.pin import Pin
 from glasslog_api.arguments import OnProgress
 from glasslog_api.verify.files.difference_causes import LINK_CODE, explain_pointer
 from glasslog_api.verify.search.evidence import Attested
+from glasslog_artifacts.files.locations import Location
+from glasslog_artifacts.model_layout import STANDARD_WEIGHTS, is_metadata
+from glasslog_artifacts.progress_steps import READING_BYTES, count_steps
+from glasslog_artifacts.weights.hashing.file_digests import Digest
+from glasslog_artifacts.weights.hashing.job import HashedFiles
+from glasslog_artifacts.weights.manifest import write_manifest
+from glasslog_artifacts.weights.model_digests import MeasureOptions, ModelMeasurement, measure_as
+from glasslog_artifacts.weights.model_file_grouping import FILES_FORMAT
+from glasslog_artifacts.weights.model_files import list_entries
+from glasslog_artifacts.weights.reading_versions import (
+    ReadingVersion,
+    find_attested_version,
+    list_versions,
+    newest_version,
+)
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab._locations import Location
-from glasslog_lab._model_layout import STANDARD_WEIGHTS, is_metadata
-from glasslog_lab._progress_steps import READING_BYTES, count_steps
-from glasslog_lab._weights.hashing.file_digests import Digest
-from glasslog_lab._weights.hashing.job import HashedFiles
-from glasslog_lab._weights.manifest import write_manifest
-from glasslog_lab._weights.model_digests import MeasureOptions, ModelMeasurement, measure_as
-from glasslog_lab._weights.model_file_grouping import FILES_FORMAT
-from glasslog_lab._weights.model_files import list_entries
-from glasslog_lab._weights.reading_versions import ReadingVersion, find_attested_version, list_versions, newest_version
 
 MAIN_FILE = {"role": "main"}
 """The annotation that marks which ``evidence`` entry names the main weights file, if a folder has several."""

@@ -13,8 +13,8 @@ from collections.abc import Collection, Iterator
 from glasslog.claims.index.logged_pins import LoggedPin
 from glasslog.predicates.pin import is_on_hub
 from glasslog_api.verify.result import Reason
+from glasslog_artifacts.files.file_roles import is_document, is_training_state
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._file_roles import is_document, is_training_state
 
 _SHARD_INDEX = r".+\.index(?:\.[\w-]+)?\.json"
 _WITHOUT_WEIGHTS = re.compile(

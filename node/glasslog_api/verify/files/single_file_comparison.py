@@ -11,9 +11,9 @@ from glasslog_api.verify.files import difference_causes as causes
 from glasslog_api.verify.files.comparison import Comparison, Match
 from glasslog_api.verify.files.tensor_comparison import explain_tensors, has_content_root
 from glasslog_api.verify.result import Reason
+from glasslog_artifacts.weights.loader_pointers import Pointers
+from glasslog_artifacts.weights.weight_variants import list_variants
 from glasslog_host.text_files import quote
-from glasslog_lab._weights.loader_pointers import Pointers
-from glasslog_lab._weights.weight_variants import list_variants
 
 _SHARD_NUMBER = re.compile(r"-\d+-of-\d+")
 

@@ -11,11 +11,11 @@ from glasslog_api.verify.files.difference_causes import DOWNLOAD_AGAIN
 from glasslog_api.verify.files.model_files import Reading
 from glasslog_api.verify.result import Reason
 from glasslog_api.verify.search.evidence import Attested
+from glasslog_artifacts.files.locations import Location
+from glasslog_artifacts.weights.model_digests import ModelMeasurement
+from glasslog_artifacts.weights.model_file_grouping import FoundModel
+from glasslog_artifacts.weights.model_selection import is_copy
 from glasslog_host.text_files import quote
-from glasslog_lab._locations import Location
-from glasslog_lab._weights.model_digests import ModelMeasurement
-from glasslog_lab._weights.model_file_grouping import FoundModel
-from glasslog_lab._weights.model_selection import is_copy
 
 
 def has_content_root(released: Attested, measured: ModelMeasurement, *, files_match: bool) -> bool:

@@ -10,13 +10,13 @@ from glasslog_api.verify.files.absent_files import Download, is_named
 from glasslog_api.verify.files.comparison import Comparison, Match
 from glasslog_api.verify.files.tensor_comparison import explain_tensors, has_content_root, is_same_model
 from glasslog_api.verify.result import Reason
+from glasslog_artifacts.files.file_roles import is_document, is_training_state
+from glasslog_artifacts.weights.loader_pointers import check_pointers
+from glasslog_artifacts.weights.model_files import HashedFile
+from glasslog_artifacts.weights.readers.tensor_layout import WEIGHTS, Owner
+from glasslog_artifacts.weights.weight_variants import find_defaults, list_variants
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
-from glasslog_lab._file_roles import is_document, is_training_state
-from glasslog_lab._weights.loader_pointers import check_pointers
-from glasslog_lab._weights.model_files import HashedFile
-from glasslog_lab._weights.readers.tensor_layout import WEIGHTS, Owner
-from glasslog_lab._weights.weight_variants import find_defaults, list_variants
 
 _ADAPTER_CONFIGURATION, _CONFIGURATION = "adapter_config.json", "config.json"
 

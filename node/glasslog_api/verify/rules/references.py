@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
 from glasslog.claims.verdict import objections
 from glasslog.claims.verdict.objections import Objection
 from glasslog_api.verify.result import REFUSED, VerificationError, name_attested
+from glasslog_artifacts.hub.hub_addresses import find_hub_repository
+from glasslog_artifacts.weights.loader_references import LoaderReference
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._hub_addresses import find_hub_repository
-from glasslog_lab._weights.loader_references import LoaderReference
 
 if TYPE_CHECKING:
     from glasslog_api.verify.start.accepted_model import VerifiedFiles

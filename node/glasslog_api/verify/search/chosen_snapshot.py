@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from glasslog_api.verify.result import VerificationError
-from glasslog_lab._hub_addresses import HubPin, HubUrl
-from glasslog_lab._locations import Location
+from glasslog_artifacts.files.locations import Location
+from glasslog_artifacts.hub.hub_addresses import HubPin, HubUrl
 
 
 class SkippedCommit(NamedTuple):
@@ -54,6 +54,6 @@ class Snapshot:
     def record_revision(self) -> None:
         """Tell offline loaders that the branch has this commit. That must wait until the commit is verified."""
         if self.is_from_hub:
-            from glasslog_lab._hub_downloads import record_revision
+            from glasslog_artifacts.hub.hub_downloads import record_revision
 
             record_revision(self.address.repository, self.address.revision, self.commit)

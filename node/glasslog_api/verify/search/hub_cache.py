@@ -6,10 +6,10 @@ import os
 import re
 from pathlib import Path
 
+from glasslog_artifacts.files.file_roles import is_document
+from glasslog_artifacts.model_layout import is_metadata
 from glasslog_host.errors import refuse
 from glasslog_host.files.file_io import cannot_read
-from glasslog_lab._file_roles import is_document
-from glasslog_lab._model_layout import is_metadata
 
 # Only these names, not their suffixes: word2vec.model, vectors.txt and XGBoost's model.json are weights.
 _TOKENIZER_OR_CONFIGURATION = re.compile(

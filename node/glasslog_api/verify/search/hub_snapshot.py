@@ -21,15 +21,15 @@ from glasslog_api.verify.rules.rule_conditions import TOO_FEW_PINS
 from glasslog_api.verify.search.chosen_snapshot import SkippedCommit, Snapshot
 from glasslog_api.verify.search.pinned_commits import JudgedCommit, PinnedCommits, choose_files
 from glasslog_api.verify.search.pinned_names import ask_for_other_names, list_repositories
+from glasslog_artifacts.files.file_roles import is_document
+from glasslog_artifacts.files.locations import Location, mask_credentials, resolve
+from glasslog_artifacts.hub.hub_addresses import DEFAULT_BRANCH, FULL_COMMIT, HubPin, parse_hub_url
+from glasslog_artifacts.hub.hub_cache import locate_snapshot, read_ref
+from glasslog_artifacts.hub.hub_errors import Failure, HubError
+from glasslog_artifacts.model_layout import is_configuration, is_metadata
+from glasslog_artifacts.weights.loader_references import format_address
 from glasslog_host.errors import OperatingError
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._file_roles import is_document
-from glasslog_lab._hub_addresses import DEFAULT_BRANCH, FULL_COMMIT, HubPin, parse_hub_url
-from glasslog_lab._hub_cache import locate_snapshot, read_ref
-from glasslog_lab._hub_errors import Failure, HubError
-from glasslog_lab._locations import Location, mask_credentials, resolve
-from glasslog_lab._model_layout import is_configuration, is_metadata
-from glasslog_lab._weights.loader_references import format_address
 
 _DIFFERENCES = frozenset({"files-differ", "weights-changed", "other-model"})  # a reason may name no file with these
 _WITHDRAWALS = frozenset({Code.WITHDRAWN, Code.OTHER_PUBLISHER_WITHDREW, Code.SOURCE_WITHDRAWN})
@@ -224,7 +224,7 @@ class SnapshotFinder:
         repository, revision = self._address.repository, self._address.revision
         if not self._may_download:
             return read_ref(repository, revision or DEFAULT_BRANCH, "model") or self._refuse_uncached()
-        from glasslog_lab._hub_downloads import resolve_commit
+        from glasslog_artifacts.hub.hub_downloads import resolve_commit
 
         return resolve_commit(repository, revision)
 
@@ -280,7 +280,7 @@ class SnapshotFinder:
         """
         if not self._may_download:
             return None
-        from glasslog_lab._hub_downloads import list_objects
+        from glasslog_artifacts.hub.hub_downloads import list_objects
 
         repository, below = self._address.repository, self._address.below
         with suppress(OperatingError):

@@ -14,9 +14,9 @@ from glasslog_api.verify.files.model_files import ModelFiles, SearchKeys
 from glasslog_api.verify.result import reject
 from glasslog_api.verify.rules.publishers import is_by
 from glasslog_api.verify.rules.requirements import Requirements
+from glasslog_artifacts.files.locations import Location, find_in_cache, find_snapshot_pin
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
-from glasslog_lab._locations import Location, find_in_cache, find_snapshot_pin
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._pin_search import find_by_members
 from glasslog_reader._searching.log_entry import Entry, select

@@ -36,9 +36,9 @@ from glasslog_api.verify.search.entry_search import EntrySearch
 from glasslog_api.verify.search.pin_search import may_list, reject_unpinned
 from glasslog_api.verify.search.pinned_names import find_by_names, find_by_subject, list_repositories
 from glasslog_api.verify.search.pinned_references import PinnedReference, list_pinned_references
+from glasslog_artifacts.hub.hub_addresses import DEFAULT_BRANCH, find_hub_repository, parse_hub_url
+from glasslog_artifacts.model_layout import is_metadata
 from glasslog_host.errors import OperatingError
-from glasslog_lab._hub_addresses import DEFAULT_BRANCH, find_hub_repository, parse_hub_url
-from glasslog_lab._model_layout import is_metadata
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._searching.log_entry import Entry
 
@@ -58,7 +58,7 @@ def choose_files(request: Request, names: Sequence[str], below: str, cached: Col
         OperatingError: as ``choose_download``.
     """
     if below in names:
-        from glasslog_lab._hub_downloads import list_file_patterns
+        from glasslog_artifacts.hub.hub_downloads import list_file_patterns
 
         patterns = list_file_patterns(below, "model")
         return [name for name in names if any(fnmatchcase(name, each) for each in patterns)]

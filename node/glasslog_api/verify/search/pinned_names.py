@@ -12,10 +12,10 @@ from typing import NamedTuple, Protocol, TypeAlias
 from glasslog.claims.lineage.pinned_sources import digest_names
 from glasslog.predicates._source_names import FORMER_NAMES_MAX, list_former_sources
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source, is_on_hub
+from glasslog_artifacts.hub.hub_addresses import REPOSITORY_NAME
+from glasslog_artifacts.hub.hub_errors import Failure, Foreign, is_gone
+from glasslog_artifacts.model_layout import PROOF_NAME
 from glasslog_host.errors import OperatingError
-from glasslog_lab._hub_addresses import REPOSITORY_NAME
-from glasslog_lab._hub_errors import Failure, Foreign, is_gone
-from glasslog_lab._model_layout import PROOF_NAME
 from glasslog_reader._searching.log_entry import Entry, select
 from glasslog_reader._searching.query import SUBJECT_ROLES, Query
 
@@ -155,7 +155,7 @@ class HubNames:
 
     def _ask(self, repository: str) -> Foreign:
         """Return the client's ``ModelInfo``; None if the repository is gone."""
-        from glasslog_lab._hub_requests import asking_hub
+        from glasslog_artifacts.hub.hub_requests import asking_hub
 
         if repository not in self._answers:
             try:

@@ -9,7 +9,7 @@ from glasslog.predicates._source_names import read_sources
 from glasslog.predicates.field_types import Resource
 from glasslog.predicates.pin import HUB_PREFIX, Pin
 from glasslog_api.verify.rules.references import REFERENCES_MAX
-from glasslog_lab._weights.loader_references import LoaderReference
+from glasslog_artifacts.weights.loader_references import LoaderReference
 
 _NAME = "loader reference"
 _FILE, _FIELD, _WEIGHTS, _OTHER_SOURCES = "file", "field", "weights", "otherSources"

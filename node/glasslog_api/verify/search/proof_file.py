@@ -31,10 +31,10 @@ from glasslog_api.verify.rules.publishers import (
 )
 from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_api.verify.search.evidence import Evidence, Wanted
+from glasslog_artifacts.files.locations import Location
+from glasslog_artifacts.files.placeholder_files import recognise, recognise_pointer
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import read_small
-from glasslog_lab._locations import Location
-from glasslog_lab._placeholder_files import recognise, recognise_pointer
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._trust_files import load_policy
 

@@ -16,7 +16,7 @@ from glasslog_api.verify.result import Reason, VerifiedModel
 from glasslog_api.verify.rules.selection import Accepted, Candidate
 from glasslog_api.verify.search.evidence import Evidence
 from glasslog_api.verify.start.facts import list_weights_claims, summarize, summarize_pin
-from glasslog_lab._locations import Location
+from glasslog_artifacts.files.locations import Location
 
 if TYPE_CHECKING:
     from glasslog_api.verify.search.chosen_snapshot import SkippedCommit, Snapshot

@@ -23,12 +23,12 @@ from glasslog_api.verify.rules.rule_conditions import TOO_FEW_PINS
 from glasslog_api.verify.search.pinned_commits import PinnedCommits
 from glasslog_api.verify.search.pinned_names import list_repositories
 from glasslog_api.verify.start.accepted_model import VerifiedFiles
+from glasslog_artifacts.file_names import escapes_folder
+from glasslog_artifacts.files.locations import find_snapshot_pin
+from glasslog_artifacts.hub.hub_addresses import DEFAULT_BRANCH, HubPin, find_hub_repository, parse_hub_url
+from glasslog_artifacts.hub.hub_cache import find_hub_home, name_folder
 from glasslog_host.command_folder import make_command_folder
 from glasslog_host.files.file_io import cannot_write
-from glasslog_lab._file_names import escapes_folder
-from glasslog_lab._hub_addresses import DEFAULT_BRANCH, HubPin, find_hub_repository, parse_hub_url
-from glasslog_lab._hub_cache import find_hub_home, name_folder
-from glasslog_lab._locations import find_snapshot_pin
 
 Failures: TypeAlias = Sequence[tuple[str, VerificationError]]
 """The commit of each snapshot that did not verify, with its verdict."""

@@ -21,6 +21,8 @@ from glasslog.predicates.release import Release
 from glasslog.publishers.statements import OUTER_TYPES
 from glasslog_api.model_argument_resolution import Digests, resolve_digests
 from glasslog_api.proof_bundles import Proof, describe_proofs, require_policy, write_proofs
+from glasslog_artifacts.hub.hub_addresses import find_hub_repository
+from glasslog_artifacts.weights.weight_variants import is_weights_file
 from glasslog_cli.investigate.log.list_entries import name_type
 from glasslog_cli.options import Indexed, JsonFlag, LogOption, PolicyOption, location_argument
 from glasslog_cli.output import print_error, print_json, print_lines
@@ -28,8 +30,6 @@ from glasslog_cli.verdicts import name_state
 from glasslog_cli.verify.audit import show_audit_progress
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._hub_addresses import find_hub_repository
-from glasslog_lab._weights.weight_variants import is_weights_file
 from glasslog_reader._entry_credit import CheckedEntry, EntryChecker
 from glasslog_reader._log_view import LogView
 from glasslog_reader._searching.query import Query

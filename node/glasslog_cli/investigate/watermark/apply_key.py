@@ -9,12 +9,12 @@ from typing import Annotated
 import typer
 
 from glasslog.text.plurals import count_of
+from glasslog_artifacts.datasets.options import ReaderNotes
 from glasslog_cli.options import ApiTokenFile, JsonFlag, location_argument, location_option
 from glasslog_cli.output import print_error, print_result
 from glasslog_host.errors import refuse
 from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._datasets.options import ReaderNotes
 from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_lab._detection.watermark.measurement_plan import INPUTS
 
@@ -44,12 +44,12 @@ def apply(
     The key chooses between two candidate labels for each input of the plan, or between two versions of each record.
     Text is watermarked while you serve it, with SynthID-Text sampling, and does not need this command.
     """
+    from glasslog_artifacts.files.locations import as_location
     from glasslog_lab._detection.watermark.label_and_dataset_watermarking import (
         answer_inputs,
         list_choices,
         pick_versions,
     )
-    from glasslog_lab._locations import as_location
 
     pair, notes = [as_location(version, "dataset") for version in versions or []], ReaderNotes()
     if len(pair) not in {0, 2}:

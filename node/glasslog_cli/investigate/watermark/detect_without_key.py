@@ -211,6 +211,8 @@ def _measure(files: Sequence[Path], serving: Serving, model: str, reference: str
     """Measure the suspect's fit to the outputs in the first file, and to those in the second if there is one."""
     from glasslog.predicates.base import Subject
     from glasslog.predicates.field_types import TENSORS
+    from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
+    from glasslog_artifacts.progress import show_steps
     from glasslog_lab._detection.watermark.keyless_measurement import (
         KeylessMeasurement,
         find_longest,
@@ -218,8 +220,6 @@ def _measure(files: Sequence[Path], serving: Serving, model: str, reference: str
         reconstruct_sampling,
     )
     from glasslog_lab._detection.watermark.language_models import LanguageModel
-    from glasslog_lab._digest_cache import Cache, find_cache_folder
-    from glasslog_lab._progress import show_steps
 
     own = LanguageModel.open(model)
     read = [read_served(path, own) for path in files]

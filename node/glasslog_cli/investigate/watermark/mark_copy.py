@@ -26,6 +26,9 @@ from glasslog.predicates.weight_watermark import WeightWatermarkPlan, WeightWate
 from glasslog.sealing.field_commitments import WholeContent, seal_statement
 from glasslog.text.sentences import say
 from glasslog_api.attest.publisher_references import name_author
+from glasslog_artifacts.files.locations import Location, Where, resolve
+from glasslog_artifacts.progress import show_reading
+from glasslog_artifacts.weights.model_identity import identify_model
 from glasslog_cli.investigate.watermark.init_key import (
     InstituteOption,
     NewSecretOption,
@@ -48,10 +51,7 @@ from glasslog_host.files.file_io import cannot_write, write_private
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.watermark.key_setup import KeyPurpose, KeySetup, fetch_beacon_value, pack_sealed
 from glasslog_lab._detection.weight_watermark.copy_setup import CopySetup
-from glasslog_lab._locations import Location, Where, resolve
-from glasslog_lab._progress import show_reading
 from glasslog_lab._sealing.vault import Vault
-from glasslog_lab._weights.model_identity import identify_model
 from glasslog_lab.client import Client
 from glasslog_reader._log_view import open_lookup
 

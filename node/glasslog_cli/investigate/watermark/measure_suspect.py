@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from glasslog_artifacts.files.locations import is_url, mask_credentials
+from glasslog_artifacts.progress import show_steps
 from glasslog_cli.investigate.watermark.trace_weights import WeightOptions, measure_weights, name_finding_file
 from glasslog_cli.options import ApiTokenFile, location_argument, location_option, with_headings, with_options
 from glasslog_cli.output import print_error, print_json, print_line, print_result
@@ -19,8 +21,6 @@ from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files.file_io import read_small
 from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._locations import is_url, mask_credentials
-from glasslog_lab._progress import show_steps
 
 if TYPE_CHECKING:
     from glasslog.detection.watermark.token_pair_score_table import Table
@@ -240,10 +240,10 @@ def _measure(
     *,
     as_text: bool,
 ) -> Table:
+    from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
     from glasslog_lab._detection.watermark.api_client import read_token
     from glasslog_lab._detection.watermark.measurement_plan import read_plan
     from glasslog_lab._detection.watermark.suspect_measurement import SuspectMeasurement
-    from glasslog_lab._digest_cache import Cache, find_cache_folder
 
     with show_steps() as steps:
         return SuspectMeasurement(

@@ -86,10 +86,10 @@ def measure_weights(
     """
     from glasslog.detection.watermark.weight_testing import WeightInputs
     from glasslog.encoding.statement import encode_statement
+    from glasslog_artifacts.files.locations import resolve
+    from glasslog_artifacts.progress import show_reading
     from glasslog_lab._detection.weight_watermark.master import open_master, open_model
     from glasslog_lab._detection.weight_watermark.measurement import measure_suspect
-    from glasslog_lab._locations import resolve
-    from glasslog_lab._progress import show_reading
 
     if output.exists():
         step = "name another file with -o; a logged measurement must be kept"

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from glasslog.text.sentences import say
+from glasslog_artifacts.weights.logical_tensors import describe_unreadable
 from glasslog_lab._detection.fingerprint.attestations import LoggedFingerprint
 from glasslog_lab._detection.fingerprint.closest import Family, Relative
 from glasslog_lab._detection.fingerprint.extraction import LEFT_MIN
@@ -20,7 +21,6 @@ from glasslog_lab._detection.fingerprint.findings import (
 )
 from glasslog_lab._detection.fingerprint.matrix_comparison import SearchSummary
 from glasslog_lab._detection.fingerprint.model_matching import ModelMatch
-from glasslog_lab._weights.logical_tensors import describe_unreadable
 
 SHOWN = 3  # items of any list; the rest are counted
 

@@ -9,6 +9,15 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from glasslog.text.plurals import count_of
+from glasslog_artifacts.files.locations import Location, Skip, Where, as_location
+from glasslog_artifacts.weights.dequantize import Array
+from glasslog_artifacts.weights.hashing.file_digests import Sink
+from glasslog_artifacts.weights.logical_tensors import describe_unreadable
+from glasslog_artifacts.weights.model_digests import ModelMeasurement, measure
+from glasslog_artifacts.weights.model_files import Progress, open_file
+from glasslog_artifacts.weights.model_identity import require_tensors
+from glasslog_artifacts.weights.readers.tensor_layout import TensorBytes
+from glasslog_artifacts.weights.reading_versions import newest_version
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.fingerprint.matrix_sampling import (
@@ -25,15 +34,6 @@ from glasslog_lab._detection.fingerprint.sign_sampler import SignSampler, comput
 from glasslog_lab._detection.fingerprint.significance import MATCH, compare_signs
 from glasslog_lab._detection.fingerprint.simhash import EPOCH
 from glasslog_lab._detection.fingerprint.unlearned_matrix_filter import name_formula
-from glasslog_lab._locations import Location, Skip, Where, as_location
-from glasslog_lab._weights.dequantize import Array
-from glasslog_lab._weights.hashing.file_digests import Sink
-from glasslog_lab._weights.logical_tensors import describe_unreadable
-from glasslog_lab._weights.model_digests import ModelMeasurement, measure
-from glasslog_lab._weights.model_files import Progress, open_file
-from glasslog_lab._weights.model_identity import require_tensors
-from glasslog_lab._weights.readers.tensor_layout import TensorBytes
-from glasslog_lab._weights.reading_versions import newest_version
 
 MATRICES_MAX = 24
 LEFT_MIN = 3  # minimum number of matrices for any conclusion

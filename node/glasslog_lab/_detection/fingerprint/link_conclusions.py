@@ -9,13 +9,13 @@ from glasslog.claims.disputes.finding_weighing import WeighedFinding
 from glasslog.claims.disputes.result_sentences import explain_weight, name_work
 from glasslog.claims.lineage.declared_bases import LoggedWork
 from glasslog.predicates.model import PinnedBase
+from glasslog_artifacts.hub.hub_errors import Failure, HubError
+from glasslog_artifacts.hub.hub_requests import asking_hub
 from glasslog_host.errors import OperatingError
 from glasslog_lab._detection.fingerprint.closest_report import SHOWN
 from glasslog_lab._detection.fingerprint.declared_lineage import DeclaredLineage
 from glasslog_lab._detection.fingerprint.findings import MissingBase
 from glasslog_lab._detection.fingerprint.model_matching import ModelMatch
-from glasslog_lab._hub_errors import Failure, HubError
-from glasslog_lab._hub_requests import asking_hub
 
 _BASES_ASKED_MAX = 32  # for one link; each can cost the examiner a request and an entry
 _NOT_FOUND = ("RepoNotFound", "RevisionNotFound")  # the Hub's own error codes, which a proxy's page does not have

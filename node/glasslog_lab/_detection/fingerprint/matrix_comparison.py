@@ -8,14 +8,14 @@ from tempfile import SpooledTemporaryFile
 
 import numpy as np
 
+from glasslog_artifacts.files.locations import Where, as_location
+from glasslog_artifacts.weights.model_digests import ModelMeasurement
+from glasslog_artifacts.weights.model_files import Progress
 from glasslog_lab._detection.fingerprint.extraction import MatrixSigns
 from glasslog_lab._detection.fingerprint.matrix_sampling import find_matrices, scan_matrices
 from glasslog_lab._detection.fingerprint.matrix_search import Match, Search
 from glasslog_lab._detection.fingerprint.sign_table import Sides, tabulate
 from glasslog_lab._detection.fingerprint.suspect_sides import Projector, Spool
-from glasslog_lab._locations import Where, as_location
-from glasslog_lab._weights.model_digests import ModelMeasurement
-from glasslog_lab._weights.model_files import Progress
 
 SPOOLED_BYTES = 128 << 20  # of projections in memory; more go to a temporary file
 

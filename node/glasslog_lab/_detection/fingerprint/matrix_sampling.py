@@ -10,14 +10,14 @@ from typing import NamedTuple, TypeVar
 
 import numpy as np
 
+from glasslog_artifacts.files.locations import Skip, Where
+from glasslog_artifacts.weights.dequantize import COUNTS, PACKINGS, Array, read_numbers
+from glasslog_artifacts.weights.logical_tensors import LogicalModel, LogicalTensor, find_logical_tensors
+from glasslog_artifacts.weights.model_digests import ModelMeasurement, measure
+from glasslog_artifacts.weights.model_files import Progress
+from glasslog_artifacts.weights.readers.tensor_layout import TensorBytes, TensorLocation
+from glasslog_artifacts.weights.unread_weights import list_packed
 from glasslog_lab._detection.fingerprint.simhash import SIDE_MAX, choose
-from glasslog_lab._locations import Skip, Where
-from glasslog_lab._weights.dequantize import COUNTS, PACKINGS, Array, read_numbers
-from glasslog_lab._weights.logical_tensors import LogicalModel, LogicalTensor, find_logical_tensors
-from glasslog_lab._weights.model_digests import ModelMeasurement, measure
-from glasslog_lab._weights.model_files import Progress
-from glasslog_lab._weights.readers.tensor_layout import TensorBytes, TensorLocation
-from glasslog_lab._weights.unread_weights import list_packed
 
 T = TypeVar("T")
 

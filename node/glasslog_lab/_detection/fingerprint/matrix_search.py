@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 import numpy as np
 
+from glasslog_artifacts.weights.dequantize import Array
 from glasslog_lab._detection.fingerprint.extraction import MATRICES_MAX, MatrixSigns
 from glasslog_lab._detection.fingerprint.row_screening import screen
 from glasslog_lab._detection.fingerprint.sign_table import SCREENED, Sides, pack, split, unpack
@@ -22,7 +23,6 @@ from glasslog_lab._detection.fingerprint.significance import (
 )
 from glasslog_lab._detection.fingerprint.simhash import TAKEN
 from glasslog_lab._detection.fingerprint.suspect_sides import SuspectSide, divide_sides
-from glasslog_lab._weights.dequantize import Array
 
 EXHAUSTIVE = 16
 """The number of fingerprints that are searched in full, however large the suspect."""

@@ -17,6 +17,11 @@ from glasslog.claims.lineage.declared_bases import LoggedWork
 from glasslog.custody import RunStart
 from glasslog.predicates.field_types import HEAD
 from glasslog.predicates.training import TrainingRun
+from glasslog_artifacts.files.locations import Location
+from glasslog_artifacts.weights.dequantize import Array
+from glasslog_artifacts.weights.model_digests import ModelMeasurement
+from glasslog_artifacts.weights.model_files import Progress
+from glasslog_artifacts.weights.model_identity import require_tensors
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.fingerprint.attestations import LoggedFingerprint, LoggedFingerprints
@@ -28,11 +33,6 @@ from glasslog_lab._detection.fingerprint.shared_matrices import SharedMatrices
 from glasslog_lab._detection.fingerprint.significance import MATCH
 from glasslog_lab._detection.fingerprint.simhash import EPOCH
 from glasslog_lab._detection.fingerprint.unlearned_matrix_filter import name_formula
-from glasslog_lab._locations import Location
-from glasslog_lab._weights.dequantize import Array
-from glasslog_lab._weights.model_digests import ModelMeasurement
-from glasslog_lab._weights.model_files import Progress
-from glasslog_lab._weights.model_identity import require_tensors
 
 LINKED_SHARE = 0.1
 PUBLISHERS_MAX = 10  # fingerprints by untrusted publishers in one list: anybody can log any number of them

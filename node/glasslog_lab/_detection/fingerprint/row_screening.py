@@ -11,9 +11,9 @@ from collections.abc import Iterator, Sequence
 
 import numpy as np
 
+from glasslog_artifacts.weights.dequantize import Array
 from glasslog_lab._detection.fingerprint.sign_table import Sides, pack, split
 from glasslog_lab._detection.fingerprint.suspect_sides import SuspectSide, divide_sides
-from glasslog_lab._weights.dequantize import Array
 
 VECTORS_MAX = 1 << 19  # in one index, which bounds its memory
 _WINDOWS = 6

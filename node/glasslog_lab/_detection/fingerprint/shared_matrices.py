@@ -7,11 +7,11 @@ from collections.abc import Mapping, Sequence
 
 import numpy as np
 
+from glasslog_artifacts.weights.dequantize import Array
 from glasslog_lab._detection.fingerprint.extraction import MATRICES_MAX, MatrixSigns
 from glasslog_lab._detection.fingerprint.matrix_search import EXHAUSTIVE
 from glasslog_lab._detection.fingerprint.sign_table import SCREENED, Sides, pack
 from glasslog_lab._detection.fingerprint.significance import IDLE, MATCH
-from glasslog_lab._weights.dequantize import Array
 
 WORK = 1e8
 """The pairs of sides that may be scanned. Each exact test counts as ``_TEST`` of them."""

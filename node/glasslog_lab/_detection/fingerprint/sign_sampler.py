@@ -6,11 +6,11 @@ from collections.abc import Collection, Iterable
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import TypeAlias
 
+from glasslog_artifacts.weights.dequantize import Array
+from glasslog_artifacts.weights.readers.tensor_layout import TensorBytes
 from glasslog_lab._detection.fingerprint.matrix_sampling import Matrix, Rows, Sample
 from glasslog_lab._detection.fingerprint.simhash import count_signs, read_signs
 from glasslog_lab._detection.fingerprint.unlearned_matrix_filter import name_formula
-from glasslog_lab._weights.dequantize import Array
-from glasslog_lab._weights.readers.tensor_layout import TensorBytes
 
 Signs: TypeAlias = tuple[Array, Array]  # of the sampled rows, and of the sampled columns
 

@@ -10,10 +10,10 @@ from typing import TypeAlias, overload
 
 import numpy as np
 
+from glasslog_artifacts.weights.dequantize import Array
 from glasslog_lab._detection.fingerprint.extraction import MATRICES_MAX, MatrixSigns
 from glasslog_lab._detection.fingerprint.significance import DIRECTIONS_MIN, compare_rows
 from glasslog_lab._detection.fingerprint.simhash import TAKEN, count_signs
-from glasslog_lab._weights.dequantize import Array
 
 SCREENED = 4.0
 """The excess of equal or unequal bits, in standard deviations, from which a screened pair is tested in place."""

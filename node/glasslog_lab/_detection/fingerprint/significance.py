@@ -8,7 +8,7 @@ from typing import cast
 
 import numpy as np
 
-from glasslog_lab._weights.dequantize import Array
+from glasslog_artifacts.weights.dequantize import Array
 
 MATCH = 6.0
 """The z-score above which two matrices match."""

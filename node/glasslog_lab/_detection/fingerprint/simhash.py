@@ -11,7 +11,7 @@ from hashlib import shake_256
 
 import numpy as np
 
-from glasslog_lab._weights.dequantize import Array
+from glasslog_artifacts.weights.dequantize import Array
 
 EPOCH = "public-1"
 TAKEN = 48  # rows, and as many columns, per matrix

@@ -9,11 +9,11 @@ from typing import IO
 
 import numpy as np
 
+from glasslog_artifacts.weights.dequantize import Array, read_numbers
 from glasslog_host.errors import refuse
 from glasslog_lab._detection.fingerprint.extraction import SEALED
 from glasslog_lab._detection.fingerprint.matrix_sampling import Matrix, Sample
 from glasslog_lab._detection.fingerprint.simhash import EPOCH, count_signs, draw_directions, read_signs
-from glasslog_lab._weights.dequantize import Array, read_numbers
 
 
 class Spool:

@@ -8,9 +8,9 @@ from typing import cast
 
 import numpy as np
 
+from glasslog_artifacts.weights.dequantize import Array
 from glasslog_lab._detection.fingerprint.significance import MATCH, compare_signs
 from glasslog_lab._detection.fingerprint.simhash import choose, read_signs
-from glasslog_lab._weights.dequantize import Array
 
 Formula = Callable[[Array, Array, int, int], Array]  # (row, column, rows, columns) -> value
 _MIRRORED = ("the identity", "a triangle", "a Hadamard matrix")  # transposing gives the same matrix or its complement

@@ -10,13 +10,13 @@ from typing import NamedTuple
 
 import numpy as np
 
+from glasslog_artifacts.weights.dequantize import Array
 from glasslog_lab._detection.fingerprint.extraction import LEFT_MIN, MATRICES_MAX, MatrixSigns
 from glasslog_lab._detection.fingerprint.matrix_sampling import SIDE_MIN
 from glasslog_lab._detection.fingerprint.sign_table import SCREENED, Sides, list_lengths, pack, tabulate
 from glasslog_lab._detection.fingerprint.significance import DIRECTIONS_MIN, MATCH, compare_signs, sidak_correction
 from glasslog_lab._detection.fingerprint.simhash import EPOCH, choose
 from glasslog_lab._detection.fingerprint.unlearned_matrix_filter import name_formula
-from glasslog_lab._weights.dequantize import Array
 
 _SCREENED_TOGETHER = 64  # fingerprints, so that their sign bits stay in the processor's cache
 

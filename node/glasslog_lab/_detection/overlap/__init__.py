@@ -1,1 +1,1 @@
-"""Index a dataset's n-grams and sample overlap challenges from its records (specs/protocol/overlap.md)."""
+"""Sample overlap challenges from a dataset's records (specs/protocol/overlap.md)."""

@@ -17,22 +17,23 @@ from glasslog.detection.overlap.challenge_file_formats import (
 )
 from glasslog.detection.overlap.overlap_inputs import AttestedIndex, OverlapCase, Side
 from glasslog.records import Blinding, encode_proof
-from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files.temporary_files import temporary_folder
-from glasslog_lab._datasets.dataset_digests import ExecutionOptions, measure_dataset
-from glasslog_lab._datasets.execution.scheduler import OnRecords
-from glasslog_lab._datasets.index.index_file import RecordsIndex
-from glasslog_lab._datasets.options import ReadOptions
-from glasslog_lab._datasets.record_digests import Record
-from glasslog_lab._detection.overlap.record_texts import (
+from glasslog_artifacts.datasets.dataset_digests import ExecutionOptions, measure_dataset
+from glasslog_artifacts.datasets.execution.scheduler import OnRecords
+from glasslog_artifacts.datasets.index.index_file import RecordsIndex
+from glasslog_artifacts.datasets.ngrams.record_texts import (
     NgramPosition,
     SequenceReader,
     SequenceSet,
     disclose_record,
     list_record_texts,
 )
-from glasslog_lab._locations import Location
-from glasslog_lab._progress_steps import Steps, ignore_progress
+from glasslog_artifacts.datasets.options import ReadOptions
+from glasslog_artifacts.datasets.record_digests import Record
+from glasslog_artifacts.files.locations import Location
+from glasslog_artifacts.progress_steps import Steps, ignore_progress
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.files.temporary_files import temporary_folder
+from glasslog_lab._formats.croissant_input import open_croissant
 
 if TYPE_CHECKING:
     import numpy as np
@@ -54,7 +55,7 @@ class DataFiles:
         """Read the dataset with its texts, write its record index, and return the records root.
 
         Raises:
-            OperatingError: as ``measure_dataset``.
+            OperatingError: as ``measure_dataset`` and ``open_croissant``.
         """
         options = replace(self.options, texts=True, order=False, normal=False)
         measured = measure_dataset(
@@ -62,7 +63,7 @@ class DataFiles:
             index,
             options=options,
             blinding=self.blinding,
-            croissant=self.croissant,
+            croissant=None if self.croissant is None else open_croissant(self.croissant),
             apart=self.apart,
             on_records=on_records,
             execution=ExecutionOptions(on_steps=self.on_steps),

@@ -21,17 +21,17 @@ from urllib.parse import urlsplit
 
 import tenacity
 
+from glasslog_artifacts.datasets.record_digests import RECORD_BYTES_MAX
+from glasslog_artifacts.files.locations import mask_credentials
+from glasslog_artifacts.progress_steps import Steps, ignore_progress
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_read, cannot_write, read_small
 from glasslog_host.http.http_client import ConnectionPool
 from glasslog_host.http.http_messages import REDIRECTS, HttpResponse, NoResponseError
 from glasslog_host.http.http_routes import check_address
 from glasslog_host.text_files import in_utf8, quote
-from glasslog_lab._datasets.record_digests import RECORD_BYTES_MAX
 from glasslog_lab._detection.watermark.model_outputs import Output, Problem, count_problems, read_output, read_outputs
 from glasslog_lab._detection.watermark.plan_settings import Settings
-from glasslog_lab._locations import mask_credentials
-from glasslog_lab._progress_steps import Steps, ignore_progress
 
 Request: TypeAlias = Mapping[str, Any]
 

@@ -8,15 +8,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeAlias, cast
 
+from glasslog_artifacts.datasets.canonical_json import Json, Literal
+from glasslog_artifacts.datasets.options import CsvOptions, ReaderNotes, ReadOptions
+from glasslog_artifacts.datasets.readers.dispatch import read_records
+from glasslog_artifacts.datasets.readers.format_detection import plan
+from glasslog_artifacts.datasets.readers.source_files import find_suffix, list_sources, read_source
+from glasslog_artifacts.datasets.record_digests import Record
+from glasslog_artifacts.files.locations import Location
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab._datasets.canonical_json import Json, Literal
-from glasslog_lab._datasets.options import CsvOptions, ReaderNotes, ReadOptions
-from glasslog_lab._datasets.readers.dispatch import read_records
-from glasslog_lab._datasets.readers.format_detection import plan
-from glasslog_lab._datasets.readers.source_files import find_suffix, list_sources, read_source
-from glasslog_lab._datasets.record_digests import Record
-from glasslog_lab._locations import Location
 
 Row: TypeAlias = Mapping[str, Json]
 

@@ -19,6 +19,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from glasslog.detection.watermark.keyless_detection import LOG_RATIO_MAX, STRENGTHS, Fit, GroupMeasurement, sum_fits
+from glasslog_artifacts.progress_steps import Steps, ignore_progress
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.watermark.input_files import Row, find_field, read_number
@@ -29,7 +30,6 @@ from glasslog_lab._detection.watermark.model_outputs import read_outputs
 from glasslog_lab._detection.watermark.pair_scores import Passage, Scorer, Scores, Tokens, softmax
 from glasslog_lab._detection.watermark.quality_text_generation import apply_chat_template
 from glasslog_lab._detection.watermark.token_eligibility import SequenceState, Vocabulary
-from glasslog_lab._progress_steps import Steps, ignore_progress
 
 TOKENS_MAX = 4_096  # per prompt plus output; later tokens are ignored
 SCORES_AT_ONCE = 1 << 23  # positions times vocabulary size: 64 MB per array

@@ -9,15 +9,15 @@ from pathlib import Path
 from typing import NamedTuple
 
 from glasslog.text.plurals import count_of
+from glasslog_artifacts.datasets.canonical_json import Json, write
+from glasslog_artifacts.datasets.options import ReaderNotes
+from glasslog_artifacts.files.locations import Location
 from glasslog_host.errors import refuse
 from glasslog_host.files.file_io import write_atomically
 from glasslog_host.files.output_files import write_output
-from glasslog_lab._datasets.canonical_json import Json, write
-from glasslog_lab._datasets.options import ReaderNotes
 from glasslog_lab._detection.watermark.input_files import read_values
 from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_lab._detection.watermark.measurement_plan import FILE_BYTES_MAX, INPUTS, Choice, read_plan
-from glasslog_lab._locations import Location
 from glasslog_lab.watermark.classifier_labels import pick_candidate
 
 

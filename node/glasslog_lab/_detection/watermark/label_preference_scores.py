@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING
 
 from glasslog.detection.watermark.token_pair_score_table import Table
 from glasslog.predicates.field_types import TENSORS
+from glasslog_artifacts.progress_steps import Steps
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.watermark.input_files import Row, find_field, read_number, read_rows
 from glasslog_lab._detection.watermark.measurement_plan import Choice, Plan, describe_plan, make_table_header
-from glasslog_lab._progress_steps import Steps
 from glasslog_lab.watermark.classifier_labels import tabulate_choices
 
 if TYPE_CHECKING:

@@ -16,6 +16,13 @@ from weakref import WeakSet
 
 import numpy as np
 
+from glasslog_artifacts.files.digest_cache import Cache
+from glasslog_artifacts.files.file_listing import Place, find_size
+from glasslog_artifacts.files.locations import is_url, mask_credentials, resolve
+from glasslog_artifacts.model_layout import STANDARD_WEIGHTS, is_configuration
+from glasslog_artifacts.progress import show_transfer
+from glasslog_artifacts.weights.model_digests import measure
+from glasslog_artifacts.weights.model_files import Progress, list_files, open_file
 from glasslog_host.errors import refuse
 from glasslog_host.files.file_io import write_atomically
 from glasslog_host.files.temporary_files import temporary_folder
@@ -24,13 +31,6 @@ from glasslog_host.text_files import quote
 from glasslog_lab._detection.watermark.pair_scores import Passage, RankedScores, Scores, Tokens
 from glasslog_lab._detection.watermark.plan_settings import Settings
 from glasslog_lab._detection.watermark.tokenization import PASSAGE_TOKENS, Tokenizer
-from glasslog_lab._digest_cache import Cache
-from glasslog_lab._file_listing import Place, find_size
-from glasslog_lab._locations import is_url, mask_credentials, resolve
-from glasslog_lab._model_layout import STANDARD_WEIGHTS, is_configuration
-from glasslog_lab._progress import show_transfer
-from glasslog_lab._weights.model_digests import measure
-from glasslog_lab._weights.model_files import Progress, list_files, open_file
 
 Torch: TypeAlias = Any  # torch and transformers are optional
 

@@ -14,10 +14,10 @@ from glasslog.encoding.statement import JSON_BYTES_MAX, from_json
 from glasslog.errors import ProtocolError
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
+from glasslog_artifacts.files.locations import is_url, resolve
 from glasslog_host.errors import refuse
 from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import TextError, in_utf8, parse_table, quote
-from glasslog_lab._locations import is_url, resolve
 
 WEIGHTING = "reference-v1"
 _ROOT = re.compile(rf"(?:{TENSORS}:)?([0-9a-f]{{64}})", re.IGNORECASE)
@@ -171,8 +171,8 @@ def find_given_model(word: str, what: str) -> tuple[str, str | None]:
     """
     if _ROOT.fullmatch(word.strip()) or not (is_url(word) or (word and Path(word).is_dir())):
         return find_model(word, Path(), what)
-    from glasslog_lab._progress import show_reading
-    from glasslog_lab._weights.model_identity import identify_model
+    from glasslog_artifacts.progress import show_reading
+    from glasslog_artifacts.weights.model_identity import identify_model
 
     location = resolve(word, weights_only=True)
     with show_reading(location) as on_read:

@@ -15,9 +15,9 @@ from unicodedata import normalize
 from glasslog.detection.watermark.g_value_scoring import correlate
 from glasslog.detection.watermark.token_pair_score_table import make_table
 from glasslog.text.plurals import count_of
+from glasslog_artifacts.datasets.options import ReaderNotes
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
-from glasslog_lab._datasets.options import ReaderNotes
 from glasslog_lab._detection.watermark.input_files import read_values
 from glasslog_lab._detection.watermark.key_file import ServingKey
 

@@ -17,6 +17,10 @@ from typing import Any
 from glasslog.detection.watermark.token_pair_score_table import Table
 from glasslog.predicates.field_types import TENSORS, Commitment
 from glasslog.predicates.watermark import WatermarkPlan
+from glasslog_artifacts.files.digest_cache import Cache
+from glasslog_artifacts.files.locations import is_url
+from glasslog_artifacts.progress_steps import Steps, ignore_progress
+from glasslog_artifacts.weights.reading_versions import is_weights
 from glasslog_host.errors import refuse
 from glasslog_host.files.file_io import write_atomically
 from glasslog_host.text_files import quote
@@ -33,10 +37,6 @@ from glasslog_lab._detection.watermark.model_outputs import (
 )
 from glasslog_lab._detection.watermark.pair_scores import Passage, Scorer, measure_passages
 from glasslog_lab._detection.watermark.tokenization import PASSAGE_TOKENS, Tokenizer, split_outputs, split_texts
-from glasslog_lab._digest_cache import Cache
-from glasslog_lab._locations import is_url
-from glasslog_lab._progress_steps import Steps, ignore_progress
-from glasslog_lab._weights.reading_versions import is_weights
 
 _MODEL_NAME = re.compile(r"\w[\w.-]*(?:/\w[\w.-]*)?")
 _FILES = (".csv", ".gz", ".json", ".jsonl", ".ndjson", ".parquet", ".table", ".tsv", ".txt", ".zip")

@@ -17,6 +17,13 @@ from blake3 import blake3
 
 from glasslog.weights.tensor_proofs import encode_list
 from glasslog.weights.tensors import Tensor, content_root
+from glasslog_artifacts.file_names import split_suffix
+from glasslog_artifacts.files.locations import Where
+from glasslog_artifacts.model_layout import PROOF_NAME
+from glasslog_artifacts.weights.dequantize import Array
+from glasslog_artifacts.weights.model_files import HashedFile, Progress, open_file
+from glasslog_artifacts.weights.readers.dtypes import BITS
+from glasslog_artifacts.weights.reading_versions import is_weights
 from glasslog_host.errors import refuse
 from glasslog_host.files.file_io import cannot_write, sync_folder, write_atomically
 from glasslog_host.text_files import quote
@@ -24,13 +31,6 @@ from glasslog_lab._derivation.rounding_bounds import read_bits, to_bits, to_floa
 from glasslog_lab._detection.fingerprint.matrix_sampling import flatten
 from glasslog_lab._detection.weight_watermark.master import EXCERPT_LIST, MASK, Master, is_formula, open_master
 from glasslog_lab._detection.weight_watermark.noise import draw_noise
-from glasslog_lab._file_names import split_suffix
-from glasslog_lab._locations import Where
-from glasslog_lab._model_layout import PROOF_NAME
-from glasslog_lab._weights.dequantize import Array
-from glasslog_lab._weights.model_files import HashedFile, Progress, open_file
-from glasslog_lab._weights.readers.dtypes import BITS
-from glasslog_lab._weights.reading_versions import is_weights
 
 STRENGTH = "0.01"
 STRENGTH_MIN, STRENGTH_MAX = 0.001, 0.1

@@ -15,19 +15,12 @@ import numpy as np
 
 from glasslog.weights.tensor_proofs import LIST_BYTES_MAX, decode_list
 from glasslog.weights.tensors import Tensor, content_root
-from glasslog_host.errors import as_operating, refuse
-from glasslog_host.text_files import quote
-from glasslog_lab._detection.fingerprint.matrix_sampling import flatten
-from glasslog_lab._detection.fingerprint.simhash import EPOCH, choose, count_signs, read_signs
-from glasslog_lab._detection.fingerprint.unlearned_matrix_filter import name_formula
-from glasslog_lab._detection.weight_watermark.residual_file import NAME_BYTES_MAX, PARTS_MAX
-from glasslog_lab._locations import Location, Where, as_location
-from glasslog_lab._weights.logical_tensors import LogicalModel, find_logical_tensors
-from glasslog_lab._weights.model_digests import ModelMeasurement, measure
-from glasslog_lab._weights.model_files import Progress
-from glasslog_lab._weights.model_identity import require_tensors
-from glasslog_lab._weights.pairing import Vectors
-from glasslog_lab._weights.token_tables import (
+from glasslog_artifacts.files.locations import Location, Where, as_location
+from glasslog_artifacts.weights.logical_tensors import LogicalModel, find_logical_tensors
+from glasslog_artifacts.weights.model_digests import ModelMeasurement, measure
+from glasslog_artifacts.weights.model_files import Progress
+from glasslog_artifacts.weights.model_identity import require_tensors
+from glasslog_artifacts.weights.token_tables import (
     HEAD,
     SAME_SHAPE_MAX,
     Vocabulary,
@@ -35,6 +28,13 @@ from glasslog_lab._weights.token_tables import (
     hash_order,
     read_vocabulary,
 )
+from glasslog_host.errors import as_operating, refuse
+from glasslog_host.text_files import quote
+from glasslog_lab._detection.comparison.pairing import Vectors
+from glasslog_lab._detection.fingerprint.matrix_sampling import flatten
+from glasslog_lab._detection.fingerprint.simhash import EPOCH, choose, count_signs, read_signs
+from glasslog_lab._detection.fingerprint.unlearned_matrix_filter import name_formula
+from glasslog_lab._detection.weight_watermark.residual_file import NAME_BYTES_MAX, PARTS_MAX
 
 FLOATS = frozenset({"F64", "F32", "F16", "BF16"})
 EXCERPT_LIST = "glasslog-master.cbor"  # the master's tensor list, in a folder that has only some of its tensors

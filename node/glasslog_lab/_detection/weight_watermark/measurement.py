@@ -8,7 +8,21 @@ from typing import NamedTuple
 
 import numpy as np
 
+from glasslog_artifacts.weights.dequantize import Array
+from glasslog_artifacts.weights.logical_tensors import describe_unreadable
+from glasslog_artifacts.weights.token_tables import find_token_tables, pair_tokens
 from glasslog_host.errors import refuse
+from glasslog_lab._detection.comparison.pairing import (
+    Partner,
+    Vectors,
+    accumulate,
+    find_partners,
+    fit_alignment,
+    pair_vectors,
+    solve,
+    take_probes,
+    unit,
+)
 from glasslog_lab._detection.fingerprint.matrix_sampling import flatten, list_unreadable
 from glasslog_lab._detection.weight_watermark.master import Master, OpenModel
 from glasslog_lab._detection.weight_watermark.noise import METHOD
@@ -20,20 +34,6 @@ from glasslog_lab._detection.weight_watermark.residual_file import (
     Residuals,
     write_residuals,
 )
-from glasslog_lab._weights.dequantize import Array
-from glasslog_lab._weights.logical_tensors import describe_unreadable
-from glasslog_lab._weights.pairing import (
-    Partner,
-    Vectors,
-    accumulate,
-    find_partners,
-    fit_alignment,
-    pair_vectors,
-    solve,
-    take_probes,
-    unit,
-)
-from glasslog_lab._weights.token_tables import find_token_tables, pair_tokens
 
 _RIDGE = 1e-6
 _TABLES_MAX = 2  # among renamed tensors, the token table and the output head look alike

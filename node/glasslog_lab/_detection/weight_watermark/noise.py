@@ -8,8 +8,8 @@ from statistics import NormalDist
 
 import numpy as np
 
-from glasslog_lab._weights.dequantize import Array
-from glasslog_lab._weights.token_tables import DOMAIN
+from glasslog_artifacts.weights.dequantize import Array
+from glasslog_artifacts.weights.token_tables import DOMAIN
 
 METHOD = "glasslog/watermark/v1"
 KEY_BYTES = 32

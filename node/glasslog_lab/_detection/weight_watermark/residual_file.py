@@ -17,12 +17,12 @@ import numpy as np
 
 from glasslog.encoding import codec
 from glasslog.errors import ProtocolError
+from glasslog_artifacts.weights.dequantize import Array
 from glasslog_host.errors import refuse
 from glasslog_host.files.file_io import cannot_read, open_plain, write_atomically
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.fingerprint.simhash import SIDE_MAX
 from glasslog_lab._detection.weight_watermark.noise import METHOD, draw_noise
-from glasslog_lab._weights.dequantize import Array
 
 MAGIC = b"glasslog weight residuals v1\n"
 PARTS_MAX = 12

@@ -14,7 +14,7 @@ from importlib import import_module
 from itertools import compress
 from typing import Any
 
-from glasslog_lab._weights.readers.dtypes import TORCH_DTYPES
+from glasslog_artifacts.weights.readers.dtypes import TORCH_DTYPES
 from glasslog_lab.recorder._digests import Memory, new_hasher
 from glasslog_lab.recorder._pytorch import deepspeed
 

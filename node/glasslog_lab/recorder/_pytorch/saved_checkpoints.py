@@ -20,8 +20,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Protocol
 
 from glasslog.custody import Event, EventKind
+from glasslog_artifacts.weights.zero_checkpoints import is_zero_3
 from glasslog_host.errors import OperatingError
-from glasslog_lab._weights.zero_checkpoints import is_zero_3
 from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs
 from glasslog_lab.recorder._checkpoint_files import FileDigest, compute_root, hash_file, write_manifest
 from glasslog_lab.recorder._digests import Deferred, State

@@ -11,7 +11,7 @@ from importlib import import_module
 from math import prod
 from typing import Any, NamedTuple
 
-from glasslog_lab._weights.readers.dtypes import TORCH_DTYPES
+from glasslog_artifacts.weights.readers.dtypes import TORCH_DTYPES
 from glasslog_lab.recorder._digests import WIDE_FLOATS, Form, Memory, State, make_prefix, make_state
 from glasslog_lab.recorder._pytorch.module_inspection import (
     INTERLEAVED,

@@ -24,7 +24,7 @@ from operator import attrgetter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from glasslog_lab._weights.quantization_state import find_quantization_state
+from glasslog_artifacts.weights.quantization_state import find_quantization_state
 from glasslog_lab.recorder._budget import Budget
 from glasslog_lab.recorder._digests import Form, Memory, State, make_state, read_state, rename_prefix
 from glasslog_lab.recorder._pytorch import bitsandbytes

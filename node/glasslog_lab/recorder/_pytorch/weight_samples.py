@@ -15,9 +15,9 @@ from math import ceil, prod
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from glasslog_lab._weights.readers.dtypes import BITS, TORCH_DTYPES
-from glasslog_lab._weights.tensor_access import find_tensors
-from glasslog_lab._weights.zero_checkpoints import find_partitioned, is_zero_3
+from glasslog_artifacts.weights.readers.dtypes import BITS, TORCH_DTYPES
+from glasslog_artifacts.weights.tensor_access import find_tensors
+from glasslog_artifacts.weights.zero_checkpoints import find_partitioned, is_zero_3
 from glasslog_lab.recorder._digests import WIDE_FLOATS, Form, State, make_prefix, make_state, new_hasher
 from glasslog_lab.recorder._pytorch.devices import read_sample
 from glasslog_lab.recorder._pytorch.module_inspection import list_tensors

@@ -13,9 +13,9 @@ from functools import cache, cached_property
 from pathlib import Path
 
 from glasslog.custody import Event
+from glasslog_artifacts.model_layout import PROOF_NAME
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import read_small
-from glasslog_lab._model_layout import PROOF_NAME
 from glasslog_lab.recorder._artifact_locations import read_inputs
 from glasslog_lab.recorder._checkpoint_files import (
     MANIFEST_BYTES_MAX,

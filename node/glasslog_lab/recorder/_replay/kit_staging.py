@@ -16,10 +16,10 @@ from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
+from glasslog_artifacts.hub.hub_cache import find_hub_cache
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import cannot_read, cannot_write
 from glasslog_host.text_files import quote
-from glasslog_lab._hub_cache import find_hub_cache
 from glasslog_lab.recorder._checkpoint_files import FileDigest, hash_file, list_entries
 from glasslog_lab.recorder._kit import HUB_FILE, SOURCE, Kit, write_files
 from glasslog_lab.recorder._replay.checkpoint_copies import CheckpointCopy

@@ -127,8 +127,8 @@ def measure_deviation(result: Result, journal_path: Path, root: bytes, checkpoin
     """
     import numpy as np
 
-    from glasslog_lab._weights.dequantize import PACKINGS, read_numbers
-    from glasslog_lab._weights.tensor_access import StoredTensor, find_tensors
+    from glasslog_artifacts.weights.dequantize import PACKINGS, read_numbers
+    from glasslog_artifacts.weights.tensor_access import StoredTensor, find_tensors
 
     recorded = next((state.tensors for state in read_states(journal_path) if state.root == root), None)
     if recorded is None:

@@ -1,6 +1,6 @@
 """Split text into words and hash 8-word n-grams (specs/protocol/overlap.md, H1 to H3).
 
-This is the reference definition. ``glasslog_lab._detection.overlap.ngram_hashing`` is the batch implementation.
+This is the reference definition. ``glasslog_artifacts.datasets.ngrams.ngram_hashing`` is the batch implementation.
 """
 
 from __future__ import annotations

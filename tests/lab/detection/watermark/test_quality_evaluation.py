@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from glasslog.detection.watermark.g_value_scoring import derive_g_values
+from glasslog_artifacts.datasets.options import ReaderNotes
 from glasslog_host.errors import OperatingError
-from glasslog_lab._datasets.options import ReaderNotes
 from glasslog_lab._detection.watermark.key_file import ServingKey
 from glasslog_lab._detection.watermark.quality_evaluation import (
     EntropyTotals,

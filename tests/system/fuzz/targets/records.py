@@ -24,15 +24,15 @@ from glasslog.records import (
     verify_proof,
     walk,
 )
+from glasslog_artifacts.datasets.canonical_json import JsonError, canonicalize
+from glasslog_artifacts.datasets.index.index_file import DatasetFile, IndexMetadata, RecordsIndex, write_index
+from glasslog_artifacts.datasets.index.record_key_storage import KeysWriter
+from glasslog_artifacts.datasets.options import ReaderNotes, ReadOptions
+from glasslog_artifacts.datasets.readers.csv_reader import read_table
+from glasslog_artifacts.datasets.readers.source_files import ByteStream
+from glasslog_artifacts.datasets.readers.tar import read_samples
 from glasslog_host.errors import OperatingError
-from glasslog_lab._datasets.canonical_json import JsonError, canonicalize
-from glasslog_lab._datasets.croissant import read_croissant
-from glasslog_lab._datasets.index.index_file import DatasetFile, IndexMetadata, RecordsIndex, write_index
-from glasslog_lab._datasets.index.record_key_storage import KeysWriter
-from glasslog_lab._datasets.options import ReaderNotes, ReadOptions
-from glasslog_lab._datasets.readers.csv_reader import read_table
-from glasslog_lab._datasets.readers.source_files import ByteStream
-from glasslog_lab._datasets.readers.tar import read_samples
+from glasslog_lab._formats.croissant_input import read_croissant
 from system.fuzz.mutators import mutate_cbor, mutate_json
 from system.fuzz.target import Target, accepted
 
@@ -87,11 +87,11 @@ def run_tar(data: bytes) -> None:
 
 
 def run_croissant(data: bytes) -> None:
-    found = read_croissant("c.json", data)
+    found = read_croissant(Path("c.json"), data)
     with accepted():
-        paths = [one.path for one in found.read.files if one.path is not None]
+        paths = [one.path for one in found.files if one.path is not None]
         assert not any(path.startswith("/") or ".." in path.split("/") for path in paths)
-        assert len(found.check({})) == len(found.read.files) + len(found.read.sets)
+        assert len(found.check({})) == len(found.files) + len(found.sets)
 
 
 def run_index(data: bytes) -> None:

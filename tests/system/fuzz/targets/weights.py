@@ -10,16 +10,16 @@ from random import Random
 from glasslog.errors import ProtocolError
 from glasslog.weights.tensor_proofs import TensorProof, decode_list, encode_list, prove_tensor
 from glasslog.weights.tensors import content_root
+from glasslog_artifacts.weights.model_file_grouping import read_index
+from glasslog_artifacts.weights.readers.cursor import Cursor
+from glasslog_artifacts.weights.readers.dtypes import SAFETENSORS_BITS
+from glasslog_artifacts.weights.readers.random_access import MemoryWindow
+from glasslog_artifacts.weights.readers.safe_pickle import read_pickle
+from glasslog_artifacts.weights.readers.safetensors import read_safetensors
+from glasslog_artifacts.weights.readers.tensor_bytes import read_source
+from glasslog_artifacts.weights.readers.tensor_layout import ChunkedBytes, Span, TensorBytes
+from glasslog_artifacts.weights.reading_versions import newest_version
 from glasslog_host.errors import OperatingError
-from glasslog_lab._weights.model_file_grouping import read_index
-from glasslog_lab._weights.readers.cursor import Cursor
-from glasslog_lab._weights.readers.dtypes import SAFETENSORS_BITS
-from glasslog_lab._weights.readers.random_access import MemoryWindow
-from glasslog_lab._weights.readers.safe_pickle import read_pickle
-from glasslog_lab._weights.readers.safetensors import read_safetensors
-from glasslog_lab._weights.readers.tensor_bytes import read_source
-from glasslog_lab._weights.readers.tensor_layout import ChunkedBytes, Span, TensorBytes
-from glasslog_lab._weights.reading_versions import newest_version
 from support.weights_files import (
     Given,
     gguf_pair,

@@ -1,0 +1,269 @@
+"""Digest a dataset on a Dask cluster whose workers read the files from a shared file system (D26).
+
+File names and byte ranges go out, and record digests come back. The secret and the blinding stay on this machine, which
+also hashes every file and rejects results from a worker that read different bytes.
+"""
+
+from __future__ import annotations
+
+import pickle
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from hashlib import sha256
+from pathlib import Path
+from typing import Any, NamedTuple, NoReturn, TypeVar, TypeVarTuple
+
+from glasslog_artifacts.datasets.chunks import Chunk, Job, RecordDigests, join_digests
+from glasslog_artifacts.datasets.execution.scheduler import (
+    WHOLE_BYTES_MAX,
+    Scheduler,
+    TaskResult,
+    digest_files,
+    find_sizes,
+    is_plain_text,
+    make_batches,
+    open_local_executors,
+    read_batch,
+)
+from glasslog_artifacts.datasets.index.sorting import cut
+from glasslog_artifacts.datasets.options import ReadPlan, RecordFormat
+from glasslog_artifacts.datasets.readers.csv_chunks import RegularRowsChunk
+from glasslog_artifacts.datasets.readers.lines import LinesChunk
+from glasslog_artifacts.datasets.readers.source_files import SourceFile
+from glasslog_artifacts.datasets.software_versions import NATIVE_EXTENSION, describe_software
+from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.files.file_io import cannot_read, open_plain
+from glasslog_host.native_extension import has_native_extension
+from glasslog_host.task_executors import Executor, Task, open_cluster
+from glasslog_host.text_files import quote
+
+_T = TypeVar("_T")
+_Arguments = TypeVarTuple("_Arguments")
+
+TASK_BYTES = 8 << 20  # each task costs the Dask scheduler milliseconds
+_BEHIND_BYTES = 4 << 20  # the most that a reader reads ahead of its chunk
+_BLIND_BYTES = 32 << 13
+
+
+@dataclass(frozen=True)
+class Cluster:
+    """An executor whose tasks first check that the worker runs the same software; workers can join at any time."""
+
+    executor: Executor
+    software: dict[str, str]
+
+    @property
+    def prefetch(self) -> int:
+        """The number of tasks to keep in flight."""
+        return self.executor.prefetch
+
+    def start(self, function: Callable[[*_Arguments], _T], *arguments: *_Arguments) -> Task[_T]:
+        """Start a task; it raises OperatingError CLUSTER-02 if no worker is left, CLUSTER-03 if its worker fails."""
+        task = self.executor.start(
+            _do_task, self.software, pickle.dumps((function, arguments), pickle.HIGHEST_PROTOCOL)
+        )
+
+        def wait() -> Any:  # noqa: ANN401  the function's result
+            if isinstance(answer := task(), str):
+                refuse("CLUSTER-03", answer)
+            return pickle.loads(answer)  # noqa: S301  all of Dask's messages are pickles
+
+        return wait
+
+
+def _do_task(theirs: dict[str, str], task: bytes) -> bytes | str:
+    """Run a pickled task on a worker, or describe how its software differs. The extension is optional on both sides."""
+    ours = describe_software(with_arrow="pyarrow" in theirs)
+    for part, version in theirs.items():
+        if ours.get(part) != version and (part != NATIVE_EXTENSION or part in ours):
+            return f"{part} is {ours.get(part)} on a worker, and {version} here"
+    function, arguments = pickle.loads(task)  # noqa: S301  as all of Dask's messages are
+    return pickle.dumps(function(*arguments), pickle.HIGHEST_PROTOCOL)
+
+
+class _Range(NamedTuple):
+    """A chunk without its bytes, and the byte range of its file that holds them."""
+
+    chunk: LinesChunk | RegularRowsChunk
+    start: int
+    size: int
+
+
+def _key_ranges(
+    job: Job, source: SourceFile, ranges: Sequence[_Range]
+) -> tuple[bytes | None, RecordDigests | OperatingError]:
+    """On a worker, read byte ranges of a file; return their SHA-256, and their record keys or the first error."""
+    try:
+        found = [_read_range(source, byte_range.start, byte_range.size) for byte_range in ranges]
+    except OperatingError as error:
+        return None, error
+    chunks = (replace(byte_range.chunk, data=data) for byte_range, data in zip(ranges, found, strict=True))
+    try:
+        return _digest(found), join_digests([chunk.keys(job.keying) for chunk in chunks])
+    except OperatingError as error:
+        return _digest(found), error
+
+
+def _read_range(source: SourceFile, start: int, size: int) -> bytes:
+    try:
+        with open_plain(Path(str(source.place)), follow=False) as file:
+            file.seek(start)
+            return file.read(size)
+    except OSError as error:
+        raise cannot_read(source.place, error) from error
+
+
+def _digest(parts: Sequence[bytes]) -> bytes:
+    state = sha256()
+    for part in parts:
+        state.update(part)
+    return state.digest()
+
+
+def _blind(job: Job, level: int, digests: bytes) -> bytes:
+    keying = job.keying
+    blinding = keying.sequences.blinding if level == 2 and keying.sequences is not None else keying.blinding
+    if blinding is None:
+        return digests
+    if has_native_extension():
+        from glasslog_kernel.key_sorting_and_merkle import blind
+
+        return blind(digests, blinding.secret)
+    return blinding.blind_all(cut(digests, 32))
+
+
+def _refuse_other(source: SourceFile, why: str | None = None) -> NoReturn:
+    if why is None:
+        refuse("CLUSTER-04", f"a worker read different bytes from {source.place} than this machine")
+    refuse("CLUSTER-04", f"this machine can read {quote(source.name)}, but a worker reports: {why}")
+
+
+@dataclass(kw_only=True)
+class ClusterScheduler(Scheduler):
+    """A scheduler that sends file batches and ranges of plain-text files to a cluster, and does the rest locally."""
+
+    cluster: Cluster
+    report: Callable[[str], object]
+
+    def __post_init__(self) -> None:
+        keying = self.job.keying
+        sequences = keying.sequences and replace(keying.sequences, blinding=None)
+        keying, options = replace(keying, blinding=None, sequences=sequences), replace(self.job.options, tmp=None)
+        self._sent = replace(self.job, options=options, keying=keying)  # without the secret
+
+    @property
+    def prefetch(self) -> int:
+        """The number of tasks to keep in flight."""
+        return max(self.cluster.prefetch, self.machine.threads.prefetch)
+
+    @property
+    def sorters(self) -> Executor:
+        """The executor that sorts and hashes record keys: local with the native extension, which beats sending them."""
+        return self.machine.keying if has_native_extension() else self.cluster
+
+    def start_batch(self, files: ReadPlan) -> Task[TaskResult]:
+        """Start a task that reads whole files on the cluster, and hash the same files locally."""
+        task, digests = (
+            self.cluster.start(read_batch, self._sent, files),
+            self.machine.threads.start(digest_files, files),
+        )
+
+        def wait() -> TaskResult:
+            result = task()
+            seen = [digest for _, _, digest, _ in result.ends] + ([] if result.mark is None else [result.mark.sha256])
+            for file, theirs, ours in zip(files, seen, digests(), strict=False):
+                if theirs != ours:
+                    self._find_fault(file, None)
+            if result.fault is not None:
+                self._find_fault(files[len(result.ends)], result.fault.fact)
+            return self._blind(result)
+
+        return wait
+
+    def start_chunks(
+        self, source: SourceFile, form: RecordFormat | None, chunks: Iterable[tuple[Chunk | None, TaskResult]]
+    ) -> Iterator[Task[TaskResult]]:
+        """Start tasks that digest a file's chunks. Chunks stored as plain byte ranges go to the cluster in groups."""
+        pending, end, sent, kept = list[tuple[_Range, bytes, TaskResult]](), 0, 0, 0
+        try:
+            for chunk, result in chunks:
+                start = None
+                if (
+                    isinstance(chunk, LinesChunk | RegularRowsChunk)
+                    and result.mark is not None
+                    and is_plain_text(source, form)
+                ):
+                    start = _locate(source, chunk.data, end, result.mark.size)
+                    if start is not None:
+                        pending.append((_Range(replace(chunk, data=b""), start, len(chunk.data)), chunk.data, result))
+                        end, sent = start + len(chunk.data), sent + 1
+                if pending and (start is None or end - pending[0][0].start >= TASK_BYTES):
+                    group, pending = pending, []
+                    yield self._start_ranges(source, group)
+                if start is None:
+                    kept += chunk is not None
+                    yield from Scheduler.start_chunks(self, source, form, [(chunk, result)])
+        except OperatingError:
+            if pending:  # an error in these ranges must be reported first
+                yield self._start_ranges(source, pending)
+            raise
+        if kept > sent:
+            self.report(f"{quote(source.name)} was digested locally: workers cannot read it in ranges")
+
+    def _start_ranges(
+        self, source: SourceFile, pending: Sequence[tuple[_Range, bytes, TaskResult]]
+    ) -> Task[TaskResult]:
+        task = self.cluster.start(_key_ranges, self._sent, source, [result for result, _, _ in pending])
+        digest = self.machine.threads.start(_digest, [data for _, data, _ in pending])
+        result = TaskResult(mark=pending[-1][2].mark)
+        for _, _, byte_range in pending:
+            result.notes.merge(byte_range.notes)
+
+        def wait() -> TaskResult:
+            seen, keyed = task()
+            if seen != digest():
+                _refuse_other(source, keyed.fact if seen is None and isinstance(keyed, OperatingError) else None)
+            if isinstance(keyed, OperatingError):
+                raise keyed
+            result.add(keyed)
+            return self._blind(result)
+
+        return wait
+
+    def _find_fault(self, file: tuple[SourceFile, RecordFormat | None], worker_error: str | None) -> NoReturn:
+        """Raise the error that reading a file locally gives; if there is none, blame the worker (CLUSTER-04)."""
+        if (fault := read_batch(self.job, [file]).fault) is not None:
+            raise fault
+        _refuse_other(file[0], worker_error)
+
+    def _blind(self, result: TaskResult) -> TaskResult:
+        if self.job.keying.blinding is not None:
+            for level, parts in enumerate(result.keys):
+                group = (part[at : at + _BLIND_BYTES] for part in parts for at in range(0, len(part), _BLIND_BYTES))
+                tasks = [self.machine.keying.start(_blind, self.job, level, digests) for digests in group]
+                parts[:] = [task() for task in tasks]
+        return result
+
+
+def _locate(source: SourceFile, data: bytes, low: int, high: int) -> int | None:
+    """Return the offset of ``data`` in a file between ``low`` (the usual answer) and ``high``, or None."""
+    if _read_range(source, low, len(data)) == data:
+        return low
+    low = max(low, high - len(data) - _BEHIND_BYTES)
+    found = _read_range(source, low, high - low).find(data)
+    return None if found < 0 else low + found
+
+
+@contextmanager
+def open_cluster_scheduler(
+    job: Job, planned: ReadPlan, jobs: int | None, scheduler: str, report: Callable[[str], object]
+) -> Generator[Scheduler]:
+    """Open a scheduler that uses a cluster and ``jobs`` local processors; raises as ``open_cluster``."""
+    sizes = find_sizes(planned)
+    batches = make_batches(planned, sizes, TASK_BYTES, WHOLE_BYTES_MAX)
+    software = describe_software(with_arrow=any(form in {"parquet", "arrow"} for _, form in planned))
+    here = [batch._replace(whole=False) for batch in batches]  # this machine reads no batch
+    with open_local_executors(job, here, jobs, report) as machine, open_cluster(scheduler) as executor:
+        cluster = Cluster(executor, software)
+        yield ClusterScheduler(job, planned, sizes, batches, machine, cluster=cluster, report=report)

@@ -1,0 +1,85 @@
+"""From keys to an index: runs, shards and both trees, held to the protocol's own way of hashing them (D5, D7, D12)."""
+
+from __future__ import annotations
+
+import io
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import nullcontext
+from hashlib import sha256
+from pathlib import Path
+from random import Random
+
+import pytest
+
+from glasslog.crypto import merkle
+from glasslog.records import Inclusion, fold, hash_entry
+from glasslog_artifacts.datasets.index import record_key_storage as tree_hashing
+from glasslog_artifacts.datasets.index import sorting
+from glasslog_artifacts.datasets.index.record_key_storage import IndexSection, KeysReader, KeysWriter
+from glasslog_artifacts.datasets.index.sorting import ENTRY_BYTES, Runs, sort_keys
+from glasslog_host.task_executors import InlineExecutor
+from support.native_switch import needs_kernel, without_kernel
+
+
+@pytest.fixture(autouse=True, params=["python", pytest.param("kernel", marks=needs_kernel)])
+def either_way(request: pytest.FixtureRequest) -> Iterator[None]:
+    with without_kernel() if request.param == "python" else nullcontext():
+        yield
+
+
+def make_keys(kind: str, count: int) -> list[bytes]:
+    chance = Random(count)
+    if kind == "spread":
+        return [chance.randbytes(32) for _ in range(count)]
+    if kind == "repeated":
+        return [sha256(b"%d" % int(chance.paretovariate(0.3))).digest() for _ in range(count)]
+    if kind == "one":
+        return [b"\xff" * 32] * count
+    return [chance.randbytes(chance.choice([1, 2, 9, 24, 25, 31])).rjust(32, b"\x00") for _ in range(count)]
+
+
+def write(keys: list[bytes], *, order: bool) -> tuple[bytes, KeysReader]:
+    file, told = io.BytesIO(), list[int]()
+    roots = KeysWriter(keys_root=None, on_sorted=told.append).write(file, io.BytesIO(b"".join(keys)), order=order)
+    opened = KeysReader(IndexSection(Path("index"), file, 0, file.tell()))
+    assert (opened.roots, sum(told)) == (roots, 2 * len(keys))
+    return file.getvalue(), opened
+
+
+@pytest.mark.parametrize("kind", ["spread", "repeated", "one", "alike"])
+@pytest.mark.parametrize(("count", "run"), [(0, 4), (1, 4), (2, 1), (300, 3), (2_000, 150)])
+def test_any_keys_in_runs_of_any_size_give_one_index(
+    kind: str, count: int, run: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    keys = make_keys(kind, count)
+    counted = sorted(Counter(keys).items())
+    in_one_run, _ = write(keys, order=False)
+    monkeypatch.setattr(sorting, "RUN_KEYS", run)
+    data, index = write(keys, order=False)
+    assert data == in_one_run
+    assert index.entries(0, len(counted)) == [key + times.to_bytes(8, "big") for key, times in counted]
+    assert index.roots.tree == fold((key, hash_entry(key, times)) for key, times in counted)
+    assert all(isinstance(index.prove(key, None), Inclusion) for key in keys[:3])
+
+
+@pytest.mark.parametrize("count", [0, 1, 7, 4_096, 8_192 + 5])
+def test_order_tree_is_that_of_rfc_9162(count: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    assert sorting.RUN_KEYS % tree_hashing.TILE == 0
+    monkeypatch.setattr(sorting, "RUN_KEYS", tree_hashing.TILE)
+    keys = make_keys("spread", count)
+    _, index = write(keys, order=True)
+    assert index.roots.order_tree == merkle.root(merkle.hash_leaves(keys))
+    assert index.keys(0, count) == keys
+
+
+@pytest.mark.parametrize("kind", ["spread", "repeated", "alike"])
+def test_no_shard_is_larger_than_a_run_however_keys_begin(kind: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sorting, "RUN_KEYS", 100)
+    keys, runs = make_keys(kind, 3_000), Runs(None)
+    for at in range(0, len(keys), 100):
+        runs.add(sort_keys(b"".join(keys[at : at + 100])))
+    sizes = [len(shard.entries) // ENTRY_BYTES for shard in runs.shards(InlineExecutor())]
+    runs.close()
+    assert max(sizes) <= 2 * 100  # a run that is merged of others may have up to twice as many
+    assert sum(sizes) >= len(set(keys))

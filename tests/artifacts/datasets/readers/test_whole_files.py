@@ -1,0 +1,188 @@
+"""Small files and samples are keyed many at once, with the kernel and without, as they are one by one (D2, D15)."""
+
+from __future__ import annotations
+
+import io
+import tarfile
+from hashlib import sha256
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from glasslog_artifacts.datasets.chunks import DigestOptions, ParsedChunk
+from glasslog_artifacts.datasets.dataset_digests import measure_dataset
+from glasslog_artifacts.datasets.execution import scheduler
+from glasslog_artifacts.datasets.options import ReaderNotes, ReadOptions
+from glasslog_artifacts.datasets.readers import format_detection, magic_bytes, tar, whole_files
+from glasslog_artifacts.datasets.readers import format_detection as first_release
+from glasslog_artifacts.datasets.readers.content_kinds import classify_file
+from glasslog_artifacts.datasets.readers.magic_bytes import is_text
+from glasslog_artifacts.datasets.readers.source_files import ByteStream, list_sources
+from glasslog_artifacts.datasets.readers.whole_files import FilesChunk, SamplesChunk
+from glasslog_artifacts.datasets.record_digests import read_bytes, read_sample
+from glasslog_artifacts.files.file_listing import SMALL_BYTES
+from glasslog_host.errors import OperatingError
+from support.chunk_digests import KEYINGS, PLAIN, TEXTS, key_all
+from support.native_switch import needs_kernel
+
+CONTENTS = st.one_of(TEXTS.map(str.encode), st.binary(max_size=8), TEXTS.map(lambda text: text.encode("utf-16")))
+PARTS = st.sampled_from(
+    [
+        "text",
+        "id",
+        "year",
+        "",
+        "TRUE",
+        "true",
+        "1.50",
+        "a b",
+        "a  b",
+        '"',
+        "e\u0301",
+        "\xe9",
+        "\uffff",
+        "\U0001f600",
+        "x" * 24,
+        "y" * 256,
+    ]
+)
+POINTER = b"version https://git-lfs.github.com/spec/v1\noid sha256:00\nsize 1\n"
+
+
+def pack(*members: tuple[str, bytes]) -> bytes:
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w") as archive:
+        for name, data in members:
+            member = tarfile.TarInfo(name)
+            member.size = len(data)
+            archive.addfile(member, io.BytesIO(data))
+    return packed.getvalue()
+
+
+@given(st.lists(CONTENTS, min_size=1, max_size=6), KEYINGS)
+def test_files_have_the_keys_of_their_records(contents: list[bytes], keying: DigestOptions) -> None:
+    records = [read_bytes([data], texts=True) for data in contents]
+    assert key_all([FilesChunk("x", contents, texts=True)], keying) == key_all([ParsedChunk("x", records)], keying)
+
+
+@given(st.lists(st.dictionaries(PARTS, CONTENTS, min_size=1, max_size=4), min_size=1, max_size=5), KEYINGS)
+def test_samples_have_the_keys_of_their_records(samples: list[dict[str, bytes]], keying: DigestOptions) -> None:
+    records = [read_sample({part: read_bytes([data], texts=True) for part, data in one.items()}) for one in samples]
+    assert key_all([SamplesChunk("x", samples, texts=True)], keying) == key_all([ParsedChunk("x", records)], keying)
+
+
+@pytest.mark.parametrize("count", [100, 128, 129, 300])
+def test_samples_of_many_shapes_and_parts(count: int) -> None:
+    piece = SamplesChunk(
+        "x", [{str(at): b"1"} for at in range(count)] + [{str(at): b"\0" for at in range(count)}], False
+    )
+    assert key_all([piece], PLAIN) == key_all([ParsedChunk("x", piece.records())], PLAIN)
+
+
+@pytest.mark.parametrize("most", [0, 3, 6])
+def test_records_of_an_archive_do_not_depend_on_where_it_is_cut(monkeypatch: pytest.MonkeyPatch, most: int) -> None:
+    data = pack(*((f"{at // 2}.{'ab'[at % 2]}", b"x" * (at % 5)) for at in range(20)))
+
+    def key() -> list[object]:
+        readers = (tar.read_samples, tar.read_members)
+        return [key_all(read("x", ByteStream(iter([data])), ReadOptions(), ReaderNotes()), PLAIN) for read in readers]
+
+    whole = key()
+    monkeypatch.setattr(tar, "_PIECE_BYTES", 3_000)
+    monkeypatch.setattr(tar, "CONTENT_BYTES_MAX", most + 1)
+    assert key() == whole
+
+
+def test_fault_of_an_earlier_sample_comes_before_that_of_the_archive() -> None:
+    data = pack(("0.a", b"1"), ("1.b", b"2"), ("2.b", POINTER))
+    for field, code in (("a", "DATA-22"), ("b", "DATA-27")):
+        pieces = tar.read_samples("x", ByteStream(iter([data[:1_024] + data[2_048:]])), ReadOptions(), ReaderNotes())
+        assert str(key_all(pieces, DigestOptions(blinding=None, normal=True, normal_fields=(field,)))).startswith(code)
+
+
+@pytest.mark.parametrize("at", [0, 100, 124, 135, 148, 154, 155, 156, 511])
+def test_every_changed_byte_of_a_header_is_seen(at: int) -> None:
+    data = bytearray(pack(("0.a", b"1")))
+    data[at] ^= 1
+    with pytest.raises(OperatingError, match="DATA-19"):
+        list(tar.read_samples("x", ByteStream(iter([bytes(data)])), ReadOptions(), ReaderNotes()))
+
+
+@pytest.mark.parametrize("last", [b"plain", POINTER])
+def test_small_files_are_taken_as_each_would_be(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, last: bytes) -> None:
+    folder = tmp_path / "data"
+    (folder / "sub").mkdir(parents=True)
+    files = {
+        "a.txt": b"text",
+        "b.gz": b"x",
+        "c.png": b"<html>",
+        "d": b"",
+        "e.bin": bytes(SMALL_BYTES),
+        "README": b"about",
+        "sub/f.dat": b"SQLite format 3\0",
+        "sub/.DS_Store": b"",
+        "sub/g.txt": last,
+    }
+    for name, data in files.items():
+        (folder / name).write_bytes(data)
+    (folder / "link").symlink_to("a.txt")
+
+    def measure() -> object:
+        try:
+            return measure_dataset(folder, tmp_path / "index"), (tmp_path / "index").read_bytes()
+        except OperatingError as error:
+            return str(error)
+
+    together = measure()
+    assert str(together).startswith("DATA-22") == (last == POINTER)
+    monkeypatch.setattr(scheduler, "read_small_record", lambda _: None)
+    assert measure() == together
+
+
+@needs_kernel
+def test_kernel_calls_text_only_what_python_does() -> None:
+    from glasslog_kernel.file_hashing import describe_files
+
+    ends = [*(bytes([byte]) for byte in range(256)), *(one.encode() for one in "é東😀"), b"\xed\xa0\x80", b"\xe6\x9d"]
+    contents = [b"", *(b"a" * size + end + more for size in range(28, 34) for end in ends for more in (b"", b"z"))]
+    digests, texts = describe_files(contents, 32)
+    assert digests == [sha256(data).digest() for data in contents]
+    for data, is_sure in zip(contents, texts, strict=True):
+        assert is_text(data[:32]) if is_sure else not (is_text(data + b"z") and data)
+
+
+@pytest.mark.parametrize(
+    "names", ["a.txt b.png", "a.json b.json", "a.png b.json", "a.txt", "a.TGZ b.txt", "a.JSONL.gz b.py", "a.csv/b c"]
+)
+def test_names_that_say_nothing_are_planned_as_if_each_was_asked(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, names: str
+) -> None:
+    for name in [*names.split(), ".DS_Store"]:
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text('{"a": 1}\n{"a": 2}\n')
+
+    def plan(reading: int) -> object:
+        try:
+            return format_detection.plan(
+                list_sources(tmp_path), ReadOptions(reading=reading), None, notes := ReaderNotes()
+            ), notes.lines()
+        except OperatingError as error:
+            return str(error)
+
+    quick = plan(1), plan(2)
+    monkeypatch.setattr(first_release, "may_hold_rows", lambda _: True)
+    assert (plan(1), plan(2)) == quick
+
+
+@pytest.mark.parametrize("name", ["a.txt", "a.br", "a.png", "a.gz", "a"])
+def test_known_text_is_described_without_looking_for_magic_bytes(name: str) -> None:
+    for head in [b"prose", b"<html>", *(b"x" * at + magic + b" rest" for at, magic, _ in magic_bytes._KNOWN)]:
+        if is_text(head):
+            assert whole_files._describe_whole(name, head, is_sure_text=True) == whole_files._describe_whole(name, head)
+
+
+@pytest.mark.parametrize("text", ["▁the cat", "the Ġcat", "the kit@@ ten", "the kit ##ten", "the cat sat .\n"])
+def test_each_sign_of_tokenised_text_is_found(text: str) -> None:
+    assert classify_file("a.txt", text.encode(), len(text), is_sure_text=True) == {"tokens"}
