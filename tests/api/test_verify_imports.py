@@ -29,6 +29,14 @@ import glasslog
 glasslog.verify("model", publisher=sys.argv[1], policy="policy", log=sys.argv[2] or None)
 print(json.dumps([name for name in sys.modules if name not in before]))
 """
+COMMAND = """
+import json, sys
+from glasslog_cli.__main__ import run
+log = ["--log", sys.argv[2]] if sys.argv[2] else []
+status = run(["verify", "model", "--publisher", sys.argv[1], "--policy", "policy", *log])
+print(json.dumps(list(sys.modules)))
+sys.exit(status)
+"""
 
 
 @pytest.fixture
@@ -67,3 +75,16 @@ def test_verifying_a_safetensors_model_imports_only_the_listed_modules(log):
     assert ours == {*ALLOWED["offline"], *(ALLOWED["with_log"] if log else ())}
     assert {find_part(name) for name in ours if not is_package(name)} == {CORE}
     assert {name for name in packages if not name.startswith("_")} <= set(ALLOWED["packages"])
+
+
+@pytest.mark.usefixtures("published")
+@pytest.mark.parametrize("log", ["", "site"], ids=["offline", "with a log"])
+@pytest.mark.parametrize("program", [PROGRAM, COMMAND], ids=["function", "command"])
+def test_verifying_a_model_imports_nothing_from_the_lab(program, log):
+    """The import contract cannot see imports by name, such as those of the table of commands."""
+    command = [sys.executable, "-c", program, LAB, log]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
+    assert done.returncode == 0, done.stderr
+    imported = json.loads(done.stdout.splitlines()[-1])
+    assert "glasslog_artifacts.weights.model_digests" in imported
+    assert [name for name in imported if name.startswith("glasslog_lab")] == []
