@@ -31,7 +31,9 @@ def history(heights, entries):
     for seq in range(1, heights + 1):
         block = make_block(GENESIS_HASH, "lab", seq, prev, (seq - 1) * entries, entries)
         blocks[block.hash], prev = block, block.hash
-        for record in records(bench.finalize(seq, block)):
+        effects = bench.finalize(seq, block)
+        effects += bench.wait(0)  # the clock stands still, so later blocks exceed the allowance and are queued
+        for record in records(effects):
             disk.apply(record)
     return disk, blocks
 
