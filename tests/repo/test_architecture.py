@@ -115,7 +115,7 @@ def test_protocol_imports_nothing_impure() -> None:
         if (impurities := find_impurities(path.read_text()))
     }
     table = {name.removeprefix("import ").partition(".")[0] for name in found.pop(API_TABLE)}
-    assert table == {"glasslog_api", "glasslog_artifacts", "glasslog_host", "glasslog_lab"}
+    assert table == {"glasslog_api", "glasslog_artifacts", "glasslog_host"}
     assert found == OWN_FILES
 
 

@@ -1,6 +1,7 @@
 """What a reading version makes of some files, in the form in which `vectors/released/make_reading_2.py` records it.
 
 That script imports this module together with the code of release 0.4.0, so use only names that both have.
+The script supplies the modules that have moved since.
 """
 
 from glasslog.predicates.base import statement_id

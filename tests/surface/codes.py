@@ -8,7 +8,8 @@ from importlib.util import find_spec
 from pathlib import Path
 
 PACKAGES = [
-    f"glasslog{name}" for name in ("", "_host", "_store", "_node", "_reader", "_lab", "_api", "_trials", "_cli")
+    f"glasslog{name}"
+    for name in ("", "_host", "_store", "_node", "_reader", "_artifacts", "_lab", "_api", "_trials", "_cli")
 ]
 _CODE = re.compile(r'"([A-Z][A-Z0-9]*)-([0-9]{2})\b')  # a string begins with it
 _FORMER = re.compile(r"([A-Z][A-Z0-9]*)-([0-9]{2})")

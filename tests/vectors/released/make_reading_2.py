@@ -11,17 +11,24 @@ import io
 import json
 import lzma
 import pickle
+import sys
 import tempfile
 import zipfile
 from functools import partial
 from pathlib import Path
 
-from glasslog_lab._weights import model_file_grouping
+from glasslog_lab._weights import attestation, model_file_grouping
 from glasslog_lab._weights.model_digests import measure
 from glasslog_lab._weights.weight_variants import list_variants
 
-from support import weights_files as make
-from support.reading_records import describe_reading, describe_roles, write_files
+from glasslog import tensors
+
+# The helpers below import these two modules by the paths that they have today.
+sys.modules["glasslog.weights.tensors"] = tensors
+sys.modules["glasslog_artifacts.weights.attestation"] = attestation
+
+from support import weights_files as make  # noqa: E402  needs the paths above
+from support.reading_records import describe_reading, describe_roles, write_files  # noqa: E402  needs the paths above
 
 MODEL = {"fc.weight": make.make_given("F32", (4, 3)), "fc.bias": make.make_given("F32", (4,), 2)}
 OTHER = {"fc.weight": make.make_given("F32", (4, 3), 3), "fc.bias": make.make_given("F32", (4,), 4)}
