@@ -18,6 +18,9 @@ from support.weights_files import make_safetensors
 
 NAME, RELEASED = "hf://org/model", {"publishers": [LAB]}
 either_pin = pytest.mark.parametrize("is_recorded", [False, True], ids=["0.5.0", "recorded"])
+# For tests with many cases: the landing check leaves out the pins of 0.5.0.
+OLD_PIN = pytest.param(False, id="0.5.0", marks=pytest.mark.extended)
+mainly_recorded_pin = pytest.mark.parametrize("is_recorded", [OLD_PIN, pytest.param(True, id="recorded")])
 
 
 @pytest.fixture
@@ -121,7 +124,7 @@ def test_the_verdict_names_every_skipped_commit_also_of_references_and_after_a_f
     assert all(commit[:12] in text for commit in own)
 
 
-@either_pin
+@mainly_recorded_pin
 @pytest.mark.parametrize("damaged", ["model", "code", "deeper"])
 def test_a_changed_file_or_a_failed_download_never_leads_to_an_older_commit(scene, is_recorded, damaged):
     first = scene.approve("model", seed="first")
@@ -259,7 +262,7 @@ def test_only_a_file_that_a_pin_lists_is_called_changed(scene, pinned):
     assert "file-changed" in start_file(scene, name)
 
 
-@either_pin
+@mainly_recorded_pin
 @pytest.mark.parametrize("rules", [[PINNED], [PINNED, RELEASED]], ids=["pins", "both"])
 @pytest.mark.parametrize("head", ["unpinned", "vetoed"])
 def test_a_push_to_a_reference_never_leads_to_an_older_commit(scene, is_recorded, rules, head):

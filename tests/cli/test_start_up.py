@@ -68,7 +68,6 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return made
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize(
     ("words", "unused"),
     [

@@ -53,11 +53,18 @@ model.to(torch.bfloat16).save_pretrained(f"{out}/release", max_shard_size="100KB
 
 @dataclass(frozen=True)
 class Lab:
-    """A project folder with three recorded runs, and the commits of their base models on the Hub."""
+    """A project folder with a recorded LoRA run, and the commits of the base models on the Hub."""
 
     folder: Path
     commits: dict[str, str]
     examiner: Path
+
+
+def record_run(out: str, base: str) -> None:
+    """Train in the current folder, and save the results in ``out``."""
+    named = [] if out == "full" else ["--base", f"hf://maker/{base}"]  # or the recorder asks the model
+    command = ["record", *named, "--data", "train.jsonl", "--", sys.executable, "train.py", f"maker/{base}"]
+    subprocess.run([sys.executable, "-m", "glasslog_cli", *command, out], check=True, timeout=5 * PATIENCE)
 
 
 @pytest.fixture(scope="module")
@@ -85,10 +92,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
             for name, model in bases.items():
                 model.to(torch.bfloat16).save_pretrained(top / name)
                 commits[name] = hub.push(f"maker/{name}", top / name)
-            for out, base in (("lora", "llama"), ("full", "llama"), ("experts", "mixtral")):
-                named = [] if out == "full" else ["--base", f"hf://maker/{base}"]  # or the recorder asks the model
-                command = ["record", *named, "--data", "train.jsonl", "--", sys.executable, "train.py", f"maker/{base}"]
-                subprocess.run([sys.executable, "-m", "glasslog_cli", *command, out], check=True, timeout=5 * PATIENCE)
+            record_run("lora", "llama")
             yield Lab(folder, commits, network.validators[0].config_path)
 
 
@@ -105,6 +109,9 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
 def test_fine_tune_is_published_and_verified(
     lab: Lab, saved: str, base: str, step: int, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    out = saved.partition("/")[0]
+    if not Path(out).exists():
+        record_run(out, base)
     name = f"{saved.replace('/', '-')}@1"
     declared = ["--data-source", "synthetic", "--data-license", "CC0-1.0"]
     assert run(["publish", saved, "--name", name, "--license", "MIT", "--eval", "loss=2.5@test.jsonl", *declared]) == 0

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 from support.audit_ledger import LAB, OTHER_LAB
+from support.seeds import divide_seeds
 from verdict.compare_pins import compare_pinned, expect, list_oracles
 from verdict.downloads import VARIANTS, get_download
 from verdict.expected import Expected
@@ -15,22 +16,23 @@ from verdict.pin_generator import make_pinned_log
 from verdict.record import MODEL, Admission, Finding, KeySet, Model, Pin, Reference, Release, Withdrawal
 
 SEEDS = (*range(6), 7, 19)  # 7 has evidence against a pin, and the last log has a search index
+LANDING_SEEDS = (5, 7, 19)  # the fewest of them that reach everything below
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", divide_seeds(SEEDS, at_landing=LANDING_SEEDS))
 def test_every_reader_agrees_with_the_oracle(seed, tmp_path):
     assert compare_pinned(make_pinned_log(seed), tmp_path) == []
 
 
 def test_the_seeds_reach_the_objections_to_a_pin():
-    oracles = [oracle for seed in SEEDS for oracle in list_oracles(make_pinned_log(seed))]
+    oracles = [oracle for seed in LANDING_SEEDS for oracle in list_oracles(make_pinned_log(seed))]
     reached = {code for oracle in oracles for pin in oracle.pins for code, _ in expect(oracle, pin)}
     assert reached >= PIN_CODES | {"withdrawn", "source-withdrawn", "uncited-withdrawal", "evidence", "other-license"}
     assert any(oracle.confirming(pin) for oracle in oracles for pin in oracle.pins)
 
 
 def test_the_seeds_have_withdrawals_that_cross_between_pins_and_releases_and_lifted_ones():
-    logs = [PinOracle(make_pinned_log(seed).record).log for seed in SEEDS]
+    logs = [PinOracle(make_pinned_log(seed).record).log for seed in LANDING_SEEDS]
     crossings, has_lifted = set(), False
     for log in logs:
         for work in log.every((Pin, Model)):

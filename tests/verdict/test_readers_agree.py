@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from glasslog.claims.verdict.objections import Code
+from support.seeds import divide_seeds
 from verdict.compare import compare_readers
 from verdict.expected import RESULT_FLAGS, Expected
 from verdict.generator import DEFAULT_SEEDS, make_log
@@ -13,6 +14,7 @@ from verdict.oracle import CODES
 from verdict.oracle_pins import PIN_CODES
 from verdict.pin_generator import make_pinned_log
 
+_LANDING_SEEDS = (0, 3, 4, 6, 9, 13, 19)  # the fewest default seeds that reach every objection
 _RARE_SEEDS = (
     463,  # a release that is withdrawn for cause cites a disowned model attestation
     723,  # an author has a model attestation, and a release that cites another author's
@@ -21,19 +23,18 @@ _RARE_SEEDS = (
 )
 
 
-@pytest.mark.parametrize("seed", [*DEFAULT_SEEDS, *_RARE_SEEDS])
+@pytest.mark.parametrize("seed", [*divide_seeds(DEFAULT_SEEDS, at_landing=_LANDING_SEEDS), *_RARE_SEEDS])
 def test_every_reader_agrees_with_the_oracle(seed, tmp_path):
     assert compare_readers(make_log(seed), tmp_path) == []
 
 
-@pytest.mark.extended
-@pytest.mark.parametrize("seed", range(100, 120))
+@pytest.mark.parametrize("seed", divide_seeds(range(100, 120), at_landing=range(100, 104)))
 def test_every_reader_agrees_with_the_oracle_on_releases_beside_pins(seed, tmp_path):
     assert compare_readers(make_pinned_log(seed), tmp_path) == []
 
 
 def test_the_default_seeds_reach_every_objection():
-    logs = [make_log(seed) for seed in DEFAULT_SEEDS]
+    logs = [make_log(seed) for seed in _LANDING_SEEDS]
     reached, flags = set(), set()
     for generated in logs:
         oracle = Expected.of(generated)

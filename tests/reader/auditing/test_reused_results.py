@@ -23,7 +23,8 @@ from support.claims_ledger import Story
 from support.varied_logs import GENERATORS, REST, SAMPLE, list_stages
 
 CHANGING = [("history", 4), ("releases", 4)]  # a later entry changes the result of an earlier one
-LOGS = [*SAMPLE, *(pytest.param(*log, marks=() if log in CHANGING else pytest.mark.extended) for log in REST[::2])]
+AT_LANDING = [*SAMPLE[::2], *CHANGING]
+LOGS = [pytest.param(*log, marks=() if log in AT_LANDING else pytest.mark.extended) for log in (*SAMPLE, *REST[::2])]
 
 
 def audit_afresh(world):

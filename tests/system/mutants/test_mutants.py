@@ -18,8 +18,18 @@ SAFETY = [*(f"A{number}" for number in range(1, 11)), "A14", "A15", "L9", "L10"]
 EPOCHS = [f"Y{number}" for number in range(1, 18) if number != 3]  # Y3 is a command's, and not in the core
 ONLINE = [f"RC{number}" for number in range(2, 9)]
 LEAST = 25
-# The sample covers all areas, and is the quickest check of a change to the core. The groups together have every mutant.
-SAMPLE = MUTANTS[::4]
+
+
+def choose_sample() -> tuple[Mutant, ...]:
+    """Return the first mutant of each rule."""
+    by_rule: dict[str, Mutant] = {}
+    for mutant in MUTANTS:
+        by_rule.setdefault(mutant.rule, mutant)
+    return tuple(by_rule.values())
+
+
+# The landing check runs only the sample. The groups together have every mutant.
+SAMPLE = choose_sample()
 GROUPS = {area: tuple(mutant for mutant in mutants if mutant not in SAMPLE) for area, mutants in AREAS.items()}
 GROUPS["sample"] = SAMPLE
 

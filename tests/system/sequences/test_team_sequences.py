@@ -13,12 +13,22 @@ from system.sequences.team_sequence import TeamSequence
 SEEDS = (1001, 1010, 1013, 1015, 1021, 1043, 1049)
 
 
-def test_seeded_sequences_keep_the_invariants_and_agree_with_the_model(tmp_path):
-    with run_services(tmp_path / "log") as services:
-        reports = [run_sequence(seed, services) for seed in SEEDS]
-    for seed, report in zip(SEEDS, reports, strict=True):
+def check_sequences(seeds, folder):
+    with run_services(folder / "log") as services:
+        reports = [run_sequence(seed, services) for seed in seeds]
+    for seed, report in zip(seeds, reports, strict=True):
         assert not report.failures, "\n".join([f"seed {seed}", *report.steps])
+    return reports
 
+
+def test_one_sequence_keeps_the_invariants_and_agrees_with_the_model(tmp_path):
+    """The landing check runs this instead of all seeds."""
+    (report,) = check_sequences([1013], tmp_path)
+    assert report.counts["veto of a pin"]
+
+
+def test_seeded_sequences_keep_the_invariants_and_agree_with_the_model(tmp_path):
+    reports = check_sequences(SEEDS, tmp_path)
     counts = sum((report.counts for report in reports), Counter())
     operations = TeamSequence.OPERATIONS.keys() - Sequence.OPERATIONS.keys()
     outcomes = ("veto of a pin", "veto of a release", "name: starts an earlier commit", "refusal: too-few-pins")

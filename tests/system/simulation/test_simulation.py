@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import subprocess
 import sys
@@ -81,6 +82,13 @@ def test_seeds_keep_every_invariant_and_finalize_after_healing(chunk: int) -> No
     assert total.hours >= total.seeds * HOURS_PER_SEED
     assert total.faults.keys() >= FAULTS
     assert total.behaviours.keys() >= {*BEHAVIOURS, *(f"author: {forker}" for forker in FORKERS)}
+
+
+def test_a_few_seeds_of_every_kind_keep_every_invariant() -> None:
+    """The landing check runs these instead of the chunks: the first tenth of each kind of seed."""
+    for (validators, about), count in CHUNK.items():
+        for seed in range(math.ceil(count / 10)):
+            check(DRAWS[about](validators, seed), Tally())
 
 
 @pytest.mark.parametrize(("validators", "lost", "seeds"), [(4, False, 10), (4, True, 6), (7, False, 3)])
