@@ -49,6 +49,7 @@ pytest_plugins = [
     "support.tiers",
     "support.changed_tests",
     "support.scheduling",
+    "support.extended_parts",
     "support.forked_processes",
 ]
 

@@ -8,6 +8,7 @@ import subprocess
 
 import pytest
 
+from support.extended_parts import PARTS
 from support.paths import ROOT
 
 # A stand-in for deploy/run, whose stages take minutes. It fails if the file `failing` names the stage.
@@ -54,6 +55,29 @@ def test_stages_are_run_and_timed(tmp_path, options, expected):
     assert list(stages.items()) == [(name, "passed") for name in expected]
 
 
+def test_parts_together_run_the_stages_of_the_extended_tier_once(tmp_path):
+    write_project(tmp_path)
+    test_stages = []
+    for part in range(1, PARTS + 1):
+        done, stages = run_script(tmp_path, "--full", str(part))
+        assert done.returncode == 0
+        assert list(stages)[:2] == ["system packages", "system packages --extended"]
+        test_stages += list(stages)[2:]
+    parts = [f"test --extended --part {part}" for part in range(1, PARTS + 1)]
+    assert test_stages == [*parts, "frameworks --extended"]
+    assert (tmp_path / "build/ci/test--extended--part1.xml").exists(), "deploy/durations.py reads this name"
+
+
+def test_failed_part_fails_the_run(tmp_path):
+    done, _ = run_ci(tmp_path, "--full", "1", failing="test --extended --part 1")
+    assert done.returncode == 1
+
+
+def test_failed_early_set_up_of_the_frameworks_leaves_the_result_to_their_stage(tmp_path):
+    done, stages = run_ci(tmp_path, failing="frameworks --version")
+    assert (done.returncode, stages) == (0, dict.fromkeys(LANDING, "passed"))
+
+
 def test_twenty_slowest_files_are_summed_over_the_stages(tmp_path):
     done, _ = run_ci(tmp_path)
     listed = re.findall(r"^ *(\d:\d\d)  tests/test_(\d+)\.py \(4\)$", done.stdout, re.MULTILINE)
@@ -81,6 +105,9 @@ def test_any_other_failure_fails_the_run_at_its_end(tmp_path, failing):
 def test_unknown_option_runs_nothing(tmp_path):
     done, stages = run_ci(tmp_path, "--ful")
     assert (done.returncode, stages) == (2, {})
+    for part in (0, PARTS + 1):
+        done, stages = run_script(tmp_path, "--full", str(part))
+        assert (done.returncode, stages) == (2, {})
 
 
 COMMIT = "git add --all && git -c user.name=Test -c user.email=test@example.org commit -qm files"

@@ -10,12 +10,13 @@ import sys
 import pytest
 
 from support.paths import ROOT, TESTS
-from support.tiers import TABLE, Tiers
+from support.tiers import TABLE, Tiers, list_files
 
 EXAMPLE_TABLE = """
 frameworks = []
 extended = ["tests/slow"]
 landing = ["tests/slow/test_named.py::test_case[1]"]
+only_extended = ["tests/promised/test_kept.py::test_still_more_seeds", "tests/slower/test_beside.py::test_moved"]
 
 [main]
 "A main promise" = ["tests/test_unit.py::test_main", "tests/slow/test_listed.py"]
@@ -30,13 +31,17 @@ EXAMPLE_FILES = {
     "slow/test_named.py": "@pytest.mark.parametrize('n', [1, 10])\ndef test_case(n): pass",
     "slow/test_listed.py": "def test_listed_and_slow(): pass",
     "slow/test_other.py": "def test_other(): pass",
-    "promised/test_kept.py": "def test_few_seeds(): pass\n@pytest.mark.extended\ndef test_many_seeds(): pass",
-    "slower/test_beside.py": "def test_beside(): pass",
+    "promised/test_kept.py": (
+        "def test_few_seeds(): pass\n"
+        "@pytest.mark.extended\ndef test_many_seeds(): pass\n"
+        "@pytest.mark.extended\ndef test_still_more_seeds(): pass"
+    ),
+    "slower/test_beside.py": "def test_beside(): pass\ndef test_moved(): pass",
 }
 MAIN = {"test_main", "test_listed_and_slow"}
 JOURNEYS = {"test_journey", "test_many_seeds"}
 LANDING = {"test_quick", "test_case[1]", "test_beside", "test_few_seeds", *MAIN, *JOURNEYS}
-EXTENDED = {"test_marked", "test_journey_again", "test_case[10]", "test_other"}
+EXTENDED = {"test_marked", "test_journey_again", "test_case[10]", "test_other", "test_still_more_seeds", "test_moved"}
 
 
 def run_example(folder, options, changed=None, ci=""):
@@ -76,6 +81,7 @@ def test_each_test_runs_in_one_tier(tmp_path, options, expected):
         ({"test_a_processes.py": "def test_renamed(): pass"}, "test_journey, but there is no such test"),
         ({"test_soak.py": "@pytest.mark.soak\ndef test_long(): pass"}, "test_long is in no tier"),
         ({"test_unit.py": "def test_renamed(): pass"}, "test_main, but there is no such test"),
+        ({"promised/test_kept.py": "def test_renamed(): pass"}, "test_still_more_seeds, but there is no such test"),
     ],
 )
 def test_a_test_cannot_leave_its_tier_unnoticed(tmp_path, changed, complaint):
@@ -101,9 +107,7 @@ def test_main_tests_import_no_others_and_say_how_to_run_them(tmp_path):
 
 def test_table_names_only_paths_that_exist():
     tiers = Tiers.read(ROOT)
-    paths = [
-        entry.partition("::")[0] for entry in (*tiers.frameworks, *tiers.extended, *tiers.forked, *tiers.list_landing())
-    ]
+    paths = list_files([*tiers.frameworks, *tiers.extended, *tiers.forked, *tiers.only_extended, *tiers.list_landing()])
     assert [path for path in paths if not (ROOT / path).exists()] == []
 
 

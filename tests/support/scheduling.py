@@ -9,16 +9,12 @@ import os
 from collections import Counter
 
 import pytest
-from durations import read_durations
+from durations import name_file, read_durations
 
 from support.shared_network import find_network_files
 from support.tiers import name_stages
 
 UNRECORDED_SECONDS = 30  # a new file may be slow, so it must not start last
-
-
-def name_file(test: str) -> str:
-    return test.partition("::")[0]
 
 
 def name_group(item: pytest.Item) -> str:

@@ -42,6 +42,7 @@ class Tiers:
     journeys: dict[str, list[str]]
     main: dict[str, list[str]] = field(default_factory=dict)
     forked: list[str] = field(default_factory=list)
+    only_extended: list[str] = field(default_factory=list)
 
     @classmethod
     def read(cls, root: Path) -> Tiers:
@@ -58,25 +59,29 @@ class Tiers:
 
     def is_slow_file(self, file: str) -> bool:
         """Return whether a file's tests are in the extended tier unless the table names them."""
-        return file.endswith(PROCESS_FILES) or is_named(file, self.extended)
+        return file.endswith(PROCESS_FILES) or is_named(file, [*self.extended, *self.only_extended])
 
     def may_have_tests(self, file: str, tier: str) -> bool:
         """Return False if the table alone shows that a file has no test in the tier, which is a key of ``GROUPS``."""
         may_have = {
             "main": is_named(file, list_files(self.list_main())),
             "units": not self.is_slow_file(file) or is_named(file, list_files(self.landing)),
-            "journeys": is_named(file, list_files(self.list_journeys())),
-            "extended": not is_named(file, self.list_landing()),
+            "journeys": is_named(file, list_files(self.list_journeys())) and not is_named(file, self.only_extended),
+            "extended": not is_named(file, self.list_landing()) or is_named(file, list_files(self.only_extended)),
         }
         return any(may_have[group] for group in GROUPS[tier])
 
     def is_slow(self, item: pytest.Item) -> bool:
         file = item.nodeid.partition("::")[0]
-        return self.is_slow_file(file) or any(map(item.get_closest_marker, EXTENDED_MARKERS))
+        if self.is_slow_file(file) or is_named(item.nodeid, self.only_extended):
+            return True
+        return any(map(item.get_closest_marker, EXTENDED_MARKERS))
+
+    def is_listed_as_journey(self, test: str) -> bool:
+        return is_named(test, self.list_journeys()) and not is_named(test, [*self.landing, *self.only_extended])
 
     def is_journey(self, item: pytest.Item) -> bool:
-        is_listed = self.is_slow(item) and is_named(item.nodeid, self.list_journeys())
-        return is_listed and not is_named(item.nodeid, self.landing)
+        return self.is_slow(item) and self.is_listed_as_journey(item.nodeid)
 
     def find_group(self, item: pytest.Item) -> str:
         """Return a test's group. A journey may name a file or folder whose quick tests remain unit tests."""
@@ -151,6 +156,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     for item in items:
         item.stash[GROUP] = tiers.find_group(item)
         item.stash[IS_JOURNEY] = tiers.is_journey(item)
+        # deploy/durations.py reads these from the JUnit report.
+        (stage,) = name_stages(item.stash[GROUP])
+        item.user_properties += [("id", item.nodeid), ("stage", stage)]
     if config.option.tier != "all":
         select_tier(config, items)
 
@@ -168,11 +176,11 @@ def select_tier(config: pytest.Config, items: list[pytest.Item]) -> None:
 
 
 def check_entries(tiers: Tiers, items: list[pytest.Item]) -> None:
-    """Refuse an entry that names no test of its file: a renamed test would silently leave the landing tier."""
+    """Refuse an entry that names no test of its file: a renamed test would silently change its tier."""
     tests_by_file: dict[str, list[str]] = {}
     for item in items:
         tests_by_file.setdefault(item.nodeid.partition("::")[0], []).append(item.nodeid)
-    for entry in tiers.list_landing():
+    for entry in [*tiers.list_landing(), *tiers.only_extended]:
         tests = tests_by_file.get(entry.partition("::")[0])  # None if the file needs a package that is missing here
         if tests is not None and not any(is_named(test, [entry]) for test in tests):
             raise pytest.UsageError(f"{TABLE} names {entry}, but there is no such test")
