@@ -26,6 +26,7 @@ RELEASED_PAGES = {
     "0.4.0": "dc0071d8a58489a7d0edaa4aaee8cf31550e6cf79c0ddd37fd48b10709cc83fd",
     "0.5.0": "1d9db772dacbffe42eedd6a36eb4e6ee24db34fbadc7b0bac6acdd8087cc90b7",
     "0.6.0": "b8da9c8f58b0b1dab083581d21dde88bdc399eaf4e443c772604a670d82738ac",
+    "0.7.0": "7516b9e4a6f1b585e28e81ffb79cef972ccaa9791e819f92adddd76e72b6b625",
 }
 """The SHA-256 of each release's ``built/explorer.html``, oldest first. Sites keep serving the page they exported."""
 

@@ -66,6 +66,7 @@ CHANGED = {
     "669f0611": {},
     "1ad9c754": {},
     "b969210c": {},
+    "cbe8cbc0": {},
 }
 """For each release, by the line with which the comparison reports it, or how such lines begin: why."""
 

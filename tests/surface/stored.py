@@ -20,9 +20,10 @@ from support.paths import TESTS
 from support.ports import free_ports
 from support.waiting import PATIENCE, wait_until
 
-RELEASES = ("0c148d4", "ee276615", "c7b202f3", "669f0611", "1ad9c754", "b969210c")  # 0.1.0 to 0.6.0
+RELEASES = ("0c148d4", "ee276615", "c7b202f3", "669f0611", "1ad9c754", "b969210c", "cbe8cbc0")  # 0.1.0 to 0.7.0
 SINCE_0_2, SINCE_0_3, SINCE_0_4, SINCE_0_5 = RELEASES[1:], RELEASES[2:], RELEASES[3:], RELEASES[4:]
 SINCE_0_6 = RELEASES[5:]
+SINCE_0_7 = RELEASES[6:]
 RELEASE = RELEASES[0]
 FOLDER = TESTS / "vectors" / "released"
 ADDED_IN_0_3 = "added_0_3"
@@ -31,7 +32,11 @@ ADDED_IN_0_4 = "added_0_4"
 """The folder with the formats that 0.4.0 added. It has a single-operator log of its own, and an archive of its own."""
 STORED_ROOT = "/srv/glasslog"
 """Stands for the folder of the data, in the files that glasslog writes with absolute paths."""
-FILES_WITH_PATHS = ("added_*/home/glasslog/contexts.json", "added_*/glasslog-records/*.inputs")
+FILES_WITH_PATHS = (
+    "added_*/home/glasslog/contexts.json",
+    "added_*/glasslog-records/*.inputs",
+    "**/data.exports/*.json",
+)
 FILES_WITH_PORTS = ("network/*/config.toml", f"{ADDED_IN_0_4}/log/config.toml", "**/publisher.json", "**/contexts.json")
 
 
@@ -57,6 +62,12 @@ def replace_root(folder: Path, old: str, new: str) -> None:
     """Change the absolute paths in the data, as a user does who moves it to another folder."""
     for path in _find_files(folder, FILES_WITH_PATHS):
         path.write_text(path.read_text().replace(old, new))
+
+
+def hide_working_folder(database: Path) -> None:
+    """Overwrite the working folder in a database's absolute paths. The length must stay, because it is stored too."""
+    folder = bytes(Path.cwd())
+    database.write_bytes(database.read_bytes().replace(folder, STORED_ROOT.encode().ljust(len(folder), b"/")))
 
 
 @contextmanager

@@ -27,6 +27,7 @@ MODELS = {  # the content root of the demo's model, which is the same on any mac
     "669f0611": "e82da634643c1b329b1eccf8a14e203dfcdb1abcde25c898bbd11eec32d2ba8e",
     "1ad9c754": "e82da634643c1b329b1eccf8a14e203dfcdb1abcde25c898bbd11eec32d2ba8e",
     "b969210c": "e82da634643c1b329b1eccf8a14e203dfcdb1abcde25c898bbd11eec32d2ba8e",
+    "cbe8cbc0": "e82da634643c1b329b1eccf8a14e203dfcdb1abcde25c898bbd11eec32d2ba8e",
 }
 ACCURACY = "/predicate/accuracy"
 

@@ -14,7 +14,7 @@ from glasslog_host.keys.key_files import Purpose, read_key
 from glasslog_node.network.link import Hello, decode_hello
 from support.command_line import run_command
 from surface.outputs import VALIDATOR, WATERMARK_TEST
-from surface.stored import SINCE_0_2, SINCE_0_6, unpack_stored
+from surface.stored import SINCE_0_2, SINCE_0_6, SINCE_0_7, unpack_stored
 
 
 @pytest.fixture(scope="module", params=SINCE_0_2)
@@ -98,8 +98,9 @@ def test_encrypted_keys_open_with_their_passphrase(monkeypatch: pytest.MonkeyPat
 
 def test_link_hello_is_the_same_bytes(release: str) -> None:
     newest_rules = 3 if release in SINCE_0_6 else 2
-    hello = Hello(b"g" * 32, "lab-1.example", b"r" * 16, 2, (1, newest_rules), "glasslog")
-    assert decode_hello(Path("hello").read_bytes(), 2) == hello
+    link = 3 if release in SINCE_0_7 else 2
+    hello = Hello(b"g" * 32, "lab-1.example", b"r" * 16, link, (1, newest_rules), "glasslog")
+    assert decode_hello(Path("hello").read_bytes(), link) == hello
     assert hello.encode() == Path("hello").read_bytes()
 
 

@@ -1,12 +1,6 @@
 """Makes what users of a release have stored, with that release's own commands.
 
-From a checkout, with RELEASE a checkout of the released commit:
-
-    export PYTHONPATH=RELEASE/protocol:RELEASE/node:tests:deploy
-    python tests/vectors/released/make.py tests/vectors/released/COMMIT
-
-glasslog reads its version number from the installed package, so first give RELEASE its own: a file
-``node/glasslog-VERSION.dist-info/METADATA`` with the lines ``Name: glasslog`` and ``Version: VERSION``.
+``tests/surface/README.md`` says how to run this.
 
 ``stored.tar.xz`` holds a whole small network that was stopped, and what its lab, an auditor and a light client keep.
 Keys and times are new each time, so ``expected.json`` says what is to be found in it. The keys protect nothing.
@@ -32,7 +26,7 @@ from glasslog_node.light import LightClient
 from glasslog_trials.testnet import Testnet, load_testnet
 from node.scitt_world import signed_statement
 from support.waiting import wait_until
-from surface.stored import ADDED_IN_0_3, STORED_ROOT, replace_root, run_network_in_place
+from surface.stored import ADDED_IN_0_3, STORED_ROOT, hide_working_folder, replace_root, run_network_in_place
 
 LEFT_OUT = {"lock.mdb", "owner.lock", "node.log", "up.log", "__pycache__"}  # made again, or of no use
 FACTS = ("verdict", "genesis_hash", "size", "root", "height", "entries", "blocks", "published", "published_root")
@@ -163,6 +157,8 @@ def main() -> None:
 def pack(target: Path) -> None:
     """Archive the current folder, without anything that names this machine."""
     replace_root(Path(), str(Path.cwd()), STORED_ROOT)
+    for state in Path().rglob("audit.state"):  # since 0.7.0, it names the audited copy
+        hide_working_folder(state)
     with tarfile.open(target, "w:xz", preset=9) as archive:
         for path in sorted(Path().rglob("*")):
             if LEFT_OUT.isdisjoint(path.parts) and path.parts[0] != "demo":

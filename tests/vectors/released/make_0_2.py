@@ -22,7 +22,7 @@ from typing import Any
 
 from glasslog_node.network.link import Hello
 from support.waiting import wait_until
-from surface.stored import STORED_ROOT
+from surface.stored import hide_working_folder
 
 Command = Callable[..., dict[str, Any]]
 VALIDATORS = [f"network/institute-{country}.example" for country in ("de", "fr", "jp", "br")]
@@ -48,7 +48,7 @@ def fill_added(glasslog: Command, run_network: Callable[[], AbstractContextManag
     glasslog("backup", "changed", "--config", VALIDATOR)
     glasslog("mirror", "export", "site", "--from", "changed", "--policy", "policy", "--site")
     glasslog("node", "archive", "archive", "--below", 512, "--config", VALIDATOR)
-    _hide_archive_location(Path(VALIDATORS[0], "data/data.mdb"))
+    hide_working_folder(Path(VALIDATORS[0], "data/data.mdb"))
     Path("passphrase").write_text(PASSPHRASE + "\n")
     Path("passphrase").chmod(0o600)
     glasslog("node", "encrypt-keys", f"{VALIDATORS[0]}/keys", "--new", "passphrase")
@@ -61,12 +61,6 @@ def fill_added(glasslog: Command, run_network: Callable[[], AbstractContextManag
         shutil.rmtree(folder)  # other nodes, and what a node rebuilds
     Path("hello").write_bytes(Hello(b"g" * 32, "lab-1.example", b"r" * 16, software="glasslog").encode())
     _found(glasslog)
-
-
-def _hide_archive_location(store: Path) -> None:
-    """Overwrite the folder in the archive's absolute path. The length must stay, because LMDB has stored it."""
-    folder = bytes(Path.cwd())
-    store.write_bytes(store.read_bytes().replace(folder, STORED_ROOT.encode().ljust(len(folder), b"/")))
 
 
 def _add_fingerprint(glasslog: Command) -> None:

@@ -1,9 +1,6 @@
 """Make the stored formats that 0.4.0 added, with a release's own code, and record that release's verdicts on them.
 
-From a checkout, with RELEASE prepared as for ``make.py``:
-
-    export PYTHONPATH=RELEASE/protocol:RELEASE/node:tests:deploy
-    python -m vectors.released.make_0_4 tests/vectors/released/COMMIT
+``tests/surface/README.md`` says how to run this.
 
 ``single_operator.tar.xz`` has one operator's working folder: a stopped log that has rotated its keys, its mirror, an
 allowlist, and a small model for each thing that can happen to a pin or a release. The keys protect nothing.

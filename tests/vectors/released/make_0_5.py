@@ -1,9 +1,6 @@
 """Make the stored formats that 0.5.0 added, with a release's own code, and record that release's verdicts on them.
 
-From a checkout, with RELEASE prepared as for ``make.py``:
-
-    export PYTHONPATH=RELEASE/protocol:RELEASE/node:tests:deploy
-    python -m vectors.released.make_0_5 tests/vectors/released/COMMIT
+``tests/surface/README.md`` says how to run this.
 
 ``team.tar.xz`` has a stopped log with two approvers and CI, two mirrors of it, an allowlist, the models, and the
 states of ``verify`` and of the monitor. The keys protect nothing.

@@ -1,9 +1,6 @@
 """Make the stored formats that 0.6.0 added, with a release's own code, and record that release's verdicts on them.
 
-From a checkout, with RELEASE prepared as for ``make.py``:
-
-    export PYTHONPATH=RELEASE/protocol:RELEASE/node:tests:deploy
-    python -m vectors.released.make_0_6 tests/vectors/released/COMMIT
+``tests/surface/README.md`` says how to run this.
 
 ``consortium.tar.xz`` has these files. The keys protect nothing.
 
