@@ -85,6 +85,8 @@ class Tiers:
 
     def find_group(self, item: pytest.Item) -> str:
         """Return a test's group. A journey may name a file or folder whose quick tests remain unit tests."""
+        if item.get_closest_marker("intermediate_release"):  # see tests/surface/conftest.py
+            return "extended"
         if is_named(item.nodeid, self.list_main()):
             return "main"
         if not self.is_slow(item) or is_named(item.nodeid, self.landing):

@@ -16,6 +16,7 @@ import glasslog
 from glasslog_cli.__main__ import run
 from glasslog_cli.command_table import build_tree
 from support.paths import ROOT
+from support.tiers import GROUP
 from surface.changed import list_unexplained
 from surface.comparing import list_losses
 from surface.modules import MODULES, NAMES, describe_modules, describe_name
@@ -57,6 +58,14 @@ def test_commands_end_and_print_as_released(tmp_path: Path, release: str) -> Non
     if ADDED_IN_0_3 in released:
         ends = describe_offline(tmp_path / ADDED_IN_0_3)
         assert list_unexplained(release, released[ADDED_IN_0_3], ends, ADDED_IN_0_3) == []
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_only_the_oldest_and_the_newest_release_are_in_the_landing_tier(
+    request: pytest.FixtureRequest, release: str
+) -> None:
+    is_in_landing_tier = request.node.stash[GROUP] != "extended"
+    assert is_in_landing_tier == (release in (RELEASES[0], RELEASES[-1]))
 
 
 def test_every_documented_module_is_part_of_the_surface() -> None:
