@@ -17,7 +17,6 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._log_view import open_lookup
 from glasslog_reader._lookup import Lookup
-from glasslog_reader._pin_search import find_by_members
 from glasslog_reader._searching.query import DIGEST_ROLES
 from glasslog_reader._sources import Upstream, open_source
 from glasslog_reader._sources.entry_reader import SourceReader
@@ -102,7 +101,7 @@ def _find_unsafe(lookup: Lookup) -> dict[int, str]:
     validators = {member for epoch in lookup.epochs[:-1] for member in epoch.members.validators}
     keys = frozenset(key for member in validators for key in list_online_keys(member))
     limited = lookup.limit_to(member.name for member in validators)
-    found = find_by_members(limited, keys, [CompromiseNotice], DIGEST_ROLES)
+    found = limited.find_by_members(keys, [CompromiseNotice], DIGEST_ROLES)
     notices = list(make_claims(found).everyone.every(CompromiseNotice))
     reported = {member for member in validators if is_reported(lookup.epochs, member, notices)}
     unsafe: dict[int, str] = {}

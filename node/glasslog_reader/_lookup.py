@@ -38,7 +38,6 @@ from glasslog.publishers.statements import ID_BYTES
 from glasslog.reconfiguration.epoch_history import EpochHistory
 from glasslog.search_index.search_keys import Role, list_words
 from glasslog_host.errors import OperatingError, as_operating, refuse
-from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._searching.allowance import REVOCATION_TYPES, Allowances, Purpose
 from glasslog_reader._searching.attested_index import AttestedIndex, IndexFiles, prefetch_start
 from glasslog_reader._searching.log_entry import Entry, is_publisher
@@ -50,8 +49,7 @@ from glasslog_reader._witnessing.witnessed_log import WitnessedLog
 from glasslog_reader.light._trust_root import follow_log
 
 if TYPE_CHECKING:
-    from glasslog.claims.index.attestation_index import Claims
-    from glasslog.publishers.registry import Credit
+    from glasslog.publishers.registry import Credit, Registry
     from glasslog_host.http.http_client import ConnectionPool
     from glasslog_reader._searching.entry_table import EntryTable
 
@@ -280,11 +278,6 @@ class Lookup:
         unique, roles = frozenset(digests), SUBJECT_ROLES if subjects_only else DIGEST_ROLES
         return self.search(Query(unique, roles, types=_list_uris(types), author=author)) if unique else []
 
-    def find_claims(self, digests: Iterable[bytes], *, types: Types, author: str) -> Claims:
-        """Return an author's attestations that ``find`` gives, with their withdrawals. Errors as ``find``."""
-        found = self.find(digests, types=types, author=author)
-        return make_claims([*found, *self.find_withdrawals(found)]).by(found[0].author if found else author)
-
     def find_withdrawals(self, entries: Iterable[Entry]) -> list[Entry]:
         """Return every withdrawal that may name one of these attestations. Errors as ``find``."""
         targets: dict[str, set[bytes]] = defaultdict(set)
@@ -295,6 +288,13 @@ class Lookup:
     def find_publisher_records(self, publisher: bytes) -> list[Entry]:
         """Return a publisher's valid key sets, and the valid admissions of the names in them. Errors as ``find``."""
         return self._adjust(self._publishers.list_records(publisher))
+
+    def find_by_members(
+        self, digests: Iterable[bytes], types: Types, roles: frozenset[Role] = SUBJECT_ROLES
+    ) -> list[Entry]:
+        """Return all members' own attestations with one of these digests in these roles. Errors as ``find``."""
+        query = Query(frozenset(digests), roles, types=_list_uris(types), members_only=True)
+        return self.search(query) if query.digests else []
 
     def find_named(self, name: str, *, types: Types, author: str) -> list[Entry]:
         """Return an author's attestations whose names contain all words of ``name`` (J4). Errors as ``find``.
@@ -328,7 +328,7 @@ class Lookup:
             outer = replace(query, types=frozenset([ENVELOPE_TYPE]))  # those that were rejected
         else:
             return found
-        return found + self._adjust(self.sample_publishers(query, outer)[0])
+        return found + self.sample_publishers(query, outer)[0]
 
     def stream(self, query: Query) -> Iterator[Entry]:
         """Yield all that ``read`` finds for a query in log order, however much that is. Errors as ``find``."""
@@ -378,7 +378,8 @@ class Lookup:
     def find_envelopes(self, ids: Iterable[bytes]) -> list[Entry]:
         """Return the entries whose envelopes have these ids, credited or rejected. Errors as ``find``."""
         query = Query(frozenset(ids), frozenset([Role.ID]), types=frozenset([ENVELOPE_TYPE]))
-        return [self._publishers.credit(entry) for entry in self._raw.find(query)] if query.digests else []
+        found = self._adjust(list(self._raw.find(query))) if query.digests else []
+        return [self._publishers.credit(entry) for entry in found]
 
     def leaf(self, index: int) -> bytes:
         """Return a proved leaf, only to compare its bytes; empty beyond the checkpoint. Errors as ``find``."""
@@ -400,6 +401,20 @@ class Lookup:
         It reads all of the publisher's envelopes, so that its registry has each key's next number.
         """
         return self._publishers.record(name_or_id if isinstance(name_or_id, str) else name_or_id.hex())
+
+    def read_registry(self, name_or_id: str) -> tuple[bytes, Registry] | None:
+        """Return a publisher's ID and the state of its names and keys; None if it is unknown. Errors as ``find``."""
+        return self._publishers.read_registry(name_or_id, self._end)
+
+    def find_filed_name(self, author: str) -> str | None:
+        """Return the name under which a member's or a publisher's attestations are filed (PB8). Errors as ``find``.
+
+        That is a publisher's first name. The result is None if the publisher has no attestations.
+        """
+        if not is_publisher(author):
+            return author
+        publisher = self._publishers.resolve(author)
+        return None if publisher is None else self._publishers.find_first_name(publisher)
 
     def follow_publisher(
         self, publisher: bytes, name: str, since: Progress, is_wanted: Callable[[Credit], bool]
@@ -501,7 +516,7 @@ class Lookup:
         about = f" for {min(query.digests).hex()[:16]}" if len(query.digests) == 1 else ""
         sentence = f"the search{about} reached its limit on publishers' entries; some may be left out"
         self.note_omitted([] if is_complete else [sentence])
-        return found, is_complete and not rejected
+        return self._adjust(found), is_complete and not rejected
 
     def find_height_end(self, index: int) -> int | None:
         """Return the log index of the leaf that ends an entry's height; None if there is none. Errors as ``find``."""

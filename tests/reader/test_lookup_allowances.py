@@ -8,12 +8,13 @@ from dataclasses import replace
 import pytest
 
 from glasslog.claims.index import typed_attestation
+from glasslog.claims.verdict.release_status import release_status
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog_reader._log_view import open_lookup
 from glasslog_reader._searching import allowance, log_entry, verified_bundle_reader
 from glasslog_reader._sources.static_tiles import TilesFolder
-from glasslog_reader._status_search import search_status
+from glasslog_reader._verdict_claims import VerdictStore
 from reader.test_lookup_publishers import withdraw
 from support.audit_ledger import LAB, OTHER_LAB
 from support.command_line import run_cli
@@ -103,9 +104,10 @@ def test_dense_entries_are_left_out_before_they_are_decoded(victim, ask):
 def search(log, work, folder, **options):
     """Return the log indices that the verdict on one of the lab's entries reads, and its notes."""
     with open_lookup(*log.write(folder)) as lookup:
-        found = search_status(lookup, [lookup.entry(work)], LAB, **options)
-        assert found.is_complete
-        return set(found.claims.store.every()), lookup.omitted
+        store = VerdictStore(lookup, [lookup.entry(work)], LAB, **options)
+        release_status(store.claims, store.claims.read(work))
+        assert store.is_complete
+        return set(store.loaded), lookup.omitted
 
 
 @pytest.mark.parametrize(

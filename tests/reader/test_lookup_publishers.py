@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from glasslog.bundle.verifier import verify_bundle
+from glasslog.claims.verdict.release_status import release_status
 from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.encoding.statement import ENVELOPE_TYPE
 from glasslog.errors import ProtocolError
@@ -24,7 +25,7 @@ from glasslog_reader._searching import allowance, publisher_history, raw_search
 from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._searching.query import Query
 from glasslog_reader._searching.related_attestations import find_lineage
-from glasslog_reader._status_search import search_status
+from glasslog_reader._verdict_claims import VerdictStore
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import root
 from support.long_log import serve_folder
@@ -212,10 +213,12 @@ def test_attack_entries_that_mention_a_publisher_spend_none_of_its_limits(mentio
         assert [entry.author for entry in lookup.find_publisher_records(acme.id)] == [LAB, LAB]
         record = lookup.publisher(acme.name)
         assert (len(record.admissions), record.registry.sponsors(acme.id)) == (1, [LAB, OTHER_LAB])
-        assert search_status(lookup, [lookup.entry(mentioned.needle)], acme.name).is_complete
-        cited = search_status(lookup, [lookup.entry(mentioned.tuned)], OTHER_LAB)
-        assert cited.is_complete
-        assert set(own) <= set(indices(cited.lineage))
+        for index, author in ((mentioned.needle, acme.name), (mentioned.tuned, OTHER_LAB)):
+            store = VerdictStore(lookup, [lookup.entry(index)], author)
+            lineage = store.list_lineage(segments=False)
+            release_status(store.claims, store.claims.read(index))
+            assert store.is_complete
+        assert set(own) <= set(indices(lineage))
 
 
 def test_a_publishers_own_client_reads_only_new_envelopes_and_has_no_limit(mentioned, monkeypatch):

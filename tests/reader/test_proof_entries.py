@@ -14,7 +14,7 @@ from glasslog_api.withdraw.dependents import find_dependents
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._log_view import open_lookup
 from glasslog_reader._proof_entries import list_proof_entries
-from glasslog_reader._status_search import search_status
+from glasslog_reader._verdict_claims import VerdictStore
 from support import claims_ledger as told
 from support.audit_ledger import LAB
 from support.claims_ledger import Step, fixes, names, root
@@ -76,9 +76,19 @@ def test_a_search_finds_the_withdrawal_of_the_first_stages_data(make, tmp_path):
     story = make().withdraw_data("books")
     with open_story(story, tmp_path) as lookup:
         works = [lookup.entry(story.indices[name]) for name in ("model two", "release two")]
-        claims = search_status(lookup, works, LAB).claims
-    (released,) = list_releases(claims.by(LAB))
-    assert "source-withdrawn" in {each.code.value for each in release_status(claims, released.release).objections}
+        claims = VerdictStore(lookup, works, LAB).claims
+        (released,) = list_releases(claims.by(LAB))
+        assert "source-withdrawn" in {each.code.value for each in release_status(claims, released.release).objections}
+
+
+def test_a_verdict_reads_no_segment_that_only_precedes_the_released_weights(tmp_path):
+    story = Training().start("first", "noise", "books").train("a", "first").train("b", "a").train("c", "b")
+    state = RecordedState(run=fixes(HEAD, "first"), step=30, params_root=fixes(TENSORS, "c"))
+    story.add("recorded", Step(LAB, told.model("c", recorded=(state,)))).publish("c", "first")
+    with open_story(story, tmp_path) as lookup:
+        store = VerdictStore(lookup, [lookup.entry(story.indices[name]) for name in ("model c", "release c")], LAB)
+        release_status(store.claims, store.claims.read(story.indices["release c"]))
+    assert [name for name in "abc" if story.indices[name] in store.loaded] == ["c"]
 
 
 def test_the_dependents_of_a_base_include_the_models_of_later_stages(tmp_path):

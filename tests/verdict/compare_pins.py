@@ -12,7 +12,7 @@ from tempfile import TemporaryDirectory
 from explorer.mirrors import write_mirror
 from glasslog.claims.verdict.release_status import list_confirming, release_status
 from glasslog_reader._log_view import open_lookup
-from glasslog_reader._status_search import search_pin_status, search_status
+from glasslog_reader._verdict_claims import VerdictStore
 from verdict import readers
 from verdict.compare import ALERTED
 from verdict.expected import Expected
@@ -42,20 +42,17 @@ def compare_pinned(generated, folder, oracles=None):
     with open_lookup(site, policy) as lookup:
         for oracle in oracles:
             for work in (*oracle.pins, *oracle.releases):
-                for reader, claims in (("audit", oracle.audited), ("search", _search(lookup, oracle, work))):
+                store = _search(lookup, oracle, work)
+                for reader, claims in (("audit", oracle.audited), ("search", store.claims)):
                     differences += _compare_verdict(f"seed {generated.seed}, {reader}", claims, oracle, work)
+                assert store.is_complete
     return differences + list(_compare_monitor(generated, folder, site, oracles[0]))
 
 
 def _search(lookup, oracle, work):
-    accepted = sorted(oracle.accepted)
-    if isinstance(work.body, Pin):
-        evidence = search_pin_status(lookup, [lookup.entry(work.index)], work.author, accepted=accepted)
-    else:
-        entries = [lookup.entry(each.index) for each in (work, oracle.log.find_model(work))]
-        evidence = search_status(lookup, entries, work.author, accepted=accepted)
-    assert evidence.is_complete
-    return evidence.claims
+    works = [work] if isinstance(work.body, Pin) else [work, oracle.log.find_model(work)]
+    entries = [lookup.entry(each.index) for each in works]
+    return VerdictStore(lookup, entries, work.author, accepted=sorted(oracle.accepted))
 
 
 def _compare_verdict(reader, claims, oracle, work):

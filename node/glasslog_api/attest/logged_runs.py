@@ -12,6 +12,7 @@ from glasslog.predicates.base import list_subjects
 from glasslog.predicates.field_types import HEAD
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog_host.text_files import quote
+from glasslog_reader._searching.indexed_claims import open_author_claims
 
 if TYPE_CHECKING:
     from glasslog_reader._lookup import Lookup
@@ -21,7 +22,7 @@ def find_logged_run(head: bytes, lookup: Lookup | None, author: str) -> Statemen
     """Return an author's first attestation of a run that still counts, which is the one that readers use."""
     if lookup is None:
         return None
-    own = lookup.find_claims([head], types=[TrainingRun], author=author).effective()
+    own = open_author_claims(lookup, author).effective()
     return next((own.statement(run) for run in own.of(TrainingRun, HEAD, head)), None)
 
 
@@ -35,8 +36,8 @@ def describe_branches(statements: Sequence[Statement], lookup: Lookup | None, au
             names[digest_of(list_subjects(statement)[0], HEAD)] = TrainingRun.read(statement).name
     logged = list[TrainingSegment]()
     if pending and lookup is not None:
-        claims = lookup.find_claims([*filter(None, names)], types=[TrainingSegment], author=author).effective()
-        logged = [claim.predicate for claim in claims.every(TrainingSegment)]
+        own = open_author_claims(lookup, author).effective()
+        logged = [claim.predicate for head in names for claim in own.mentioning(TrainingSegment, HEAD, head)]
     successors = defaultdict[bytes | None, set[bytes | None]](set)
     for segment in logged:
         successors[digest_of(segment.previous_head, HEAD)].add(digest_of(segment.head, HEAD))

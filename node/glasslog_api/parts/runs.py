@@ -99,4 +99,4 @@ def recompute_derivations(
     """
     from glasslog_api.verify.rules import derivations
 
-    return derivations.recompute_derivations(location, measured, released, evidence.claims, evidence.proof, made_from)
+    return derivations.recompute_derivations(location, measured, released, evidence, made_from)

@@ -9,20 +9,16 @@ from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.logged_pins import in_log_order, list_pins_of_source
 from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.index.unreadable_withdrawals import list_lasting_unreadable, list_own_unreadable
+from glasslog.claims.index.weights_identity import Weights
 from glasslog.claims.index.withdrawals import identify_weights, list_withdrawals
 from glasslog.encoding.statement import Statement
+from glasslog.predicates.base import read_subjects
 from glasslog.predicates.field_types import STATEMENT, Resource
-from glasslog.predicates.pin import Pin, digest_source, is_on_hub
+from glasslog.predicates.pin import Pin, is_on_hub
 from glasslog.predicates.withdrawal import UnreadableWithdrawal, Withdrawal
 from glasslog_api.pin.targets import Target
 from glasslog_api.publish.own_entries import OwnEntries
-from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._lineage_rules_precheck import make_pending_entries
 from glasslog_reader._lookup import Lookup
-from glasslog_reader._pin_search import find_pins_of_source
-from glasslog_reader._searching.log_entry import Entry
-from glasslog_reader._searching.query import Query
-from glasslog_reader._weights_search import find_same_weights, find_unreadable, list_weights
 
 
 def require_lookup(own: OwnEntries) -> Lookup:
@@ -33,22 +29,16 @@ def require_lookup(own: OwnEntries) -> Lookup:
 
 @dataclass(frozen=True, slots=True)
 class PinHistory:
-    """The pinner's pins of one source in log order, with the entries that decide whether they are withdrawn."""
+    """The pinner's pins of one source in log order, and its view of the log."""
 
-    entries: Sequence[Entry]
     claims: Claims
     pins: Sequence[Claim[Pin]]
 
     @classmethod
     def read(cls, own: OwnEntries, *sources: str) -> PinHistory:
         """Search the log. A renamed repository has several ``sources``."""
-        names = {digest_source(source): source for source in sources}.values()
-        entries = [entry for source in names for entry in find_pins_of_source(require_lookup(own), source, own.key)]
-        entries += find_unreadable(require_lookup(own), entries, own.key)
-        claims = own.make_claims(entries).logged
-        return cls(
-            entries, claims, in_log_order(pin for source in names for pin in list_pins_of_source(claims, source))
-        )
+        claims = own.claims.logged
+        return cls(claims, in_log_order(pin for source in sources for pin in list_pins_of_source(claims, source)))
 
     @property
     def standing(self) -> list[Claim[Pin]]:
@@ -88,22 +78,17 @@ def find_weights_withdrawal(
 
 def find_unreadable_withdrawal(own: OwnEntries, statement: Statement) -> Claim[UnreadableWithdrawal] | None:
     """Return an unreadable withdrawal of the same weights by the pinner, which an unsent pin would end (VD10)."""
-    lookup = require_lookup(own)
-    (pending,) = make_pending_entries([statement], own.author, lookup)
-    (weights,) = list_weights([pending])
-    same = find_same_weights(lookup, [weights], own.key)
-    claims = own.make_claims([*same, *find_unreadable(lookup, same, own.key, [weights])])
-    return next(list_lasting_unreadable(claims, [], weights, [own.author]), None)
+    weights = Weights.of(Pin.read(statement), read_subjects(statement))
+    return next(list_lasting_unreadable(own.claims, [], weights, [own.author]), None)
 
 
 def list_watched(own: OwnEntries) -> list[Target]:
     """Return a target for each standing pin from the Hub. The latest pin of a branch follows that branch."""
-    lookup = require_lookup(own)
-    entries = lookup.search(Query(types=frozenset(Pin.type_uris()), author=own.key))
-    withdrawals = [*lookup.find_withdrawals(entries), *find_unreadable(lookup, entries, own.key)]
-    claims = make_claims([*entries, *withdrawals]).by(own.author).logged
+    claims = own.claims.logged
+    pins = list(claims.every(Pin))
+    require_lookup(own).expect_searches(len(pins))
     targets = dict[Target, None]()
-    for claim in reversed(PinHistory(entries, claims, list(claims.every(Pin))).standing):
+    for claim in reversed(PinHistory(claims, pins).standing):
         pin = claim.predicate
         if is_on_hub(pin.source) and pin.commit is not None:
             target = Target(pin.source, pin.include, pin.revision or pin.commit, is_watched=True)

@@ -8,7 +8,7 @@ from contextlib import closing
 from dataclasses import dataclass, field, replace
 from functools import partial
 from hashlib import sha256
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.logged_pins import LoggedPin
@@ -47,6 +47,7 @@ from glasslog_api.pin.source_files import SourceFiles
 from glasslog_api.pin.targets import Target, is_selected
 from glasslog_api.pin.unrecorded_names import describe_unrecorded
 from glasslog_api.publish.file_selection import format_size
+from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.submission import LogSession, PlannedAttestation
 from glasslog_api.verify.files.model_files import digest_manifest
 from glasslog_api.verify.result import Reason
@@ -59,7 +60,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_reader._lineage_rules_precheck import make_pending_entries
 from glasslog_reader._searching.log_entry import Entry
-from glasslog_reader._status_search import search_pin_status
+from glasslog_reader._verdict_claims import VerdictStore
 
 if TYPE_CHECKING:
     from glasslog_api.parts.fingerprints import RelativeFinder
@@ -172,14 +173,14 @@ class Pinner:
             self._check_served(head, each)
         current = [each for each in same_commit if _covers(each.predicate, wanted)]
         if current and self._options.main is None and self._is_described(current[-1], target):
-            return self._report_same_commit(history, current[-1], target, head)
+            return self._report_same_commit(current[-1], target, head)
 
         previous = None if is_commit else history.find_previous(wanted)
         changes = () if previous is None else self._compare_commits(head, previous, history)
         withdrawal = None if current else _find_commit_withdrawal(history, wanted)
         if withdrawal is not None and target.is_watched and previous is not None:
             self.notes.append(f"{revision} is at commit {head.commit[:12]}, whose pin you withdrew.")
-            return self._report_unchanged(history, previous)
+            return self._report_unchanged(previous)
         self._check_withdrawal(wanted, withdrawal)
         if previous is not None and previous.predicate.commit != head.commit:
             moved = f"{revision} moved from commit {(previous.predicate.commit or '')[:12]} to {head.commit[:12]}"
@@ -187,7 +188,7 @@ class Pinner:
         read = self._read_hub(head, wanted, history)
         same = [each for each in current if each.predicate.content_root == read.pin.content_root]
         if same and self._is_described(same[-1], target):
-            return self._report_same_commit(history, same[-1], target, head)
+            return self._report_same_commit(same[-1], target, head)
         pin = add_card(read.pin, partial(self._read_hub_card, head), self._renames.find_present_name, self.notes.append)
         pointers = SourceFiles.on_hub(head).read_pointers(read.files.sizes)
         pin = self._renames.add_references(pin, pointers.references, self._session.own, self.notes.append)
@@ -199,14 +200,12 @@ class Pinner:
             result, changes=changes, previous_commit=previous.predicate.commit if changes and previous else None
         )
 
-    def _report_same_commit(
-        self, history: PinHistory, logged: Claim[Pin], target: Target, head: HubCommit
-    ) -> PinnedModel:
+    def _report_same_commit(self, logged: Claim[Pin], target: Target, head: HubCommit) -> PinnedModel:
         assert self._source is not None, "the commit was read"
         self.notes += describe_unrecorded(
             logged.predicate, target, head.source, self._source, self._renames.find_present_name
         )
-        return self._report_unchanged(history, logged)
+        return self._report_unchanged(logged)
 
     def _check_served(self, served: HubCommit, logged: Claim[Pin]) -> None:
         """Raise NotPinnedError unless the Hub still serves a pin's files under its commit."""
@@ -309,7 +308,7 @@ class Pinner:
         root = read.pin.content_root
         same = [each for each in current if self._options.main is None or each.predicate.content_root == root]
         if same and self._is_described(same[-1], target):
-            return self._report_unchanged(history, same[-1])
+            return self._report_unchanged(same[-1])
         withdrawal = None if current else history.find_withdrawal(same_files)
         self._check_withdrawal(wanted, withdrawal)
         previous, changes = history.find_previous(wanted), tuple[FileChange, ...]()
@@ -452,22 +451,22 @@ class Pinner:
         for each in reversed(after.pins):
             is_same = (each.predicate.commit, each.predicate.description) == (pin.commit, pin.description)
             if each.index not in known and _covers(each.predicate, pin) and is_same:
-                return _find_entry(after, each)
+                return _read_entry(session.own, each)
         step = f"see why with `{session.status_command}`, then run the same command again"
         return refuse("PIN-08", "the node reports the pin as published, but the log does not show it", step)
 
-    def _report_unchanged(self, history: PinHistory, logged: Claim[Pin]) -> PinnedModel:
+    def _report_unchanged(self, logged: Claim[Pin]) -> PinnedModel:
         if self._options.description not in (None, logged.predicate.description):
             self.notes.append("The description was not logged: with --all, only a model that has changed gets it.")
         if not self._options.dry_run:
             self._session.await_witnesses()  # an earlier run may have failed only at this step
-        return self._describe(_find_entry(history, logged), "unchanged")
+        return self._describe(_read_entry(self._session.own, logged), "unchanged")
 
     def _describe(self, entry: Entry, outcome: Outcome) -> PinnedModel:
         """Return a pin's fields, and what the rest of the log says about it."""
         own = self._session.own
-        claims = search_pin_status(require_lookup(own), [entry], own.key).claims
-        claim = next(each for each in claims.by(own.author).logged.every(Pin) if each.index == entry.index)
+        claims = VerdictStore(require_lookup(own), [entry], own.key).claims
+        claim = cast("Claim[Pin]", claims.read(entry.index))
         found = release_status(claims, claim).objections
         objections = [each for each in found if each.level is not Level.NOTE or each.is_claim]
         pin, root = claim.predicate, digest_of(claim.predicate.content_root, TENSORS)
@@ -522,8 +521,10 @@ def _find_commit_withdrawal(history: PinHistory, wanted: Pin) -> Claim[Withdrawa
     return find_latest([direct, *(cause.withdrawal for cause in causes if cause.work in pins)])
 
 
-def _find_entry(history: PinHistory, pin: Claim[Pin]) -> Entry:
-    return next(entry for entry in history.entries if entry.index == pin.index)
+def _read_entry(own: OwnEntries, pin: Claim[Pin]) -> Entry:
+    entry = require_lookup(own).entry(pin.index)
+    assert entry is not None, "the pin was found in this log"
+    return entry
 
 
 def _as_similar(relative: Relative) -> SimilarModel:

@@ -20,8 +20,8 @@ from glasslog_lab._detection.fingerprint.attestations import decode_fingerprint,
 from glasslog_lab._detection.fingerprint.extraction import MatrixSigns
 from glasslog_lab._detection.fingerprint.sign_table import list_lengths
 from glasslog_lab._detection.fingerprint.watched_fingerprint import WatchedFingerprint
-from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import BUNDLES_MAX, Lookup
+from glasslog_reader._searching.indexed_claims import open_claims
 from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._searching.query import Query
 
@@ -94,8 +94,7 @@ class RelativeFinder:
     def _counts(self, index: int | None, lookup: Lookup) -> bool:
         """Return False if an entry is retracted. That takes a search, so it is asked only of entries that matter."""
         if index is not None and index not in self._is_retracted:
-            entries = list(filter(None, [lookup.entry(index)]))
-            claims = make_claims([*entries, *lookup.find_withdrawals(entries)]).with_publishers
+            claims = open_claims(lookup).with_publishers
             self._is_retracted[index] = (claim := claims.at(index)) is None or claims.is_retracted(claim)
         return not self._is_retracted[index]
 

@@ -52,7 +52,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_reader._lineage_rules_precheck import Problem, make_pending_entries, precheck
 from glasslog_reader._searching.log_entry import select
-from glasslog_reader._status_search import search_status
+from glasslog_reader._verdict_claims import VerdictStore
 
 if TYPE_CHECKING:
     from glasslog_api.parts.fingerprints import Fingerprinter
@@ -317,7 +317,7 @@ def _list_warnings(assembled: Assembled) -> Iterator[Reason]:
         make_pending_entries([item.statement for item in items if item.logged is None], own.author, own.lookup)
     )
     works = [item.logged or next(unsent) for item in items]
-    claims = search_status(own.lookup, works, own.key).claims.by(own.author)
+    claims = VerdictStore(own.lookup, works, own.key).claims.by(own.author)
     release = claims.at(works[-1].index)
     assert release is not None, "a plan ends with its release"
     for objection in release_status(claims, release).objections:

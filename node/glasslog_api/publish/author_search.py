@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from functools import cached_property
+from typing import cast
 
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.typed_attestation import Claim, P
 from glasslog.predicates.base import Predicate, read_subjects
 from glasslog.predicates.publishers import Admission
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_host.errors import OperatingError
-from glasslog_reader._searching.log_entry import Entry
+from glasslog_reader._searching.indexed_claims import IndexedClaimStore
+from glasslog_reader._searching.log_entry import Entry, select
 from glasslog_reader._searching.query import DIGEST_ROLES, SUBJECT_ROLES, Query
 
 PUBLISHERS_MAX = 256  # each costs one more search
@@ -64,6 +68,14 @@ class AuthorSearch:
         by_index = {entry.index: entry for entry in found}
         return [by_index[index] for index in sorted(by_index)]
 
+    def read(self, entries: Sequence[Entry], kind: type[P]) -> tuple[Claims, list[Claim[P]]]:
+        """Return the log as the rules read it, with all publishers, and those of some entries that have one type."""
+        store = _TolerantStore(self)
+        store.load(entries)
+        claims = store.claims.with_publishers
+        indices = sorted({entry.index for entry, _ in select(entries, kind)})
+        return claims, [cast("Claim[P]", claims.read(index)) for index in indices]
+
     def _try(self, query: Query) -> tuple[list[Entry], bool]:
         view = self.lookup.view()
         view.omitted = []
@@ -83,3 +95,20 @@ class AuthorSearch:
         publishers = list(dict.fromkeys(filter(None, (entry.claimed_publisher for entry in admissions))))
         self.is_complete &= len(publishers) <= PUBLISHERS_MAX
         return [publisher.hex() for publisher in publishers[:PUBLISHERS_MAX]]
+
+
+class _TolerantStore(IndexedClaimStore):
+    """A store in which reaching a limit makes an ``AuthorSearch`` incomplete, and is no error."""
+
+    def __init__(self, search: AuthorSearch) -> None:
+        super().__init__(search.lookup)
+        self._author_search = search
+
+    def _find(self, query: Query) -> list[Entry]:
+        try:
+            return super()._find(query)
+        except OperatingError as error:
+            if not is_search_limit(error):
+                raise
+        self._author_search.is_complete = False
+        return []

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import os
 from dataclasses import replace
+from typing import cast
 
-from glasslog.claims.index.logged_releases import LoggedRelease, list_releases
+from glasslog.claims.index.logged_releases import LoggedRelease, pair_release
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.errors import ProtocolError
 from glasslog.predicates.base import Subject
@@ -28,8 +29,8 @@ from glasslog_artifacts.weights.model_digests import measure
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
-from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Lookup
+from glasslog_reader._searching.indexed_claims import open_author_claims, open_claims
 
 _INDEX_DIGITS_MAX = 19
 
@@ -50,9 +51,9 @@ def find_attested_base(base: str | None, own: OwnEntries) -> Claim[Model] | None
         entry = lookup.entry(int(base)) if int(base) < lookup.size else None
     else:
         entry = find_by_id(lookup, bytes.fromhex(base), own.publisher)
-    entries = [] if entry is None else [entry, *lookup.find_withdrawals([entry])]
-    claims = make_claims(entries).with_publishers
-    model = next(claims.every(Model), None)
+    claims = open_claims(lookup).with_publishers
+    cited = None if entry is None else claims.at(entry.index)
+    model = cast("Claim[Model]", cited) if cited is not None and isinstance(cited.predicate, Model) else None
     if model is None or model.weights is None:
         step = "give the base's weights, or the id or log index of its model attestation"
         refuse("PUBLISH-01", f"{base} is neither a file nor a logged attestation of a model", step)
@@ -87,7 +88,7 @@ def find_base_by_author(provenance: Provenance, author: str, own: OwnEntries) ->
     root = digest_of(provenance.base_reference, TENSORS)
     if root is None:
         refuse("PUBLISH-01", "--base-publisher is given, but the model has no known base", "add --base")
-    claims = _require_log(own).find_claims([root], types=[Model], author=author).effective()
+    claims = open_author_claims(_require_log(own), author).effective()
     for model in claims.of(Model, TENSORS, root):
         if root in model.identities(TENSORS):
             return model
@@ -122,14 +123,15 @@ def _read_proved(location: Location, lookup: Lookup) -> LoggedRelease | None:
         entry = lookup.entry(bundle.index) if release_type in bundle.entry and bundle.index < lookup.size else None
         if entry is None or (entry.leaf, entry.id) != (bundle.entry, proof.release):
             continue
-        model_id = digest_of(getattr(entry.predicate, "model", None), STATEMENT) or b""
-        claims = lookup.find_claims([entry.id, model_id], types=[Model, Release], author=entry.author_key)
-        for released in list_releases(claims):
-            if released.release.index != entry.index:
-                continue
-            if claims.is_retracted(released.model):
-                refuse("PUBLISH-07", f"{released.author} disowned {released.title}, or withdrew it as an error")
-            return released
+        if not isinstance(entry.predicate, Release):
+            continue
+        claims = open_author_claims(lookup, entry.author_key, [entry])
+        released = pair_release(claims, cast("Claim[Release]", claims.read(entry.index)))
+        if released is None:
+            continue
+        if claims.is_retracted(released.model):
+            refuse("PUBLISH-07", f"{released.author} disowned {released.title}, or withdrew it as an error")
+        return released
     raise OperatingError("PUBLISH-07", f"its release is not in {lookup.origin}")
 
 

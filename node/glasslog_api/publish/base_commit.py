@@ -27,7 +27,6 @@ from glasslog_artifacts.files.locations import Location, find_snapshot_pin
 from glasslog_artifacts.hub.hub_addresses import DEFAULT_BRANCH, HubPin, find_hub_repository, parse_hub_url
 from glasslog_artifacts.model_layout import is_metadata
 from glasslog_host.errors import OperatingError
-from glasslog_reader._entry_claims import make_claims
 
 _COMMITS_SHOWN = 5
 _SUPERSEDED_COUNTS_FOR = timedelta(days=90)  # no job starts with such a pin, but one may have started before
@@ -117,8 +116,8 @@ def _find_usable_commits(
 ) -> tuple[Claims, dict[str, list[Claim[Pin]]]]:
     """Return the known authors' pins of a branch that a training may have used, by commit, with their withdrawals."""
     entries = SourcePins(search, source, has_strangers=False).find(asks_hub=True)
-    claims = make_claims([*entries, *search.lookup.find_withdrawals(entries)]).with_publishers.logged
-    pins = in_log_order(pin for pin in claims.every(Pin) if _may_have_been_used(claims, pin))
+    claims, found = search.read(entries, Pin)
+    pins = [pin for pin in found if _may_have_been_used(claims, pin)]
     of_branch = [pin for pin in pins if pin.predicate.revision in (None, revision)]
     by_commit = defaultdict[str, list[Claim[Pin]]](list)
     # Without a pin of the default branch, `verify` starts a pinned tag under the repository's name.

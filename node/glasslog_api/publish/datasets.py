@@ -127,9 +127,9 @@ class ReleaseDatasets:
     def keep_logged(self, datasets: Sequence[DatasetInput]) -> None:
         """Cite those datasets of earlier stages that are logged as they are: the options describe the new data."""
         roots = [dataset.root for dataset in datasets]
-        own = self.own.find_claims(roots, [Dataset]).effective() if roots else None
+        own = self.own.claims.effective()
         for root in roots:
-            for logged in () if own is None else own.of(Dataset, RECORDS, root):
+            for logged in own.of(Dataset, RECORDS, root):
                 self._cited[root] = Resource(name=logged.predicate.name, digest={RECORDS: root})
 
     def name(self, dataset: DatasetInput) -> str:
@@ -139,7 +139,7 @@ class ReleaseDatasets:
         return self._list_declared(dataset).get("name") or load_measurement(dataset.index, dataset.secret)[0].name
 
     def _find_logged(self, dataset: DatasetInput) -> Statement | None:
-        own = self.own.find_claims([dataset.root], [Dataset]).effective()
+        own = self.own.claims.effective()
         found = own.of(Dataset, RECORDS, dataset.root)
         if not found:
             return None

@@ -4,23 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.file_listing import NO_DOWNLOAD
 from glasslog.claims.index.logged_releases import LoggedRelease, list_version
-from glasslog.claims.index.typed_attestation import Claim, digest_of
+from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.index.withdrawals import list_withdrawals
-from glasslog.claims.verdict.objections import Code
-from glasslog.claims.verdict.release_status import release_status
+from glasslog.claims.verdict.version_check import check_version
 from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.field_types import STATEMENT
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lineage_rules_precheck import make_pending_entries
+from glasslog_reader._searching.indexed_claims import open_author_claims
 from glasslog_reader._searching.log_entry import Entry
-from glasslog_reader._status_search import find_versions
-from glasslog_reader._weights_search import find_same_weights, list_weights
 
 if TYPE_CHECKING:
     from glasslog_reader._lookup import Lookup
@@ -45,7 +44,7 @@ class LoggedVersion:
     model_statement: Statement
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class OwnEntries:
     """The author's attestations in the log; none if there is no node to ask.
 
@@ -65,47 +64,35 @@ class OwnEntries:
         """Return the author's entries that have one of these digests as id, subject or reference."""
         return [] if self.lookup is None else self.lookup.find(digests, types=types, author=self.key)
 
-    def find_claims(self, digests: Sequence[bytes], types: Sequence[type[Predicate]]) -> Claims:
-        """Return those entries together with their withdrawals."""
-        if self.lookup is None:
-            return make_claims([])
-        return self.lookup.find_claims(digests, types=types, author=self.key)
+    @cached_property
+    def claims(self) -> Claims:
+        """The author's view of the log. It searches for what a rule asks, so the log must still be open."""
+        return self._open_claims([])
 
-    def find_names(self, names: Sequence[str]) -> list[Entry]:
-        """Return the models with these names, and all entries that decide whether their releases are withdrawn."""
+    def foresee(self, *statements: Statement) -> tuple[Claims, list[Claim[Predicate]]]:
+        """Return the author's view of the log as it would be with these statements at its end, and their entries."""
+        pending = make_pending_entries(statements, self.author, self.lookup)
+        claims = self._open_claims(pending)
+        return claims, [claims.read(entry.index) for entry in pending]
+
+    def _open_claims(self, pending: Sequence[Entry]) -> Claims:
         if self.lookup is None:
-            return []
-        versions = find_versions(self.lookup, names, self.key)
-        return [*versions, *find_same_weights(self.lookup, list_weights(versions), self.key)]
+            return make_claims(pending).by(self.author)
+        return open_author_claims(self.lookup, self.key, pending, name=self.author)
 
     def list_refusing(self, statement: Statement) -> list[Claim[Withdrawal]]:
         """Return the withdrawals for which ``verify`` would refuse a pin or a model attestation, if it were logged."""
-        (pending,) = make_pending_entries([statement], self.author, self.lookup)
-        found = [pending]
-        if self.lookup is not None:
-            # An unsent envelope may have no publisher ID yet, so the author is named for the search.
-            found += find_same_weights(self.lookup, list_weights([pending]), self.key)
-            overridden = digest_of(getattr(pending.predicate, "overrides", None), STATEMENT)
-            found += self.find([*pending.ids, *pending.content_digests, *filter(None, [overridden])], [Withdrawal])
-        claims = self.make_claims(found)
-        unsent = claims.at(pending.index)
-        assert unsent is not None, "the statement is of one of our types"
+        claims, (unsent,) = self.foresee(statement)
         return list_withdrawals(claims, unsent)
-
-    def make_claims(self, entries: Sequence[Entry]) -> Claims:
-        """Return the author's view of these entries."""
-        return make_claims(entries).by(self.author)
 
     def list_releases(self, name: str, version: str) -> list[LoggedVersion]:
         """Return the releases of this name and version in log order."""
-        own = self.make_claims(self.find_names([name]))
-        return [_describe_version(own, released) for released in list_version(own, name, version)]
+        return [_describe_version(self.claims, released) for released in list_version(self.claims, name, version)]
 
 
 def _describe_version(own: Claims, released: LoggedRelease) -> LoggedVersion:
     reasons = frozenset(withdrawal.predicate.reason for withdrawal in list_withdrawals(own, released.release))
-    objections = release_status(own, released.release).objections
-    conflicts = (objection.indices[0] for objection in objections if objection.code is Code.VERSION_CONFLICT)
+    conflicts = (objection.indices[0] for objection in check_version(own.effective(), released, NO_DOWNLOAD))
     return LoggedVersion(
         released=released,
         reasons=reasons if released.release.disowned_at is None else frozenset(["error"]),

@@ -231,7 +231,7 @@ class ReleasePlan:
         """Return whether readers need a model attestation to follow the lineage through a checkpoint."""
         if checkpoint.ends_segment and not is_cited:
             return False
-        models = self.own.find_claims([checkpoint.root], [Model]).effective().of(Model, TENSORS, checkpoint.root)
+        models = self.own.claims.effective().of(Model, TENSORS, checkpoint.root)
         linked = {digest_of(state.run, HEAD) for model in models for state in model.predicate.recorded}
         return not (checkpoint.run in linked or (checkpoint.ends_segment and models))
 

@@ -18,8 +18,7 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_api.withdraw.veto import name_release
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import Entry, Lookup
-from glasslog_reader._searching.query import Query
-from glasslog_reader._weights_search import KINDS, list_weights, split_keys
+from glasslog_reader._searching.query import Query, split_keys
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,8 +90,9 @@ def list_lapsed(lookup: Lookup, publisher: bytes, keys: Collection[bytes], start
 def _list_vetoed(lookup: Lookup, author: str, before: Claims, disowned: Sequence[Entry]) -> list[tuple[int, str]]:
     """Return others' pins and releases that were refused through disowned works, each after the withdrawal's index."""
     indices, names = {entry.index for entry in disowned}, {entry.author for entry in disowned}
-    subjects, anywhere = split_keys(list_weights(disowned))
-    found = [*lookup.find(subjects, types=KINDS, subjects_only=True), *lookup.find(anywhere, types=KINDS)]
+    subjects, anywhere = split_keys([entry.weights for entry in disowned if entry.weights is not None])
+    kinds = (Model, Pin, Release)
+    found = [*lookup.find(subjects, types=kinds, subjects_only=True), *lookup.find(anywhere, types=kinds)]
     entries = [entry for entry in found if entry.author_key != author and entry.disowned_at is None]
     others = _make_own_claims(entries)
     vetoed = [(pin.predicate.address, identify_weights(pin)) for pin in others.every(Pin)]

@@ -21,7 +21,8 @@ again. ``Verifier.verify`` raises it.
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Generator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import cached_property
 from pathlib import Path
@@ -258,12 +259,12 @@ class Verifier:
         proof = self._choose_proof(files.location, task)
 
         # 3 to 6. Find a release or pin that has these files, that the log does not refuse, and that meets the request.
-        outcome = _judge(files, proof, request, known_objections)
-        if isinstance(outcome, VerificationError):
-            return outcome
-        candidate, _ = outcome
-        notes = self._collect_notes(files, candidate, snapshot, task)
-        verified = _describe_verified(outcome, files, snapshot, request, notes)
+        with _judge(files, proof, request, known_objections) as outcome:
+            if isinstance(outcome, VerificationError):
+                return outcome
+            candidate, _ = outcome
+            notes = self._collect_notes(files, candidate, snapshot, task)
+            verified = _describe_verified(outcome, files, snapshot, request, notes)
 
         # 7. Under an allowlist, verify what the files make a loader fetch. This comes last, so that the files of a
         #    refused model cannot make this machine download anything.
@@ -277,10 +278,10 @@ class Verifier:
         # A rule may excuse a reference that failed, so the rules are applied again with those objections.
         reference_objections = [reference.objection for reference in checked if reference.objection is not None]
         if reference_objections:
-            outcome = _judge(files, proof, request, known_objections + reference_objections)
-            if isinstance(outcome, VerificationError):
-                return _fail_for_references(outcome, checked)
-            verified = _describe_verified(outcome, files, snapshot, request, notes)
+            with _judge(files, proof, request, known_objections + reference_objections) as outcome:
+                if isinstance(outcome, VerificationError):
+                    return _fail_for_references(outcome, checked)
+                verified = _describe_verified(outcome, files, snapshot, request, notes)
         return _add_references(verified, checked)
 
     def _choose_proof(self, location: Location, task: _Task) -> StrPath | None:
@@ -391,13 +392,18 @@ def _find_folder_proof(location: Location) -> Path | None:
     return None
 
 
-def _judge(files: ModelFiles, proof: StrPath | None, request: Request, known: Sequence[Objection]) -> Outcome:
-    """Return the release or pin that the files are accepted as, or the failure.
+@contextmanager
+def _judge(
+    files: ModelFiles, proof: StrPath | None, request: Request, known: Sequence[Objection]
+) -> Generator[Outcome]:
+    """Give the release or pin that the files are accepted as, or the failure.
 
+    The log stays open inside the ``with`` block, because describing the outcome searches it further.
     ``known`` are objections that do not come from the log. The rules weigh them together with the log's.
     """
     if request.log is None:
-        return _judge_offline(files, proof, request, known)
+        yield _judge_offline(files, proof, request, known)
+        return
 
     # Imported late, so that an offline verdict does not rest on the log reader.
     from glasslog_api.verify.rules.log_verdict import open_log
@@ -405,7 +411,7 @@ def _judge(files: ModelFiles, proof: StrPath | None, request: Request, known: Se
     # Hashing may take long, so it comes first: the log's checkpoint should still be recent at the verdict.
     files.identify()
     with open_log(request) as log:
-        return log.judge_download(files, proof, known)
+        yield log.judge_download(files, proof, known)
 
 
 def _judge_offline(files: ModelFiles, proof: StrPath | None, request: Request, known: Sequence[Objection]) -> Outcome:

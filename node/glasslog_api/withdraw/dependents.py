@@ -14,6 +14,7 @@ from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.withdrawals import Contents, identify_weights, list_withdrawals, stands
 from glasslog.claims.lineage.lineage_parts import group_cited, list_parts
 from glasslog.claims.lineage.pinned_sources import digest_base, digest_names
+from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import GIT_COMMIT, HEAD, TENSORS, Resource
 from glasslog.predicates.model import Model, list_with_ancestors, read_card
@@ -23,10 +24,8 @@ from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog_api.publish.author_search import AuthorSearch, is_search_limit, list_uris
 from glasslog_host.errors import OperatingError
 from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._pin_search import list_references
 from glasslog_reader._searching.log_entry import Entry, select
-from glasslog_reader._searching.query import Query
-from glasslog_reader._weights_search import split_keys
+from glasslog_reader._searching.query import Query, split_keys
 
 SEARCHES_MAX = 1_000  # one for each model, run and dataset that is reached
 CARD_BUNDLES_MAX = 64  # entry bundles that are read for the model cards that they quote
@@ -73,7 +72,7 @@ def find_dependents(
     ancestors = same.union(*map(_list_digests, known_children))
     # A reference also leads to a pin by its commit, or through the model card that it quotes (PN5).
     commits = {bytes.fromhex(pin.commit) for pin in (*pins, *(each.predicate for each in known_children)) if pin.commit}
-    for reference in (each for entry in quoting for each in list_references(entry.predicate)):
+    for reference in (each for entry in quoting for each in _list_model_references(entry.predicate)):
         is_pinned = digest_of(reference, GIT_COMMIT) in commits or _declares(read_card(reference).base_models, names)
         if is_pinned and (root := digest_of(reference, TENSORS)) is not None:
             ancestors.add(root)
@@ -108,9 +107,19 @@ def _find_pins_of(search: AuthorSearch, models: Sequence[Claim[Model]]) -> list[
     weights = [identify_weights(model) for model in models]
     subjects, anywhere = split_keys(weights)
     entries = [*search.find(subjects, Pin, subjects_only=True), *search.find(anywhere, Pin)]
-    claims = make_claims([*entries, *_find_withdrawals(search, entries)]).with_publishers
-    pins = (pin for pin in claims.every(Pin) if any(each.reaches(identify_weights(pin)) for each in weights))
+    claims, found = search.read(entries, Pin)
+    pins = (pin for pin in found if any(each.reaches(identify_weights(pin)) for each in weights))
     return [pin for pin in pins if stands(claims, pin)]
+
+
+def _list_model_references(predicate: Predicate | None) -> Iterator[Resource]:
+    """Yield an attestation's references to the models that its subject was made from."""
+    if isinstance(predicate, Model):
+        yield from predicate.base_model
+    elif isinstance(predicate, TrainingRun) and predicate.parent is not None:
+        yield predicate.parent
+    elif isinstance(predicate, Dataset):
+        yield from predicate.generated_by
 
 
 def _list_digests(work: Contents) -> set[bytes]:
@@ -150,8 +159,8 @@ def _list_children(
         known = (pin for entry, pin in reached.values() if search.is_known(entry.author))
         names.update(key for pin in known for key in digest_names(pin))
         waiting = [(entry, pin) for entry, pin in waiting if entry.index not in reached]
-    claims = make_claims([*children, *_find_withdrawals(search, children)]).with_publishers
-    return [pin for pin in claims.every(Pin) if not list_withdrawals(claims, pin)], names
+    claims, found = search.read(children, Pin)
+    return [pin for pin in found if not list_withdrawals(claims, pin)], names
 
 
 def _find_withdrawals(search: AuthorSearch, entries: Collection[Entry]) -> list[Entry]:

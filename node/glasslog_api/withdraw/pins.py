@@ -3,14 +3,21 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
+from typing import cast
 
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.logged_pins import in_log_order
 from glasslog.claims.index.logged_releases import LoggedRelease
 from glasslog.claims.index.typed_attestation import Claim, digest_of
-from glasslog.claims.index.withdrawals import identify_weights, list_lasting_causes, list_withdrawals, stands
+from glasslog.claims.index.withdrawals import (
+    identify_weights,
+    list_lasting_causes,
+    list_sharing,
+    list_withdrawals,
+    stands,
+)
 from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import STATEMENT, Resource
@@ -28,9 +35,7 @@ from glasslog_artifacts.hub.hub_addresses import respell_revision
 from glasslog_host.errors import refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
-from glasslog_reader._lineage_rules_precheck import make_pending_entries
 from glasslog_reader._searching.log_entry import Entry, select
-from glasslog_reader._weights_search import find_same_weights
 
 _SOURCE = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+:[!-~]+")
 _COMMIT_PREFIX = re.compile("[0-9a-f]{4,40}")
@@ -171,14 +176,11 @@ def plan_pins(search: AuthorSearch, found: NamedPins, wanted: Withdrawal) -> Pin
     copies = plan_copies(history.claims, own.author, targets, found.vetoed)
     present = {pin.id for pin in history.pins if pin.disowned_at is None}
     unsent = [copy for copy in copies if copy.id not in present]
-    entries, pending = [*history.entries, *_find_about(own, copies)], [copy.statement for copy in unsent]
-
-    def foresee(*statements: Statement) -> Claims:
-        return own.make_claims([*entries, *make_pending_entries(statements, own.author, own.lookup)]).logged
-
-    claims, ids = foresee(*pending), {copy.id for copy in copies}
+    pending = [copy.statement for copy in unsent]
+    claims, _ = own.foresee(*pending)
     if copies:
-        targets = [pin for pin in (*targets, *claims.every(Pin)) if pin in targets or pin.id in ids]
+        of_copies = (pin for copy in copies for pin in claims.entries_of(copy.id))
+        targets = [*targets, *cast("Iterable[Claim[Pin]]", of_copies)]
         targets = in_log_order(pin for pin in targets if pin.disowned_at is None)
         # An interrupted command has logged the withdrawal, and not yet all copies.
         last = find_latest(claims.withdrawing(targets[-1]))
@@ -188,12 +190,15 @@ def plan_pins(search: AuthorSearch, found: NamedPins, wanted: Withdrawal) -> Pin
     meant = [*objected, *(copy.weights for copy in found.vetoed)]
     is_in_force = all(list_lasting_causes(claims, weights, [own.author]) for weights in meant)
     if logged is not None and is_in_force and says_as_much(logged.predicate, wanted):
-        statement, index = claims.statement(logged), logged.index
+        withdrawal = logged
+        statement = claims.statement(logged)
     else:
         subjects = {pin.id: Subject(pin.predicate.name, {STATEMENT: pin.id}) for pin in targets}
         statement = replace(wanted, target=Resource(digest={STATEMENT: targets[-1].id})).statement(*subjects.values())
-        claims, index, logged = foresee(*pending, statement), require_lookup(own).size + len(pending), None
-    stopped = find_stopped(search, claims, index, objected, found.vetoed)
+        claims, unsent_claims = own.foresee(*pending, statement)
+        withdrawal = cast("Claim[Withdrawal]", unsent_claims[-1])
+        logged = None
+    stopped = find_stopped(search, claims, withdrawal, targets, found.vetoed)
     if logged is None:
         check_successor(stopped, wanted, "withdraw one commit, and name a pin of other weights or no successor")
     log_index = None if logged is None else logged.index
@@ -217,17 +222,11 @@ def _choose_targets(claims: Claims, pins: Sequence[Claim[Pin]]) -> tuple[list[Cl
     return [pin for pin in pins if last is None or last in claims.withdrawing(pin)], last
 
 
-def _find_about(own: OwnEntries, copies: Sequence[PinCopy]) -> list[Entry]:
-    """Return the author's withdrawals of these copies, and its attestations of the same weights."""
-    weights = [copy.weights for copy in copies]
-    withdrawals = own.find([copy.id for copy in copies], [Withdrawal])
-    return [*withdrawals, *find_same_weights(require_lookup(own), weights, own.key)]
-
-
 def _list_spared(own: Claims, found: NamedPins, targets: Sequence[Claim[Pin]]) -> list[Claim[Pin]]:
     """Return the pins of the same source or weights that stay valid after the withdrawal of ``targets``."""
     withdrawn, author = [identify_weights(pin) for pin in targets], targets[0].author
-    same_weights = (pin for pin in own.every(Pin) if any(each.reaches(identify_weights(pin)) for each in withdrawn))
+    sharing = (cast("Claim[Pin]", work) for work in list_sharing(own, withdrawn) if isinstance(work.predicate, Pin))
+    same_weights = (pin for pin in sharing if any(each.reaches(identify_weights(pin)) for each in withdrawn))
     related = in_log_order([*found.history.pins, *targets, *same_weights])
     valid = [pin for pin in related if pin.disowned_at is None and not list_withdrawals(own, pin)]
     valid += (pin for pin in found.foreign if not list_lasting_causes(own, identify_weights(pin), [author]))

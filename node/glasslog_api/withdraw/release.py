@@ -10,9 +10,9 @@ from functools import partial
 from typing import Any, NoReturn, cast, get_args
 
 from glasslog.claims.index.attestation_index import Claims
-from glasslog.claims.index.logged_releases import LoggedRelease, list_releases, list_version
-from glasslog.claims.index.typed_attestation import Claim
-from glasslog.claims.index.withdrawals import identify_weights, list_withdrawals
+from glasslog.claims.index.logged_releases import LoggedRelease, list_releases_of, list_version
+from glasslog.claims.index.typed_attestation import Claim, key_title
+from glasslog.claims.index.withdrawals import list_withdrawals
 from glasslog.encoding.statement import Statement, encode_statement, to_json
 from glasslog.gate.rejections_and_waivers import Waive, make_waiver, read_waivers
 from glasslog.gate.submission_check import GATE
@@ -46,13 +46,12 @@ from glasslog_api.withdraw.pins import (
     says_as_much,
     split_source,
 )
-from glasslog_api.withdraw.stopped import find_stopped
+from glasslog_api.withdraw.stopped import as_release, find_stopped, list_related
 from glasslog_api.withdraw.veto import PinCopy, choose_releases, list_foreign_releases, name_release
 from glasslog_host.advice import python_interface
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.text_files import quote
-from glasslog_reader._lineage_rules_precheck import make_pending_entries
 
 REASONS: tuple[str, ...] = get_args(WithdrawalReason)
 _VERSIONS_LISTED = 10
@@ -240,7 +239,7 @@ def _split_title(text: str) -> tuple[str, str]:
 def _is_released(own: OwnEntries, text: str) -> bool:
     """Return whether an argument is the author's release. That goes before a pin, as a name may look like a URI."""
     name, version = split_name(text)
-    return version is not None and bool(list_version(own.make_claims(own.find_names([name])), name, version))
+    return version is not None and bool(list_version(own.claims, name, version))
 
 
 def _plan(search: AuthorSearch, text: str, request: _Request) -> _Plan:
@@ -278,7 +277,7 @@ def _plan_veto(search: AuthorSearch, releases: Sequence[LoggedRelease], request:
         successor = find_successor(search, text).id
     elif text is not None:
         name, version = _split_title(text)
-        successor = _find_version(own, own.make_claims(own.find_names([name])), name, version)[-1].release.id
+        successor = _find_version(own, name, version)[-1].release.id
     plan = _plan_pins(search, NamedPins.for_releases(own, releases), request, successor, has_commit=False)
     name, version = last.name_and_version
     return replace(plan, result=replace(plan.result, name=name, version=version))
@@ -319,10 +318,9 @@ def _describe_copy(copy: PinCopy) -> dict[str, Any]:
 def _plan_release(search: AuthorSearch, name: str, version: str, request: _Request) -> _Plan:
     """Return the withdrawal of the author's release, and its effect as the verdict function would see it."""
     own, replacement = search.own, None if request.successor is None else _split_title(request.successor)
-    entries = own.find_names([name, *(replacement or ())[:1]])
-    claims = own.make_claims(entries)
-    releases = _find_version(own, claims, name, version)
-    successor = None if replacement is None else _find_version(own, claims, *replacement)[-1]
+    claims = own.claims
+    releases = _find_version(own, name, version)
+    successor = None if replacement is None else _find_version(own, *replacement)[-1]
     # Withdrawing a model attestation for cause withdraws its weights (VD2).
     targets: list[Claim[Predicate]] = [each.model if request.weights else each.release for each in releases]
     wanted = request.make_withdrawal(targets[-1].id, None if successor is None else successor.release.id)
@@ -331,15 +329,16 @@ def _plan_release(search: AuthorSearch, name: str, version: str, request: _Reque
 
     logged = _find_logged(claims, targets, wanted)
     if logged is None:
-        (pending,) = make_pending_entries([statement], own.author, search.lookup)
-        claims, index = own.make_claims([*entries, pending]), pending.index
+        claims, (pending,) = own.foresee(statement)
+        withdrawal = cast("Claim[Withdrawal]", pending)
     else:
-        statement, index = claims.statement(logged), logged.index
+        withdrawal = logged
+        statement = claims.statement(logged)
     if logged is None and successor is not None and list_withdrawals(claims, successor.release):
         fact = f"the successor {successor.title} is withdrawn, or this withdrawal would also apply to it"
         refuse("WITHDRAW-01", fact, "name a release with other files, or no successor")
     models = [released.model for released in releases]
-    stopped = find_stopped(search, claims, index, list(map(identify_weights, models)) if request.is_for_cause else [])
+    stopped = find_stopped(search, claims, withdrawal, models)
     dependents = find_dependents(search, [*models, *stopped.contents], models)
     # The user may have meant the release that another author logged under the same name.
     namesakes = list_foreign_releases(search, f"{name}@{version}") if request.is_for_cause else []
@@ -366,24 +365,27 @@ def _plan_release(search: AuthorSearch, name: str, version: str, request: _Reque
 def _list_spared(own: Claims, models: Sequence[Claim[Model]]) -> list[str]:
     """Return the author's releases of the same weights that stay valid."""
     weights = {model.weights for model in models}
+    releases = filter(None, (as_release(own, work) for work in list_related(own, models)))
     return [
         "@".join(each.name_and_version)
-        for each in list_releases(own)
+        for each in releases
         if each.model.weights in weights
         and each.release.disowned_at is None
         and not list_withdrawals(own, each.release)
     ]
 
 
-def _find_version(own: OwnEntries, claims: Claims, name: str, version: str) -> list[LoggedRelease]:
+def _find_version(own: OwnEntries, name: str, version: str) -> list[LoggedRelease]:
     """Return a version's releases in log order, without retracted ones unless it has no others."""
-    found = list_version(claims, name, version) or _refuse_unknown(own, name, version)
-    return [released for released in found if not claims.is_retracted(released.release)] or found
+    found = list_version(own.claims, name, version) or _refuse_unknown(own, name, version)
+    return [released for released in found if not own.claims.is_retracted(released.release)] or found
 
 
 def _refuse_unknown(own: OwnEntries, name: str, version: str) -> NoReturn:
-    releases = list_releases(own.make_claims(own.find_names([name])))
-    titles = dict.fromkeys(each.title for each in releases if each.name_and_version[0] == name)
+    models = own.claims.of(Model, *key_title(name))
+    releases = [each for model in models for each in list_releases_of(own.claims, model)]
+    releases.sort(key=lambda each: each.release.index)
+    titles = dict.fromkeys(each.title for each in releases)
     step = f"check the name, the version and the context: {own.author} has released nothing named {quote_name(name)}"
     if titles:
         step = f"name one of its releases, such as {', '.join(list(titles)[-_VERSIONS_LISTED:])}"
@@ -459,5 +461,4 @@ def _find_withdrawn(own: OwnEntries, plan: _Plan) -> tuple[Claims, Sequence[Clai
     if plan.sources:
         history = PinHistory.read(own, *plan.sources)
         return history.claims, history.pins
-    claims = own.make_claims(own.find_names([plan.result.name]))
-    return claims, [_find_version(own, claims, plan.result.name, plan.result.version)[-1].release]
+    return own.claims, [_find_version(own, plan.result.name, plan.result.version)[-1].release]

@@ -4,20 +4,30 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
+from typing import cast
 
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.logged_pins import in_log_order
-from glasslog.claims.index.logged_releases import LoggedRelease, list_releases
+from glasslog.claims.index.logged_releases import LoggedRelease, list_releases_of, pair_release
 from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.index.weights_identity import Weights
-from glasslog.claims.index.withdrawals import Contents, identify_weights, list_lasting_causes, list_withdrawals
+from glasslog.claims.index.withdrawals import (
+    Contents,
+    identify_weights,
+    is_for_cause,
+    list_lasting_causes,
+    list_sharing,
+    list_withdrawals,
+)
 from glasslog.predicates.base import Predicate
+from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
-from glasslog_api.publish.author_search import AuthorSearch, is_search_limit
+from glasslog.predicates.release import Release
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog_api.publish.author_search import AuthorSearch
 from glasslog_api.withdraw.veto import PinCopy, name_release
-from glasslog_host.errors import OperatingError
-from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._weights_search import KINDS, complete_weights, split_keys
+from glasslog_reader._searching.log_entry import Entry, select
+from glasslog_reader._searching.query import split_keys
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,46 +59,79 @@ class Stopped:
 
 
 def find_stopped(
-    search: AuthorSearch, own: Claims, index: int, objected: Collection[Weights], vetoed: Sequence[PinCopy] = ()
+    search: AuthorSearch,
+    own: Claims,
+    withdrawal: Claim[Withdrawal],
+    named: Sequence[Contents],
+    vetoed: Sequence[PinCopy] = (),
 ) -> Stopped:
-    """Return what the withdrawal at a log index applies to.
+    """Return what a withdrawal applies to.
 
     Args:
         search: The log.
-        own: The author's attestations of the same weights, as they are once the withdrawal and its copies are logged.
-        index: The withdrawal's log index.
-        objected: The weights that it names; none unless it is for cause, because only then does it concern others.
+        own: The author's view of the log, as it is once the withdrawal and its copies are logged.
+        withdrawal: The withdrawal.
+        named: The pins that it names, or the model attestations of the releases that it names.
         vetoed: The copies of what it vetoes. Their originals are listed in their place.
     """
-    author, others = search.own.author, _find_others(search, objected)
+    author = search.own.author
+    weights = [identify_weights(work) for work in named]
+    originals = [copy.original for copy in vetoed]
+    pins = [each for each in originals if not isinstance(each, LoggedRelease)]
+    releases = [each for each in originals if isinstance(each, LoggedRelease)]
 
-    def is_withdrawn(work: Claim[Predicate]) -> bool:
-        return any(withdrawal.index == index for withdrawal in list_withdrawals(own, work))
+    copies = {copy.id for copy in vetoed}
+    for work in list_related(own, named):
+        if work.id in copies or withdrawal not in list_withdrawals(own, work):
+            continue
+        if isinstance(work.predicate, Pin):
+            pins.append(cast("Claim[Pin]", work))
+        elif (released := as_release(own, work)) is not None:
+            releases.append(released)
+
+    # Only a withdrawal for cause concerns other authors.
+    entries = _find_others(search, weights) if is_for_cause(withdrawal) else []
+    others, other_pins = search.read(entries, Pin)
 
     def is_refused(work: Claim[Predicate], contents: Contents) -> bool:
         causes = list_lasting_causes(own, identify_weights(contents), [author])
-        is_reached = any(cause.withdrawal.index == index for cause in causes)
+        is_reached = any(cause.withdrawal.index == withdrawal.index for cause in causes)
         return is_reached and work.disowned_at is None and not list_withdrawals(others, work)
 
-    copies, originals = {copy.id for copy in vetoed}, [copy.original for copy in vetoed]
-    pins = [each for each in originals if not isinstance(each, LoggedRelease)]
-    pins += (pin for pin in own.every(Pin) if pin.id not in copies and is_withdrawn(pin))
-    pins += (pin for pin in others.every(Pin) if is_refused(pin, pin))
-    releases = [each for each in originals if isinstance(each, LoggedRelease)]
-    releases += (each for each in list_releases(own) if is_withdrawn(each.release))
-    releases += (each for each in list_releases(others) if is_refused(each.release, each.model))
+    pins += (pin for pin in other_pins if is_refused(pin, pin))
+    other_releases = _list_releases(others, entries)
+    releases += (each for each in other_releases if is_refused(each.release, each.model))
     return Stopped(author, in_log_order(pins), releases)
 
 
-def _find_others(search: AuthorSearch, weights: Collection[Weights]) -> Claims:
-    """Return the other authors' attestations that may have these weights, with their withdrawals."""
+def list_related(own: Claims, named: Sequence[Contents]) -> list[Claim[Predicate]]:
+    """Return some of an author's pins or model attestations, their releases, and all with related weights."""
+    found: list[Claim[Predicate]] = [*named, *list_sharing(own, map(identify_weights, named))]
+    for work in named:
+        if isinstance(work.predicate, Model):
+            found += (each.release for each in list_releases_of(own, cast("Claim[Model]", work)))
+    by_index = {work.index: work for work in found}
+    return [by_index[index] for index in sorted(by_index)]
+
+
+def as_release(claims: Claims, work: Claim[Predicate]) -> LoggedRelease | None:
+    """Return a release with its model attestation; None for any other attestation."""
+    if not isinstance(work.predicate, Release):
+        return None
+    return pair_release(claims, cast("Claim[Release]", work))
+
+
+def _find_others(search: AuthorSearch, weights: Collection[Weights]) -> list[Entry]:
+    """Return the other authors' pins and model attestations that may have these weights."""
     subjects, anywhere = split_keys(weights)
-    found = [*search.find(subjects, *KINDS, subjects_only=True), *search.find(anywhere, *KINDS)]
-    entries = [entry for entry in found if entry.author_key != search.own.key]
-    try:
-        entries = complete_weights(search.lookup, entries)
-    except OperatingError as error:
-        if not is_search_limit(error):
-            raise
-        search.is_complete = False
-    return make_claims(entries).with_publishers.logged
+    found = [*search.find(subjects, Model, Pin, subjects_only=True), *search.find(anywhere, Model, Pin)]
+    return [entry for entry in found if entry.author_key != search.own.key]
+
+
+def _list_releases(claims: Claims, entries: Sequence[Entry]) -> list[LoggedRelease]:
+    """Return the releases of the model attestations among some entries, in log order."""
+    found = dict[int, LoggedRelease]()
+    for entry, _ in select(entries, Model):
+        for released in list_releases_of(claims, cast("Claim[Model]", claims.read(entry.index))):
+            found[released.release.index] = released
+    return [found[index] for index in sorted(found)]

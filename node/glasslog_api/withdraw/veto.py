@@ -7,8 +7,7 @@ from dataclasses import dataclass, replace
 from urllib.parse import quote as quote_url
 
 from glasslog.claims.index.attestation_index import Claims
-from glasslog.claims.index.logged_pins import in_log_order
-from glasslog.claims.index.logged_releases import LoggedRelease, list_releases
+from glasslog.claims.index.logged_releases import LoggedRelease, list_releases_of
 from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.index.weights_identity import VARIANT, Weights
 from glasslog.claims.index.withdrawals import identify_weights, list_lasting_causes
@@ -26,10 +25,8 @@ from glasslog_api.verify.files.model_files import MAIN_FILE
 from glasslog_api.verify.rules.requirements import split_name
 from glasslog_api.verify.search.pinned_names import VETO_COPY
 from glasslog_host.errors import refuse
-from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._lookup import query_name
 from glasslog_reader._searching.log_entry import Entry, select
-from glasslog_reader._weights_search import complete_weights
 
 _SOURCE_CHARACTERS_MAX = 2_000  # of any URI in an attestation
 
@@ -106,8 +103,8 @@ def name_release(released: LoggedRelease) -> str:
 def list_foreign_pins(search: AuthorSearch, found: Sequence[Entry]) -> list[Claim[Pin]]:
     """Return the other authors' pins among some entries, in log order, except retracted ones."""
     entries = [entry for entry in found if entry.author_key != search.own.key]
-    claims = make_claims([*entries, *search.lookup.find_withdrawals(entries)]).with_publishers.logged
-    return in_log_order(pin for pin in claims.every(Pin) if not claims.is_retracted(pin))
+    claims, pins = search.read(entries, Pin)
+    return [pin for pin in pins if not claims.is_retracted(pin)]
 
 
 def is_by(search: AuthorSearch, pin: Claim[Pin], author: str | None) -> bool:
@@ -140,10 +137,11 @@ def list_foreign_releases(search: AuthorSearch, text: str, author: str | None = 
     models: list[Entry] = [
         entry for entry, model in select(named, Model) if model.name == name and entry.author_key != search.own.key
     ]
-    claims = make_claims(complete_weights(search.lookup, models)).with_publishers.logged
+    claims, attested = search.read(models, Model)
+    releases = {each.release.index: each for model in attested for each in list_releases_of(claims, model)}
     return [
         each
-        for each in list_releases(claims)
+        for _, each in sorted(releases.items())
         if each.name_and_version == (name, version) and not claims.is_retracted(each.release)
     ]
 

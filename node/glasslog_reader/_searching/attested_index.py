@@ -200,6 +200,8 @@ class AttestedIndex:
     def _is_worth_asking(self, span: Range, term: _Term, bundles: set[int]) -> bool:
         """Return whether a search term's index shards cost less to fetch than the entry bundles they could rule out."""
         shards = {_shard_path(span, key) for key in term.keys} - self._shards.keys()
+        if not shards:
+            return True
         unread = sum(not self._log.is_in_memory(number) for number in bundles)
         return len(shards) <= unread * SHARDS_PER_BUNDLE
 

@@ -71,6 +71,9 @@ class Progress:
     numbers: Mapping[bytes, int] = field(default_factory=dict[bytes, int])
 
 
+_AFTER_ALL_ENVELOPES = Progress(_END * TILE_WIDTH)
+
+
 @dataclass(frozen=True, slots=True)
 class PublisherRecord:
     """What the log says about a publisher.
@@ -121,6 +124,15 @@ class Publishers:
         record = self._history(publisher).finish([name_or_id] if is_publisher_name(name_or_id) else [])
         return record if record.admissions or record.key_sets else None
 
+    def read_registry(self, name_or_id: str, end: int | None) -> tuple[bytes, Registry] | None:
+        """Return a publisher's ID, and the state of its names and keys before a log index. No envelope is read."""
+        if (publisher := self.look_up(name_or_id)) is None:
+            return None
+        history = _History(self, publisher, _AFTER_ALL_ENVELOPES)
+        names = [name_or_id] if is_publisher_name(name_or_id) else []
+        record = history.finish(names, _END if end is None else end)
+        return (publisher, record.registry) if record.admissions or record.key_sets else None
+
     def follow(
         self, publisher: bytes, name: str, since: Progress, is_wanted: Callable[[Credit], bool]
     ) -> tuple[PublisherRecord, list[Entry]]:
@@ -139,6 +151,10 @@ class Publishers:
         history = self._history(publisher)
         admissions = (entry for name in sorted(history.listed_names) for entry in self.admissions(name))
         return [*history.counted_key_sets, *admissions]
+
+    def find_first_name(self, publisher: bytes) -> str | None:
+        """Return the name in a publisher's first credited envelope, without reading its later ones."""
+        return self._history(publisher).find_first_name()
 
     def credit(self, entry: Entry) -> Entry:
         """Return an envelope as its publisher's attestation, and mark an entry that the acceptance rule rejects."""
@@ -291,18 +307,27 @@ class _History:
         disowned_at = self._latest.disowned_at(self._id, outcome.key, envelope.index)
         return self._publishers.credited(envelope, outcome, disowned_at)
 
-    def finish(self, other_names: Iterable[str]) -> PublisherRecord:
-        """Read the rest of the history, and the admissions of the listed names and ``other_names``."""
+    def find_first_name(self) -> str | None:
+        """Return the name in the first credited envelope; None if there is none."""
+        if self._registry.author(self._id) is None:
+            next((entry for entry, outcome in self.replay(_END) if isinstance(outcome, Credit)), None)
+        return self._registry.author(self._id)
+
+    def finish(self, other_names: Iterable[str], end: int = _END) -> PublisherRecord:
+        """Read the rest of the history, and the admissions of the listed names and ``other_names``.
+
+        The registry gets only the key sets and admissions before log index ``end``.
+        """
         self._replay_within_limit(_END)
-        self._apply(self._waiting_key_sets, _END)
+        self._apply(self._waiting_key_sets, end)
         admissions: list[Entry] = []
         for name in {*self.listed_names, *other_names}:
-            self._apply_admissions(name, _END)
+            self._apply_admissions(name, end)
             admissions += map(self._publishers.credit, self._publishers.find_named(name))
         # Every member that admitted the ID is a sponsor (PB13). One name shows that, however many it has admitted.
         for name in self._publishers.admissions_by_name(self._id):
             if sponsor_of(name) not in self._registry.sponsors(self._id):
-                self._apply_admissions(name, _END)
+                self._apply_admissions(name, end)
         bound = ((self._registry.name(name), name) for name in self.listed_names)
         own = sorted((record.first_index, name) for record, name in bound if record and record.publisher == self._id)
         ordered = tuple(sorted(admissions, key=lambda entry: entry.index))

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from hashlib import sha256
 
+from glasslog.claims.index.weights_identity import Weights, digest_variant
 from glasslog.encoding import codec
 from glasslog.encoding.statement import ENVELOPE_TYPE
 from glasslog.ledger.entry import STATEMENT_START
@@ -39,6 +40,24 @@ def locate_types(leaves: Sequence[bytes]) -> dict[bytes, bytearray]:
         for start in set(_AFTER_TYPE_KEY.findall(leaf)):
             positions[start].append(position)
     return positions
+
+
+def split_keys(weights: Collection[Weights]) -> tuple[set[bytes], set[bytes]]:
+    """Return the digests that find some weights among subjects, and those that find them anywhere in an attestation.
+
+    A pin has only its largest files as subjects, and the root of a variant is never a subject.
+    """
+    subjects = set[bytes]()
+    anywhere = set[bytes]()
+    for each in weights:
+        subjects.update(each.roots)
+        anywhere.update(each.file_keys, list_unnamed_files(each), map(digest_variant, each.roots))
+    return subjects, anywhere
+
+
+def list_unnamed_files(weights: Weights) -> set[bytes]:
+    """Return the files that find a model without weights files. Its root is computed, and is in no entry."""
+    return {min(view.files) for view in weights.views if view.files and not view.variants}
 
 
 @dataclass(frozen=True)

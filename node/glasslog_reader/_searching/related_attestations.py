@@ -50,14 +50,10 @@ _SUBJECT, _ID, _MENTION = frozenset([Role.SUBJECT]), frozenset([Role.ID]), froze
 
 @dataclass(frozen=True, slots=True)
 class RelatedEntries:
-    """Entries in log order. ``omitted`` is empty unless a limit on other authors' attestations was reached.
-
-    ``has_all_cited`` is False if that limit hid a cited author's attestations, other than the segments of a run.
-    """
+    """Entries in log order. ``omitted`` is empty unless a limit on other authors' attestations was reached."""
 
     entries: list[Entry]
     omitted: list[str]
-    has_all_cited: bool = True
 
 
 def find_lineage(log: Lookup, root: bytes, author: str | None = None, *, segments: bool = True) -> list[Entry]:
@@ -92,10 +88,9 @@ def find_lineage(log: Lookup, root: bytes, author: str | None = None, *, segment
 def find_origins(log: Lookup, works: Sequence[Entry], author: str, *, segments: bool) -> RelatedEntries:
     """Return the lineage of an author's logged or unsubmitted models, with or without a content root.
 
-    Unlike ``find_lineage``, this includes the releases of the sources, whose withdrawals a verdict reports.
-    ``log`` is the lookup of that verdict, from ``Lookup.limit_to``.
+    Unlike ``find_lineage``, this includes the releases of the sources. It gives the ``statements`` of a verdict's
+    result. ``log`` is the lookup of that verdict, which already relies on the authors whom the lineage cites.
     """
-    rely_on_lineage(log, works)
     walk = _Walk(log, author, segments=segments, releases=True)
     whole = [entry for entry in works if entry.type not in _SEGMENT]
     walk.start([digest for entry in whole for digest in entry.content_digests])
@@ -160,7 +155,6 @@ class _Walk:
         self._starts = set[tuple[str, bytes]]()  # the initial weights that were searched, by author
         self._asked: set[tuple[Query, bytes]] = set()
         self._omitted: list[str] = []
-        self._has_all_cited = True
         self._segment_bundles: set[int] = set()
 
     def start(self, subjects: Sequence[bytes]) -> None:
@@ -242,7 +236,7 @@ class _Walk:
             if withdrawals is not None:  # an attestation is never returned without its withdrawal
                 found |= {entry.index: entry for entry in (*entries, *withdrawals)}
         ordered = [found[index] for index in sorted(found)]
-        return RelatedEntries(ordered, list(dict.fromkeys(self._omitted)), self._has_all_cited)
+        return RelatedEntries(ordered, list(dict.fromkeys(self._omitted)))
 
     def _add_same_files(self, author: str) -> None:
         """Add an author's other attestations of its models' weights, with their releases, but not their lineage.
@@ -352,8 +346,7 @@ class _Walk:
             found = self._log.search(query)
         return None if self._log.is_exhausted(author, Purpose.of(query)) else found
 
-    def _omit(self, author: str, *, is_decisive: bool = False) -> None:
-        self._has_all_cited &= not is_decisive
+    def _omit(self, author: str) -> None:
         self._omitted.append(describe_omission(self._names.get(author, author)))
 
     @contextmanager
@@ -364,7 +357,7 @@ class _Walk:
         except OperatingError as error:
             if error.code != "LOOKUP-03" or author == self._author:
                 raise
-            self._omit(author, is_decisive=author in self._cited)
+            self._omit(author)
 
     def _search_others(self, query: Query) -> list[Entry]:
         """Return any author's matches. A proof file or a precheck gets only the earliest, to stay small."""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from glasslog.bundle.model_proof import ModelProof
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.logged_releases import LoggedRelease
 from glasslog.claims.index.typed_attestation import digest_of
@@ -12,6 +11,7 @@ from glasslog.claims.index.weight_derivations import read_export_constants
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
 from glasslog_api.verify.result import REFUSED, Reason, VerificationError
+from glasslog_api.verify.search.evidence import Evidence
 from glasslog_api.verify.start.facts import list_runs, summarize
 from glasslog_artifacts.files.locations import Location, resolve
 from glasslog_artifacts.weights.model_digests import ModelMeasurement, measure
@@ -25,8 +25,7 @@ def recompute_derivations(
     location: Location,
     measured: ModelMeasurement,
     released: LoggedRelease,
-    claims: Claims,
-    proof: ModelProof | None,
+    evidence: Evidence,
     made_from: Sequence[str],
 ) -> list[str]:
     """Recompute the derivations of the model and of its run's initial weights; return a note for each.
@@ -36,9 +35,10 @@ def recompute_derivations(
         OperatingError: VERIFY-08 if there is no recipe; MODEL-14 if a source is missing; as ``measure``.
     """
     model = Weights(location, measured)
+    proof = evidence.proof
     derived = [
         (attested, target)
-        for attested, target in _list_models(model, released, claims)
+        for attested, target in _list_models(model, released, evidence.claims)
         if attested.derivation is not None
     ]
     if not derived:
@@ -62,7 +62,7 @@ def recompute_derivations(
             if error.code not in ("MODEL-08", "MODEL-13"):
                 raise
             reason = Reason("derivation-failed", error.fact, "do not rely on its lineage; tell the publisher")
-            raise VerificationError(REFUSED, [reason], summarize(claims, released)) from error
+            raise VerificationError(REFUSED, [reason], summarize(evidence, released)) from error
         note = f"The derivation of {attested.name} was recomputed locally, and matches ({attested.derivation.checked})."
         if attested.derivation.checked == "recorder":
             note += " It relies on digests that the publisher's recorder computed, which were not recomputed."

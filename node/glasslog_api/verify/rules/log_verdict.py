@@ -7,17 +7,18 @@ handled in the same way: the one verdict is repeated on a view of the log that h
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 from typing import cast
 
 from glasslog.claims.verdict.objections import Code, Level, Objection
+from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.predicates.examiner_results import GradedFinding, Replay
 from glasslog.predicates.network_members import CompromiseNotice
-from glasslog.predicates.publishers import Admission, KeySet
-from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.predicates.publishers import Admission
+from glasslog.predicates.withdrawal import WITHDRAWAL_PREFIX
 from glasslog_api.arguments import StrPath
 from glasslog_api.verify.files.model_files import ModelFiles
 from glasslog_api.verify.request import Request
@@ -27,14 +28,20 @@ from glasslog_api.verify.rules.selection import Find, Outcome, select_rule
 from glasslog_api.verify.search.download_search import DownloadSearch
 from glasslog_api.verify.search.evidence import Evidence, Wanted
 from glasslog_api.verify.search.log_search import LogSearch
+from glasslog_host.errors import OperatingError
 from glasslog_reader._log_view import LogView
 from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching.log_entry import Entry
+from glasslog_reader._searching.log_entry import Entry, is_publisher
 from glasslog_reader._searching.query import Query
 from glasslog_reader._seen_log import SeenLog
 from glasslog_reader._trusted_examiners import check_trust
+from glasslog_reader._verdict_claims import VerdictStore
 
-_OBJECTING = (Withdrawal, CompromiseNotice, Admission, KeySet, Replay, GradedFinding)
+_OBJECTING_TYPES = frozenset(
+    uri for kind in (CompromiseNotice, Admission, Replay, GradedFinding) for uri in kind.type_uris()
+)
+_OBJECTING_QUERIES = (Query(types=_OBJECTING_TYPES), Query(type_prefix=WITHDRAWAL_PREFIX))
+_UNPLANNED_BUNDLES_MAX = 16  # fewer entry bundles cost less to read than the index shards that could rule them out
 
 
 @contextmanager
@@ -128,8 +135,7 @@ class _Views:
 
         # Both accept, but the whole log may do so only because an unwitnessed entry overrides or replaces another.
         found = list(later[0].objections)
-        for index in sorted(set(self._list_unwitnessed_objections())):
-            earlier = self._judge(self._find_witnessed_in(self._signed.view(end=index + 1)))
+        for earlier in self._judge_unwitnessed_objections():
             if isinstance(earlier, VerificationError):
                 fact = "a later entry allows the model again, but your witnesses have not cosigned that entry yet"
                 step = "try again later, and if this persists, ask the log's operator"
@@ -164,17 +170,37 @@ class _Views:
         fact = f"{sizes}; the copy lacks the entry at log index {index}, which objects to this model"
         return VerificationError(UNDETERMINED, [Reason("LIGHT-05", fact, step)])
 
-    def _list_unwitnessed_objections(self) -> Iterator[int]:
-        """Yield the log indices of the unwitnessed entries that the search found, and that can object to a model."""
-        for evidence in self._of_signed.found:
-            claims = evidence.claims.everyone.logged.with_publishers
-            indices = [claim.index for kind in _OBJECTING for claim in claims.every(kind)]
-            indices += (claim.index for claim in claims.list_unreadable())
-            yield from (index for index in indices if index >= self._witnessed.size)
+    def _judge_unwitnessed_objections(self) -> list[Outcome]:
+        """Return the verdict directly after each unwitnessed entry that can object to the model, in log order."""
+        # The verdict on the whole log need not have read such an entry. A later one can hide the source that it objects
+        # to, for example by withdrawing the attestation that leads there. So go back through the log, entry by entry.
+        outcomes = list[Outcome]()
+        last_read = self._signed.size
+        for index in sorted(self._list_unwitnessed_objections(), reverse=True):
+            if index > last_read:
+                continue  # The last verdict read nothing from here on, so the verdict after this entry is the same.
+            search = self._of_signed.move_to(self._signed.view(end=index + 1))
+            outcome = self._judge(self._find_witnessed_in(search))
+            read = {each for store in _list_stores(search) for each in store.loaded}
+            if index in read:
+                outcomes.append(outcome)
+            last_read = max(read, default=-1)
+        return outcomes[::-1]
 
-    def _find_witnessed_in(self, view: Lookup) -> Find:
-        """Return a search of a view in which only witnessed releases and pins can approve the model."""
-        search = self._of_signed.move_to(view)
+    def _list_unwitnessed_objections(self) -> set[int]:
+        """Return the log indices of the unwitnessed entries that can object to a model, whichever model that is."""
+        stores = [*_list_stores(self._of_witnessed), *_list_stores(self._of_signed)]
+        relied_on = {author for store in stores for author in store.relied_on}
+        lookup = self._signed.limit_to(relied_on, omitted=[])
+        start = self._witnessed.size
+        found = [entry for store in stores for entry in store.loaded.values() if _can_object(entry)]
+        for author in [None, *filter(is_publisher, relied_on)]:
+            for query in _OBJECTING_QUERIES:
+                found += _read_from(lookup, replace(query, author=author, members_only=author is None), start)
+        return {entry.index for entry in found if entry.index >= start}
+
+    def _find_witnessed_in(self, search: LogSearch) -> Find:
+        """Return a search in which only witnessed releases and pins can approve the model."""
 
         def find(wanted: Wanted, demands: Requirements) -> Evidence:
             evidence = search.find(wanted, demands)
@@ -182,6 +208,28 @@ class _Views:
             return replace(evidence, candidates=kept) if kept else self._of_witnessed.find(wanted, demands)
 
         return find
+
+
+def _list_stores(search: LogSearch) -> list[VerdictStore]:
+    return [evidence.store for evidence in search.found if evidence.store is not None]
+
+
+def _can_object(entry: Entry) -> bool:
+    return entry.type in _OBJECTING_TYPES or entry.type.startswith(WITHDRAWAL_PREFIX)
+
+
+def _read_from(lookup: Lookup, query: Query, start: int) -> list[Entry]:
+    """Return a query's matches in the entry bundles from a log index on."""
+    bundles = set(range(start // TILE_WIDTH, (lookup.size - 1) // TILE_WIDTH + 1))
+    try:
+        if len(bundles) > _UNPLANNED_BUNDLES_MAX:
+            listed, unindexed = lookup.plan(query)
+            bundles &= listed | unindexed
+        return lookup.read(query, bundles)
+    except OperatingError as error:
+        if error.code != "LOOKUP-03":
+            raise
+        return []  # A publisher's history is too long. The verdict reports that, if the rules need those entries.
 
 
 def list_objecting(outcome: Outcome) -> Iterable[int]:

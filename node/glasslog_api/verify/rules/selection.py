@@ -139,7 +139,7 @@ def _fail(status: int, reasons: Sequence[Reason], closest: Candidate) -> Verific
     return VerificationError(
         status,
         reasons,
-        None if isinstance(attested, LoggedPin) else summarize(evidence.claims, attested),
+        None if isinstance(attested, LoggedPin) else summarize(evidence, attested),
         objections=[objection.to_value() for objection in closest.objections],
         pin=summarize_pin(evidence, attested) if isinstance(attested, LoggedPin) else None,
     )
@@ -157,7 +157,6 @@ def _check_authors(compared: Sequence[Candidate], demands: Requirements) -> list
 
 def _choose_by_author(evidence: Evidence, files: ModelFiles | None, demands: Requirements) -> Candidate:
     """Return one author's release or pin that passes every check, or else the closest one."""
-    of_copy = list(check_copy(evidence, demands))
     compared: list[Candidate] = []
     incomparable: OperatingError | None = None
     for attested in evidence.candidates:
@@ -179,6 +178,7 @@ def _choose_by_author(evidence: Evidence, files: ModelFiles | None, demands: Req
         )
         unmet = list(demands.check(evidence, attested))
         unmet += [] if match.has_root or isinstance(attested, LoggedPin) else demands.check_other_weights()
+        of_copy = check_copy(evidence, demands)  # last, because any search above may have reached a limit
         candidate = Candidate(evidence, attested, match, unmet).add([*status.objections, *of_copy], demands)
         is_proved = evidence.proof is not None and evidence.proof.release == attested.attestation.id
         if candidate.is_accepted and (is_proved or not match.absent or isinstance(attested, LoggedPin)):

@@ -8,7 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import NoReturn
 
-from glasslog.claims.index.file_listing import LocalFiles, find_binding
+from glasslog.claims.index.file_listing import find_binding
 from glasslog.claims.index.logged_pins import LoggedPin, list_observations
 from glasslog.claims.index.logged_releases import LoggedRelease, list_releases, list_version
 from glasslog.claims.index.typed_attestation import digest_of
@@ -61,17 +61,13 @@ class DownloadSearch(LogSearch):
         self._found.clear()
         return True
 
-    @property
-    def _local(self) -> LocalFiles:
-        return self._files.describe()
-
     def measure_sha256(self, accepted: Attested, evidence: Evidence, seen: SeenLog) -> bool:
         """Read the files again if they were compared by BLAKE3, and another attestation that matters binds by SHA-256.
 
         The SHA-256 digests in the accepted attestation are only its author's claim. False ones could hide a conflict,
         a disagreement or a withdrawal. No search finds such a withdrawal, so the size of a file has to suggest it.
         """
-        measured = self._local.measured
+        measured = self._files.describe().measured
         if self._has_read_again or all("sha256" in file.digest for file in measured):
             return False
         sizes = (0, max(file.bytes for file in measured))  # an imported model signature has no sizes

@@ -1,27 +1,31 @@
-"""Collect the evidence on an author's releases or pins from the log. Subclasses say which ones are meant."""
+"""Find the releases or pins in the log that a model may be, and open the log for the verdict on them.
+
+Subclasses say which ones are meant. What the log has against them is not collected here: the verdict's rules search
+for it themselves, through ``Evidence.claims``.
+"""
 
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from copy import copy
-from typing import Self
+from typing import Self, cast
 
 from glasslog.bundle.model_proof import ModelProof
-from glasslog.claims.index.file_listing import NO_DOWNLOAD, LocalFiles
 from glasslog.claims.index.logged_pins import LoggedPin
-from glasslog.claims.index.logged_releases import LoggedRelease, list_releases
+from glasslog.claims.index.logged_releases import LoggedRelease, pair_release
+from glasslog.claims.index.typed_attestation import Claim
 from glasslog.predicates.pin import Pin
+from glasslog.predicates.release import Release
 from glasslog.reconfiguration.epoch_history import epoch_at
 from glasslog.reconfiguration.former_authors import note_former_authors
-from glasslog_api.verify.rules.publishers import list_authors, list_examiners
 from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_api.verify.search.evidence import Attested, Evidence, Wanted
 from glasslog_host.on_demand_node import is_own_current_store
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._searching.log_entry import Entry
 from glasslog_reader._seen_log import SeenLog
-from glasslog_reader._status_search import StatusEvidence, search_pin_status, search_status
+from glasslog_reader._verdict_claims import VerdictStore
 
 
 class LogSearch(ABC):
@@ -40,11 +44,6 @@ class LogSearch(ABC):
     @abstractmethod
     def _list_releases(self, publisher: str, demands: Requirements) -> tuple[Sequence[Entry], Sequence[LoggedRelease]]:
         """Return a publisher's releases of the model in the same way, after entries that include theirs."""
-
-    @property
-    def _local(self) -> LocalFiles:
-        """What is known about the model's files."""
-        return NO_DOWNLOAD
 
     def measure_sha256(self, accepted: Attested, evidence: Evidence, seen: SeenLog) -> bool:
         """Read the files again if the verdict needs their SHA-256, and return whether it must then be repeated."""
@@ -77,67 +76,64 @@ class LogSearch(ABC):
 
     def _find_pins(self, pinner: str, demands: Requirements) -> Evidence:
         entries = self._list_pins(pinner, demands)
-        found = search_pin_status(
-            self._lookup,
-            entries,
-            pinner,
-            accepted=demands.accepted,
-            releasers=demands.releasers,
-            local=self._local,
-            trust=demands.trust,
-        )
-        by_index = {pin.index: pin for pin in found.claims.by(entries[0].author).every(Pin)}
-        return self._make_evidence(found, [LoggedPin(by_index[entry.index]) for entry in entries], pinner, demands, [])
+        store = self._open_store(entries, pinner, demands)
+        pins = [LoggedPin(cast("Claim[Pin]", store.claims.read(entry.index))) for entry in entries]
+        return self._make_evidence(store, pins, pinner, demands, entries)
 
     def _find_releases(self, publisher: str, demands: Requirements) -> Evidence:
         entries, candidates = self._list_releases(publisher, demands)
         indices = {claim.index for released in candidates for claim in (released.release, released.model)}
         works = [entry for entry in entries if entry.index in indices]
-        found = search_status(
-            self._lookup,
-            works,
-            publisher,
-            segments=demands.needs_run,
-            accepted=demands.accepted,
-            local=self._local,
-            trust=demands.trust,
-        )
+        store = self._open_store(works, publisher, demands)
+        lineage = store.list_lineage(segments=demands.needs_run)
 
-        # The withdrawals that were found decide which copy of a model attestation a release rests on.
-        paired = {released.release.index: released for released in list_releases(found.claims.by(candidates[0].author))}
-        return self._make_evidence(
-            found, [paired[each.release.index] for each in candidates], publisher, demands, works
+        # The author's withdrawals decide which copy of a model attestation a release rests on, so pair them again.
+        releases = list[LoggedRelease]()
+        for candidate in candidates:
+            release = cast("Claim[Release]", store.claims.read(candidate.release.index))
+            released = pair_release(store.claims, release)
+            assert released is not None, "the store has the candidate's model attestation"
+            releases.append(released)
+        return self._make_evidence(store, releases, publisher, demands, [*lineage, *works])
+
+    def _open_store(self, works: Sequence[Entry], author: str, demands: Requirements) -> VerdictStore:
+        return VerdictStore(
+            self._lookup, works, author, accepted=demands.accepted, releasers=demands.releasers, trust=demands.trust
         )
 
     def _make_evidence(
         self,
-        found: StatusEvidence,
+        store: VerdictStore,
         candidates: Sequence[Attested],
         author: str,
         demands: Requirements,
-        works: Sequence[Entry],
+        lineage: Sequence[Entry],
     ) -> Evidence:
-        lookup, indices = self._lookup, [candidate.attestation.index for candidate in candidates]
-        head = None if lookup.trusted is None else lookup.trusted.head
-        caution = [head.caution] if head is not None and head.caution else []
-        notes = [*self._notes, *lookup.witnessed.verdict_notes, *caution]
-        notes += [f"{sentence[0].upper()}{sentence[1:]}." for sentence in lookup.omitted]
+        lookup = self._lookup
         signed = [candidate.attestation for candidate in candidates]
+        notes = [*self._notes, *lookup.witnessed.verdict_notes]
+        head = None if lookup.trusted is None else lookup.trusted.head
+        if head is not None and head.caution:
+            notes.append(head.caution)
         names = [each.author if each.credit is None else each.credit.name for each in signed]
         notes += note_former_authors(lookup.epochs, lookup.size, names)
+
+        # Naming any examiner limits who may replay, even if that examiner has no entries.
+        examiners = store.name_authors(demands.trust).union(demands.trust)
         return Evidence(
-            claims=found.claims.with_examiners(list_examiners(found.claims, demands.trust)),
+            claims=store.claims.with_examiners(examiners),
             candidates=candidates,
             author=author,
-            accepted=list_authors(found.claims, demands.accepted),
-            releasers=list_authors(found.claims, demands.releasers),
-            lineage=list({entry.index: entry for entry in (*found.lineage, *works)}.values()),
+            accepted=store.name_authors(demands.accepted),
+            releasers=store.name_authors(demands.releasers),
+            lineage=list({entry.index: entry for entry in lineage}.values()),
             origin=lookup.origin,
             size=lookup.size,
-            independence={index: epoch_at(lookup.epochs, index).members.independence for index in indices},
+            independence={each.index: epoch_at(lookup.epochs, each.index).members.independence for each in signed},
             time_ms=lookup.time_ms,
             proof=self._proof,
-            is_complete=found.is_complete,
+            store=store,
+            has_all_segments=demands.needs_run,
             is_current=is_own_current_store(lookup.source.label) and not lookup.witnessed.unread,
             notes=notes,
         )

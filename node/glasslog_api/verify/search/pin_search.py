@@ -18,7 +18,6 @@ from glasslog_artifacts.files.locations import Location, find_in_cache, find_sna
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_reader._lookup import Lookup
-from glasslog_reader._pin_search import find_by_members
 from glasslog_reader._searching.log_entry import Entry, select
 
 _NAMES_SHOWN = 5
@@ -120,7 +119,7 @@ def _has_content(entry: Entry, pin: Pin, download: SearchKeys) -> bool:
 def reject_unpinned(lookup: Lookup, keys: Sequence[bytes], pinners: Sequence[str], source: str | None) -> NoReturn:
     """Refuse a model that none of the pinners has pinned, and say if another member has. ``keys`` find its pins."""
     wanted, what = " or ".join(pinners), source or "this model"
-    found = (entry for entry, _ in select(find_by_members(lookup.limit_to((), []), keys, [Pin]), Pin))
+    found = (entry for entry, _ in select(lookup.limit_to((), []).find_by_members(keys, [Pin]), Pin))
     others = dict.fromkeys(entry.author for entry in found if not any(is_by(entry, each) for each in pinners))
     if others:
         fact = f"the log shows a pin of {what} by {', '.join(list(others)[:_NAMES_SHOWN])}, not by {wanted}"

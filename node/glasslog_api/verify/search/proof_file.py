@@ -200,7 +200,6 @@ class VerifiedProof:
             independence=self._independence,
             time_ms=1_000 * self._verified.time,
             proof=self._proof,
-            is_offline=True,
             notes=[*self._verified.notes, *self._note_absent(demands.trust)],
         )
 

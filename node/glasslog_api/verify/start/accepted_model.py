@@ -56,7 +56,7 @@ def describe_accepted(
     )
     return VerifiedModel(
         path=path,
-        release=None if isinstance(attested, LoggedPin) else summarize(evidence.claims, attested),
+        release=None if isinstance(attested, LoggedPin) else summarize(evidence, attested),
         pin=summarize_pin(evidence, attested) if isinstance(attested, LoggedPin) else None,
         allowlist=allowlist,
         files=candidate.match.files,
@@ -71,7 +71,7 @@ def describe_accepted(
         revocation_checked=None if attested.attestation.credit is None else not evidence.is_offline,
         warnings=tuple(Reason.from_objection(each) for each in candidate.objections if each.level is Level.WARNING),
         objections=tuple(objection.to_value() for objection in candidate.objections),
-        notes=(*candidate.match.notes, *evidence.notes, *notes, *_list_notes(candidate)),
+        notes=(*candidate.match.notes, *evidence.list_notes(), *notes, *_list_notes(candidate)),
         claims=claims,
         contested=contested,
         statements=_describe_entries(evidence),

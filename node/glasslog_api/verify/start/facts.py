@@ -83,12 +83,17 @@ def list_weights_claims(claims: Claims, released: LoggedRelease) -> tuple[tuple[
     return described, bool(list_conflicts(claimants))
 
 
-def summarize(claims: Claims, released: LoggedRelease) -> ReleaseFacts:
+def summarize(evidence: Evidence, released: LoggedRelease) -> ReleaseFacts:
     """Return the release and its direct lineage."""
-    claims = claims.effective()
-    release, model, cited = released.release, released.model.predicate, list_runs(claims, released)
-    stages = list_own_stages(claims.by(released.author), cited, released.root) if cited else []
-    runs = [stage.run for stage in stages]
+    claims = evidence.claims.effective()
+    release = released.release
+    model = released.model.predicate
+    cited = list_runs(claims, released)
+    runs = add_continued_runs(claims.by(released.author), cited)
+
+    # A long run has thousands of segments. They are not fetched only to report its coverage.
+    with_segments = claims if evidence.has_all_segments else evidence.list_found().effective()
+    stages = list_own_stages(with_segments.by(released.author), cited, released.root) if cited else []
     bases: list[tuple[Claim[Predicate], Resource]] = [
         (run, run.predicate.parent) for run in runs if run.predicate.parent
     ]

@@ -54,6 +54,7 @@ from glasslog_lab._detection.weight_watermark.copy_setup import CopySetup
 from glasslog_lab._sealing.vault import Vault
 from glasslog_lab.client import Client
 from glasslog_reader._log_view import open_lookup
+from glasslog_reader._searching.indexed_claims import open_author_claims
 
 if TYPE_CHECKING:
     from glasslog_lab._detection.weight_watermark.master import Master
@@ -176,7 +177,7 @@ def _attest_master(client: Client, node: str, master: Location, root: bytes) -> 
 
     with open_lookup(node, None) as lookup:
         author = name_author(lookup, *client.identity()[:2])
-        own = lookup.find_claims([root], types=[Model], author=author)
+        own = open_author_claims(lookup, author)
         for model in own.of(Model, TENSORS, root):
             if model.disowned_at is None and not list_withdrawals(own, model):
                 return model.predicate.name, []

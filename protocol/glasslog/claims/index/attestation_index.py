@@ -12,7 +12,18 @@ from typing import TYPE_CHECKING, Any, TypeVar, TypeVarTuple, cast
 
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
 from glasslog.claims.index.attestation_reader import UNREADABLE_KEY, ClaimsReader, credit_relayed
-from glasslog.claims.index.claim_store import RETRACTED_KEY, WHOLE_LOG, Batch, ClaimStore, Digest, Height
+from glasslog.claims.index.claim_store import (
+    ANYWHERE_KEY,
+    RETRACTED_KEY,
+    WHOLE_LOG,
+    Authors,
+    Batch,
+    ClaimQueries,
+    ClaimStore,
+    Digest,
+    Height,
+    SearchingStore,
+)
 from glasslog.claims.index.result_cache import COSTLY_READS, ResultCache
 from glasslog.claims.index.typed_attestation import Attribution, Claim, P, list_mentions, read_claim, read_entry
 from glasslog.encoding.statement import Statement
@@ -96,6 +107,7 @@ class Claims(Listener):
         self.proved_validators = frozenset[tuple[str, int]]()  # in a proof file: validators, with their log indices
         self.author: str | None = None
         self.before: int | None = None
+        self._needed_authors: frozenset[str] | None = None  # see ``for_authors``
 
     # --- audit listener ---
 
@@ -184,6 +196,22 @@ class Claims(Listener):
         return self._store
 
     @property
+    def queries(self) -> ClaimQueries:
+        """The store's queries. They are complete for the authors of this view, and may return others' entries too."""
+        store = self.store
+        if not store.searches_index:
+            return store
+        if self.author is not None:
+            authors = Authors(frozenset([self.author]))
+        elif self._needed_authors is not None:
+            authors = Authors(self._needed_authors)
+        elif self._publishers is not None:
+            authors = Authors(frozenset(self._publishers), has_members=True)
+        else:
+            return store
+        return cast("SearchingStore", store).narrow(authors)
+
+    @property
     def cache(self) -> ResultCache:
         """The cache of ``cached`` functions, after flushing the buffered batch."""
         if not self._whole._is_flushed:  # noqa: SLF001 - the original of this object
@@ -210,15 +238,17 @@ class Claims(Listener):
     def identity(self) -> Hashable:
         """A value that is equal only for views of the same attestations."""
         publishers = None if self._publishers is None else tuple(self._publishers.items())
-        return self.author, self.before, self._is_effective, publishers, self.examiners
+        return self.author, self.before, self._is_effective, publishers, self.examiners, self._needed_authors
 
     @property
     def logged(self) -> Claims:
         """The same view, including attestations that were withdrawn as errors or disowned."""
-        if self.author is None and self.before is None and self._publishers == {} and not self.examiners:
+        has_all_members = self.author is None and self._needed_authors is None
+        if has_all_members and self.before is None and self._publishers == {} and not self.examiners:
             return self._whole
         view = self._view(self.author, self.before)
         view._is_effective = False  # noqa: SLF001 - a copy of this object
+        view._needed_authors = self._needed_authors  # noqa: SLF001 - a copy of this object
         return view
 
     def by(self, author: str | None, before: int | None = None) -> Claims:
@@ -247,6 +277,18 @@ class Claims(Listener):
         if self._publishers is not None:
             added = dict.fromkeys(filter(sponsor_of, authors))
             view._publishers = {**self._publishers, **added}  # noqa: SLF001 - a copy of this object
+        return view
+
+    def for_authors(self, authors: Iterable[str]) -> Claims:
+        """Return this view for a caller that discards the attestations of all but these authors.
+
+        A store that searches the log then does not look for the others', so a rival's flood costs nothing. Their
+        attestations may still be returned. Of the views that are made from the result, only ``logged`` stays narrow.
+        """
+        if not self._store.searches_index or self.before is not None:
+            return self
+        view = self._view(self.author, None)
+        view._needed_authors = frozenset(authors)  # noqa: SLF001 - a copy of this object
         return view
 
     def with_examiners(self, authors: Collection[str]) -> Claims:
@@ -287,6 +329,7 @@ class Claims(Listener):
         view = object.__new__(type(self))
         vars(view).update(vars(self))
         view.author, view.before = author, before
+        view._needed_authors = None
         if self._publishers is not None and self.author and author != self.author and sponsor_of(self.author):
             view._publishers = {self.author: self.before, **self._publishers}  # a cited publisher, up to the citation
         return view
@@ -317,7 +360,8 @@ class Claims(Listener):
         if not self.store.has_retractions:
             return None
         if (place := (claim.index, claim.id)) not in self._retracted_at:
-            found = (_list_retractions(self._whole, key).get(claim.author, ()) for key in claim.withdrawal_keys)
+            whole = self._whole.for_authors([claim.author])
+            found = (_list_retractions(whole, key).get(claim.author, ()) for key in claim.withdrawal_keys)
             later = (
                 indices[bisect_right(indices, claim.index)]
                 for indices in found
@@ -391,7 +435,7 @@ class Claims(Listener):
         """
         if not isinstance(statement, bytes):
             return []
-        return list(self._read_all(self.store.named(statement), cited=statement))
+        return list(self._read_all(self.queries.named(statement), cited=statement))
 
     def at(self, index: int) -> Claim[Predicate] | None:
         """Return the attestation at a log index; None if it is another kind of entry, or outside this view."""
@@ -422,13 +466,19 @@ class Claims(Listener):
         """Return the attestations of any type that refer to this digest, in log order."""
         return self._find((algorithm, digest), (None,), is_subject=False)
 
+    def containing(self, predicate: type[P], digest: bytes) -> list[Claim[P]]:
+        """Return the attestations of one predicate type that have a digest in any field, and possibly others too."""
+        if self._store.searches_index:
+            return self.of(predicate, ANYWHERE_KEY, digest)
+        return list(self.every(predicate))
+
     def limit(self, find: Callable[..., Iterable[Claim[Any]]], *arguments: Hashable) -> list[Claim[Any]]:
         """Return ``find(self, *arguments)``, some attestations of one work. Only ``LimitedClaims`` omits any."""
         return list(find(self, *arguments))
 
     def withdrawing(self, claim: Claim[Predicate]) -> list[Claim[Withdrawal]]:
         """Return the withdrawals that name an attestation (Q14), in log order. See also ``list_withdrawals``."""
-        own = self.trusting([claim.author])
+        own = self.trusting([claim.author]).for_authors([claim.author])
         found = {
             withdrawal.index: withdrawal
             for key in claim.withdrawal_keys
@@ -443,9 +493,9 @@ class Claims(Listener):
     def list_unreadable(self, digests: Iterable[bytes] | None = None) -> list[Claim[UnreadableWithdrawal]]:
         """Return the unreadable withdrawals that are not disowned, or those that name one of these digests (VD10)."""
         if digests is None:
-            indices = set(self.store.every(UnreadableWithdrawal.type_uri()))
+            indices = set(self.queries.every(UnreadableWithdrawal.type_uri()))
         else:
-            indices = {index for digest in digests for index in self.store.about((UNREADABLE_KEY, digest))}
+            indices = {index for digest in digests for index in self.queries.about((UNREADABLE_KEY, digest))}
         found = filter(None, map(self.unreadable_at, self.select(filter(self._reaches, sorted(indices)))))
         return [each for each in found if self.author in (None, each.author) and each.disowned_at is None]
 
@@ -484,7 +534,7 @@ class Claims(Listener):
 
     def _find(self, key: Digest, types: tuple[str | None, ...], *, is_subject: bool) -> list[Claim[Any]]:
         """Return the attestations of these types that have a digest as a subject, or else that refer to it."""
-        find = self.store.about if is_subject else self._list_mentioning
+        find = self.queries.about if is_subject else self._list_mentioning
         indices = find(key, types[0]) if len(types) == 1 else sorted(at for each in types for at in find(key, each))
         if len(indices) < COSTLY_READS:
             return list(self._read_all(indices))
@@ -498,22 +548,33 @@ class Claims(Listener):
         return list(filter(self.counts, found)) if self.has_errors else found
 
     def _list_every(self, type_uri: str | None) -> Iterator[int]:
+        queries = self.queries
         if self.author and sponsor_of(self.author):
-            return self.store.every(type_uri, self.author)
+            return queries.every(type_uri, self.author)
         if self._publishers is None or not self.store.has_publishers:
-            return self.store.every(type_uri)
-        return heapq.merge(*(self.store.every(type_uri, publisher) for publisher in ("", *self._publishers)))
+            return queries.every(type_uri)
+        return heapq.merge(*(queries.every(type_uri, publisher) for publisher in ("", *self._publishers)))
 
     def _list_mentioning(self, key: Digest, type_uri: str | None) -> Sequence[int]:
         """Return the attestations that refer to a digest. An included publisher's is cited by either of its IDs."""
         algorithm, digest = key
-        store, digests = self.store, {digest}
-        if algorithm != STATEMENT or not store.has_publishers:
-            return store.mentioning((algorithm, digest), type_uri)
-        for index in store.named(digest):
-            by = store.attribution(index)
-            digests.update(filter(None, (by.id, by.envelope)) if by and self.includes(by.author, index) else ())
-        return sorted({index for each in digests for index in store.mentioning((algorithm, each), type_uri)})
+        queries = self.queries
+        if algorithm != STATEMENT or not self._store.has_publishers:
+            return queries.mentioning(key, type_uri)
+        ids = self._list_ids(digest)
+        return sorted({index for each in ids for index in queries.mentioning((STATEMENT, each), type_uri)})
+
+    def _list_ids(self, identifier: bytes) -> set[bytes]:
+        """Return an ID together with the other ID of each included publisher's attestation that has it."""
+        view = self.everyone
+        if view._publishers is not None:  # noqa: SLF001 - a copy of this object
+            view = view.for_authors(view._publishers)  # noqa: SLF001 - a copy of this object
+        ids = {identifier}
+        for index in view.queries.named(identifier):
+            by = self._store.attribution(index)
+            if by is not None and self.includes(by.author, index):
+                ids.update(filter(None, (by.id, by.envelope)))
+        return ids
 
     def _read_all(self, indices: Iterable[int], cited: bytes = b"") -> Iterator[Claim[Predicate]]:
         return filter(self.counts, map(self.read, self.select(filter(self._reaches, indices), cited)))
@@ -548,7 +609,7 @@ class Claims(Listener):
 def _list_retractions(claims: Claims, target: Key) -> Mapping[str, Sequence[int]]:
     """Return the log indices of each author's withdrawals of a target as an error."""
     found = defaultdict[str, list[int]](list)
-    for withdrawal in map(claims.read, claims.store.about((RETRACTED_KEY, target[1]), Withdrawal.type_uri())):
+    for withdrawal in map(claims.read, claims.queries.about((RETRACTED_KEY, target[1]), Withdrawal.type_uri())):
         notice = cast("Withdrawal", withdrawal.predicate)
         if (
             notice.reason == "error"
@@ -563,7 +624,7 @@ def _list_retractions(claims: Claims, target: Key) -> Mapping[str, Sequence[int]
 def _find_hub_reference(
     view: Claims, whole: Claims, author: str, root: bytes
 ) -> tuple[Claim[Predicate], PinnedBase] | None:
-    references = _list_hub_references(whole.with_publishers, root).get(author, ())
+    references = _list_hub_references(whole.with_publishers.for_authors([author]), root).get(author, ())
     return next((found for found in references if view.counts(found[0])), None)
 
 

@@ -23,6 +23,8 @@ WHOLE_LOG: StoreQuery = ("", "", b"", None)
 """The query of a result that any new entry may change."""
 RETRACTED_KEY = "retracted"
 """The kind of key under which a store finds withdrawals as an error, by the digests of their targets."""
+ANYWHERE_KEY = "anywhere"
+"""The kind of key under which a ``SearchingStore`` finds attestations by a digest in any of their fields."""
 
 
 class StoredClaim(NamedTuple):
@@ -105,8 +107,28 @@ class StoreCounts:
     others: int
 
 
-class ClaimStore(Protocol):
-    """A searchable store of attestations. Batches must be added in log order; results are log indices in log order."""
+class ClaimQueries(Protocol):
+    """The queries that find attestations. Results are log indices in log order."""
+
+    def every(self, type_uri: str | None = None, publisher: str | None = None) -> Iterator[int]:
+        """Yield all attestations, or those of one type; with ``publisher`` only its own, or for "" the members'."""
+        ...
+
+    def named(self, statement: bytes) -> Sequence[int]:
+        """Return the attestations with this statement id, or in the envelope with this id."""
+        ...
+
+    def about(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
+        """Return the attestations, optionally of one type, whose subject has this digest."""
+        ...
+
+    def mentioning(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
+        """Return the attestations, optionally of one type, that refer to this digest."""
+        ...
+
+
+class ClaimStore(ClaimQueries, Protocol):
+    """A searchable store of attestations. Batches must be added in log order."""
 
     @property
     def registry(self) -> Table:
@@ -156,22 +178,6 @@ class ClaimStore(Protocol):
         """Yield the log index of each admission, key set and envelope that does not count, and the reason."""
         ...
 
-    def every(self, type_uri: str | None = None, publisher: str | None = None) -> Iterator[int]:
-        """Yield all attestations, or those of one type; with ``publisher`` only its own, or for "" the members'."""
-        ...
-
-    def named(self, statement: bytes) -> Sequence[int]:
-        """Return the attestations with this statement id, or in the envelope with this id."""
-        ...
-
-    def about(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
-        """Return the attestations, optionally of one type, whose subject has this digest."""
-        ...
-
-    def mentioning(self, digest: Digest, type_uri: str | None = None) -> Sequence[int]:
-        """Return the attestations, optionally of one type, that refer to this digest."""
-        ...
-
     def unknown(self) -> Iterator[bytes]:
         """Yield the cited statement ids that are neither stored nor yet searched for among third-party types.
 
@@ -209,6 +215,21 @@ class ClaimStore(Protocol):
 
     def height_with(self, root: bytes) -> Height | None:
         """Return the height that ended with this root."""
+        ...
+
+
+class Authors(NamedTuple):
+    """The authors whose attestations a query needs: those with these ``names``, and all members if ``has_members``."""
+
+    names: frozenset[str]
+    has_members: bool = False
+
+
+class SearchingStore(ClaimStore, Protocol):
+    """A store whose ``searches_index`` is true. It does not hold the log, but searches it for each query (J23)."""
+
+    def narrow(self, authors: Authors) -> ClaimQueries:
+        """Return the queries that are complete only for some authors, and do not search for anybody else's entries."""
         ...
 
 

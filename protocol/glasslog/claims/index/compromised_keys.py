@@ -22,7 +22,10 @@ def find_signing_key(epochs: EpochHistory, author: str, index: int) -> bytes | N
 
 def list_compromises(claims: Claims, entry: Claim[Predicate]) -> list[Claim[CompromiseNotice]]:
     """Return the compromise notices that discredit a member's entry; none unless they are enough to be believed."""
-    return select_believed(claims.epoch_history, entry, claims.everyone.every(CompromiseNotice))
+    key = find_signing_key(claims.epoch_history, entry.author, entry.index)
+    if key is None:
+        return []
+    return select_believed(claims.epoch_history, entry, claims.everyone.containing(CompromiseNotice, key))
 
 
 def select_believed(

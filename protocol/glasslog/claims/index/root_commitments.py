@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.typed_attestation import Claim, digest_of
@@ -23,6 +23,13 @@ def group_commitments(claims: Claims, digest: bytes) -> Mapping[str, Sequence[Cl
     Retracted ones are included, so that a correction does not cost an author its priority.
     """
     return _group_commitments(claims.everyone.with_publishers.logged, digest) if digest else {}
+
+
+def group_commitments_by(
+    claims: Claims, digest: bytes, authors: Collection[str]
+) -> Mapping[str, Sequence[Claim[Predicate]]]:
+    """Return ``group_commitments`` for a caller that needs only some authors."""
+    return _group_commitments(claims.everyone.with_publishers.for_authors(authors).logged, digest)
 
 
 @cached
@@ -55,5 +62,5 @@ def only_dates(claims: Claims, entry: Claim[Predicate], root: bytes) -> bool:
     if asserts_authorship(claims, entry):
         return False
     is_suspect = any(map(claims.is_examiner, claims.everyone.logged.of(GradedFinding, TENSORS, root)))
-    entries = group_commitments(claims, root).get(entry.author, ()) if is_suspect else ()
+    entries = group_commitments_by(claims, root, [entry.author]).get(entry.author, ()) if is_suspect else ()
     return is_suspect and not any(asserts_authorship(claims, each) for each in entries)

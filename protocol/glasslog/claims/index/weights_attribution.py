@@ -12,14 +12,14 @@ from enum import Enum
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
 from glasslog.claims.index.attestation_index import Claims, cached
-from glasslog.claims.index.root_commitments import group_commitments, only_dates
+from glasslog.claims.index.root_commitments import group_commitments_by, only_dates
 from glasslog.claims.index.run_segments import find_runs, is_first_state
 from glasslog.claims.index.typed_attestation import Claim, P, P_co, digest_of
 from glasslog.claims.index.withdrawals import list_all_withdrawals
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Resource
-from glasslog.predicates.model import Model, PinnedBase, read_pin
+from glasslog.predicates.model import Model, PinnedBase, RecordedState, read_pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.predicates.withdrawal import Withdrawal
@@ -188,14 +188,27 @@ def list_run_references(own: Claims, root: bytes) -> list[tuple[object, Claim[Pr
             named.append((segment.predicate.run, segment))
     releases = own.of(Release, TENSORS, root)
     named += [(run, release) for release in releases for run in release.predicate.runs]
+    # A second reference to a run adds nothing, and checking it may take all of that run's segments.
+    known_heads = {digest_of(run, HEAD) for run, _ in named if digest_of(run, STATEMENT) is None}
     for model in own.of(Model, TENSORS, root):
         for state in model.predicate.recorded:
-            from glasslog.claims.index.run_history import list_outputs
-
-            runs = own.of(TrainingRun, HEAD, digest_of(state.run, HEAD)) if state.step else []
-            if any(digest_of(state.params_root, TENSORS) in list_outputs(own, run) for run in runs):
+            if digest_of(state.run, HEAD) not in known_heads and _has_reached(own, state):
                 named.append((state.run, model))
     return named
+
+
+def _has_reached(own: Claims, state: RecordedState) -> bool:
+    """Return whether one of an author's runs reached a state, after at least one step."""
+    head = digest_of(state.run, HEAD)
+    root = digest_of(state.params_root, TENSORS)
+    runs = own.of(TrainingRun, HEAD, head) if state.step else []
+    if not runs:
+        return False
+    if any(digest_of(segment.predicate.run, HEAD) == head for segment in own.of(TrainingSegment, TENSORS, root)):
+        return True  # the usual case, which does not need the run's other segments
+    from glasslog.claims.index.run_history import list_outputs
+
+    return root in list_outputs(own, runs[0])
 
 
 @cached
@@ -320,7 +333,7 @@ def group_claims(claims: Claims, root: bytes) -> list[Claimant]:
             )
         )
     if len(found) > 1:  # a segment publishes the root, so a rival can attest it before its author does
-        commitments = group_commitments(claims, root)
+        commitments = group_commitments_by(claims, root, [each.author for each in found])
         found.sort(key=lambda each: _find_priority(each, commitments.get(each.author, ())))
     return found
 

@@ -23,6 +23,8 @@ from glasslog.predicates.pin import Pin
 
 WEIGHTS_KEY = "weights"
 """The kind of key under which a claim store finds attestations by ``Weights.keys``."""
+WEIGHTS_ROOT_KEY = "weights root"
+"""The same for a ``SearchingStore``, if the key is a root and not a file. Every fine-tune mentions its base's root."""
 VARIANT = {"role": "variant"}
 """The annotation of an ``evidence`` entry that gives the content root of one variant."""
 
@@ -196,7 +198,12 @@ class Weights:
     @cached_property
     def keys(self) -> frozenset[bytes]:
         """The digests by which attestations are paired for a comparison: the roots, and one file of each variant."""
-        return self.roots.union(min(files) for view in self.views for files in list(view.variants.values())[:_KEYS_MAX])
+        return self.roots | self.file_keys
+
+    @cached_property
+    def file_keys(self) -> frozenset[bytes]:
+        """The keys that are digests of files."""
+        return frozenset(min(files) for view in self.views for files in list(view.variants.values())[:_KEYS_MAX])
 
     @property
     def main_keys(self) -> frozenset[bytes]:

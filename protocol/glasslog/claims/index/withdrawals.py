@@ -10,10 +10,11 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from typing import NamedTuple, TypeAlias, cast
 
 from glasslog.claims.index.attestation_index import Claims, cached
+from glasslog.claims.index.claim_store import Digest
 from glasslog.claims.index.file_listing import NO_DOWNLOAD, LocalFiles
 from glasslog.claims.index.logged_releases import LoggedRelease, list_releases_of, may_have_same_files, pair_release
 from glasslog.claims.index.typed_attestation import Claim, digest_of
-from glasslog.claims.index.weights_identity import WEIGHTS_KEY, Weights
+from glasslog.claims.index.weights_identity import WEIGHTS_KEY, WEIGHTS_ROOT_KEY, Weights
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.model import Model
@@ -63,14 +64,33 @@ def list_attestations(claims: Claims, weights: Weights) -> list[Claim[Predicate]
     return _select_reaching(_find_sharing, claims.logged, weights)
 
 
+def list_sharing(claims: Claims, weights: Iterable[Weights]) -> list[Claim[Predicate]]:
+    """Return the pins, model attestations and releases that share a key with some weights, in log order.
+
+    These are all that a withdrawal of those weights can reach. Withdrawn ones are included, but no disowned ones.
+    """
+    view = claims.logged
+    keys = {key for each in weights for key in _list_keys(view, each)}
+    found = {work.index: work for key in sorted(keys) for work, _ in _find_sharing(view, key)}
+    return [found[index] for index in sorted(found)]
+
+
+def _list_keys(view: Claims, weights: Weights) -> list[Digest]:
+    """Return ``Weights.keys`` as the keys of a claim store."""
+    root_kind = WEIGHTS_ROOT_KEY if view.store.searches_index else WEIGHTS_KEY
+    roots = [(root_kind, root) for root in weights.roots - weights.file_keys]
+    files = [(WEIGHTS_KEY, file) for file in weights.file_keys]
+    return roots + files
+
+
 def _select_reaching(
-    find: Callable[[Claims, bytes], Sequence[_Sharing]], view: Claims, weights: Weights
+    find: Callable[[Claims, Digest], Sequence[_Sharing]], view: Claims, weights: Weights
 ) -> list[Claim[Predicate]]:
     found = {
         work.index: work
-        for key in weights.keys
+        for key in _list_keys(view, weights)
         for work, listed in find(view, key)
-        if (key in weights.roots if listed is None else listed.reaches(weights))
+        if (key[1] in weights.roots if listed is None else listed.reaches(weights))
     }
     return [found[index] for index in sorted(found)]
 
@@ -86,7 +106,7 @@ def list_causes(claims: Claims, weights: Weights) -> list[Cause]:
 
 
 @cached
-def _find_withdrawn(view: Claims, key: bytes) -> Sequence[_Sharing]:
+def _find_withdrawn(view: Claims, key: Digest) -> Sequence[_Sharing]:
     if view.before is None:
         return [(work, listed) for work, listed in _find_sharing(view, key) if view.withdrawing(work)]
     return [  # views that end at different log indices share one cached list
@@ -98,30 +118,30 @@ def _find_withdrawn(view: Claims, key: bytes) -> Sequence[_Sharing]:
 
 
 @cached
-def _find_withdrawn_for_cause(view: Claims, key: bytes) -> Sequence[_Sharing]:
+def _find_withdrawn_for_cause(view: Claims, key: Digest) -> Sequence[_Sharing]:
     return [each for each in _find_withdrawn(view, key) if any(map(is_for_cause, view.withdrawing(each[0])))]
 
 
 def list_lasting_causes(claims: Claims, weights: Weights, authors: Collection[str]) -> list[Cause]:
     """Return these authors' withdrawals for cause that reach some weights, and that they have not overridden."""
-    causes = list_causes(claims.everyone.trusting(authors), weights)
+    causes = list_causes(claims.everyone.trusting(authors).for_authors(authors), weights)
     return [cause for cause in causes if cause.work.author in authors and not cause.is_lifted]
 
 
 @cached
-def _find_sharing(view: Claims, key: bytes) -> Sequence[_Sharing]:
+def _find_sharing(view: Claims, key: Digest) -> Sequence[_Sharing]:
     """Return what one of ``Weights.keys`` finds, each with its weights; with None for a release of that root."""
-    found: list[_Sharing] = [(release, None) for release in view.of(Release, TENSORS, key)]
-    found += ((pin, identify_weights(pin)) for pin in view.of(Pin, WEIGHTS_KEY, key))
-    for model in view.of(Model, WEIGHTS_KEY, key):
+    found: list[_Sharing] = [(release, None) for release in view.of(Release, TENSORS, key[1])]
+    found += ((pin, identify_weights(pin)) for pin in view.of(Pin, *key))
+    for model in view.of(Model, *key):
         weights = identify_weights(model)
         found += [(model, weights), *((released.release, weights) for released in list_releases_of(view, model))]
     return [(work, listed) for work, listed in found if work.disowned_at is None]
 
 
 @cached
-def _find_overrides(own: Claims, key: bytes) -> Sequence[Claim[Pin]]:
-    return [pin for pin in own.of(Pin, WEIGHTS_KEY, key) if pin.predicate.overrides and not own.is_retracted(pin)]
+def _find_overrides(own: Claims, key: Digest) -> Sequence[Claim[Pin]]:
+    return [pin for pin in own.of(Pin, *key) if pin.predicate.overrides and not own.is_retracted(pin)]
 
 
 def _is_lifted(own: Claims, withdrawal: Claim[Withdrawal], work: Claim[Predicate], weights: Weights) -> bool:
@@ -130,7 +150,7 @@ def _is_lifted(own: Claims, withdrawal: Claim[Withdrawal], work: Claim[Predicate
     A later pin is not enough: it may have been prepared before the withdrawal was logged. ``overrides`` names only one
     withdrawal, so it also stands for the earlier ones, which the pinner must have seen with that one.
     """
-    for pin in {pin.index: pin for key in weights.keys for pin in _find_overrides(own, key)}.values():
+    for pin in {pin.index: pin for key in _list_keys(own, weights) for pin in _find_overrides(own, key)}.values():
         named = own.entries_of(digest_of(pin.predicate.overrides, STATEMENT))
         if any(isinstance(each.predicate, Withdrawal) and withdrawal.index <= each.index < pin.index for each in named):
             # One withdrawal can name pins of different weights, and an override accepts only those that it pins.

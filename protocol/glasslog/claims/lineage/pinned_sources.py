@@ -78,7 +78,7 @@ def list_released_models(claims: Claims, pin: Claim[Pin], authors: Collection[st
     """
     claims, weights = claims.effective().everyone, identify_weights(pin)
     models: dict[int, Claim[Model]] = {}
-    for work in list_attestations(claims.trusting(authors), weights):
+    for work in list_attestations(claims.trusting(authors).for_authors(authors), weights):
         if work.author not in authors or not isinstance(work.predicate, Release):
             continue
         own = claims.trusting([work.author]).by(work.author)
@@ -108,7 +108,8 @@ def list_pinned_sources(
             visit = (keys or base.name, is_cited)
             if visit not in followed:
                 followed.add(visit)
-                named = in_log_order(pin for key in keys for pin in claims.of(Pin, SOURCE, key))
+                view = claims.for_authors(authors)
+                named = in_log_order(pin for key in keys for pin in view.of(Pin, SOURCE, key))
                 pins = [pin for pin in named if keys & digest_names(pin.predicate)]
                 yield PinnedSource(base, None, [pin for pin in pins if pin.author in authors], is_cited)
 
@@ -123,6 +124,7 @@ def list_pinned_sources(
 
 def _follow_link(claims: Claims, link: Link, pinners: Collection[str]) -> PinnedSource:
     assert isinstance(link.reference, Resource), "a base model is named by a resource"
+    claims = claims.for_authors([*pinners, link.by.author])
     pins = list_pins_of_weights(claims, link.source.digest or None)
     if (cited := read_pin(link.reference)) is not None:
         pins += list_pins_of_commit(claims, cited.commit)

@@ -243,7 +243,7 @@ def _check_uncited_withdrawals(
     resolved = {source.digest for source in sources if source.attestations}
     for (algorithm, digest), cited_authors in _group_cited_authors(sources).items():
         view = claims.trusting([*cited_authors, *accepted]).logged
-        for attestation in view.about(algorithm, digest):
+        for attestation in _list_works_and_pins(view, algorithm, digest):
             # Every reader must give the same verdict, so leave out what a reader that searches could not find.
             if digest not in resolved and not is_searchable(digest, attestation):
                 continue
@@ -254,6 +254,14 @@ def _check_uncited_withdrawals(
                     yield objections.source_withdrawn(claims, attestation, withdrawal)
                 else:
                     yield objections.uncited_withdrawal(digest, attestation, withdrawal)
+
+
+def _list_works_and_pins(view: Claims, algorithm: str, digest: bytes) -> list[Claim[Predicate]]:
+    """Return the attestations of a source in log order. The many evaluations of a popular base are not read."""
+    found: list[Claim[Predicate]] = []
+    for kind in (*WORK_TYPES, Pin):
+        found += view.of(kind, algorithm, digest)
+    return sorted(found, key=lambda attestation: attestation.index)
 
 
 def _group_cited_authors(sources: Sequence[Part]) -> dict[tuple[str, bytes], set[str]]:

@@ -136,7 +136,8 @@ def _list_admissions(claims: Claims, credit: Credit, names: Collection[str]) -> 
 
     Any member can admit an ID under a name of its own choice, so callers pass only names that the publisher accepted.
     """
-    admissions = claims.of(Admission, PUBLISHER, credit.publisher)
+    sponsors = filter(None, map(sponsor_of, names))  # Nobody else's admission of a name counts.
+    admissions = claims.for_authors(sponsors).of(Admission, PUBLISHER, credit.publisher)
     return [admission for admission in admissions if admission.subjects[0].name in names]
 
 

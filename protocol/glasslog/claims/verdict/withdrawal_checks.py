@@ -96,7 +96,10 @@ def check_other_authors(
     claims: Claims, work: Claim[Predicate], weights: Weights, accepted: Collection[str]
 ) -> Iterator[Objection]:
     """Warn of accepted authors' withdrawals of these weights. For a pin, also note those of any other member."""
-    for cause in list_causes(claims.trusting(accepted), weights):
+    view = claims.trusting(accepted)
+    if not isinstance(work.predicate, Pin):
+        view = view.for_authors(accepted)
+    for cause in list_causes(view, weights):
         if cause.work.author == work.author:
             continue  # `check_withdrawals` has decided on the author's own.
         if cause.is_lifted:
@@ -119,7 +122,8 @@ def note_other_licences(
 ) -> list[Objection]:
     """Note each other licence under which the author or an accepted author has pinned or released these weights."""
     authors = accepted | {work.author}
-    return _list_other_licences(claims.trusting(accepted), weights, _find_licence(work), authors)
+    view = claims.trusting(accepted).for_authors(authors)
+    return _list_other_licences(view, weights, _find_licence(work), authors)
 
 
 @cached
