@@ -55,12 +55,13 @@ class LogView(ExitStack):
     """A copy of a log under a trust policy. Each part is opened on first use, and all are closed together.
 
     ``read_claims`` and ``search`` audit the whole log or, if ``indexed``, use the search index that validators attest.
+    ``lookup`` and ``signed``, through which a verdict reads, always use that index.
     The modules of an audit are imported on demand, because a verdict on a model needs none of them.
 
     Attributes:
         target: The copy's address or folder. A lookup also accepts a ``unix:`` address and a node's configuration.
         policy: The trust policy's file; None without a policy, or with a parsed one, which is not enough for a lookup.
-        indexed: Whether questions use the index.
+        indexed: Whether ``read_claims`` and ``search`` use the index.
         seconds: How long the last audit took.
     """
 

@@ -279,7 +279,10 @@ class Lookup:
         return self.search(Query(unique, roles, types=_list_uris(types), author=author)) if unique else []
 
     def find_withdrawals(self, entries: Iterable[Entry]) -> list[Entry]:
-        """Return every withdrawal that may name one of these attestations. Errors as ``find``."""
+        """Return every withdrawal that may name one of these attestations. Errors as ``find``.
+
+        A verdict does not use this to decide what is withdrawn: its rules ask ``Claims.withdrawing``.
+        """
         targets: dict[str, set[bytes]] = defaultdict(set)
         for entry in entries:
             targets[entry.author_key].update(entry.ids, entry.content_digests)

@@ -1,1 +1,1 @@
-"""Step 2 of a verdict: compare the files with a release or a pin."""
+"""Compare the files with a release or a pin."""

@@ -1,1 +1,1 @@
-"""Step 3 of a verdict: apply the caller's requirements, and the objections that the log has."""
+"""Choose the release or pin that meets the caller's requirements. The log's objections come from ``claims.verdict``."""

@@ -1,1 +1,1 @@
-"""Step 1 of a verdict: find the evidence, in a proof file or in the log."""
+"""Find the releases or pins that a model may be, in a proof file or in the log (``verifier.py`` has the steps)."""

@@ -1,1 +1,1 @@
-"""Step 4 of a verdict: describe the accepted model, and prepare the command that loads it."""
+"""Describe the accepted model, and prepare the command that loads it."""

@@ -1,4 +1,7 @@
-"""Collect a log's attestations during an audit, and query them by id, subject, author and type (Q4)."""
+"""Query a log's attestations by id, subject, author and type (Q4).
+
+The claim store behind the queries is either filled by an audit, or searches the log for each query (J23).
+"""
 
 from __future__ import annotations
 
@@ -68,7 +71,7 @@ def cached(compute: Callable[[Claims, *_Arguments], _T]) -> Callable[[Claims, *_
 
 
 class Claims(Listener):
-    """The attestations of glasslog's types below log index ``up_to``, collected from an audit into a claim store.
+    """The attestations of glasslog's types below log index ``up_to``, in a claim store.
 
     ``reader`` is the listener class for parallel workers. ``effective`` and ``by`` return read-only views, which hide
     attestations withdrawn as errors, by other authors than ``author``, or logged at or after index ``before``.
