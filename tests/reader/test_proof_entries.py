@@ -71,7 +71,18 @@ def save_at_once():
     return story.train("saved", "second", weights="inside").train("two", "saved").publish("two", "second")
 
 
-@pytest.mark.parametrize("make", [lambda: train_twice("checkpoint"), lambda: train_twice("continues"), save_at_once])
+TWO_STAGES = [lambda: train_twice("checkpoint"), lambda: train_twice("continues"), save_at_once]
+
+
+@pytest.mark.parametrize("make", TWO_STAGES)
+def test_a_proof_has_the_withdrawal_of_the_first_stages_data(make, tmp_path):
+    with open_story(make().withdraw_data("books"), tmp_path) as lookup:
+        claims = make_claims(list_proof_entries(lookup, [], root("two"), LAB))
+    (released,) = list_releases(claims.by(LAB))
+    assert "source-withdrawn" in {each.code.value for each in release_status(claims, released.release).objections}
+
+
+@pytest.mark.parametrize("make", TWO_STAGES)
 def test_a_search_finds_the_withdrawal_of_the_first_stages_data(make, tmp_path):
     story = make().withdraw_data("books")
     with open_story(story, tmp_path) as lookup:
