@@ -14,6 +14,7 @@ from glasslog_api.withdraw.dependents import find_dependents
 from glasslog_reader._entry_claims import make_claims
 from glasslog_reader._log_view import open_lookup
 from glasslog_reader._proof_entries import list_proof_entries
+from glasslog_reader._searching.related_attestations import find_origins
 from glasslog_reader._verdict_claims import VerdictStore
 from support import claims_ledger as told
 from support.audit_ledger import LAB
@@ -80,6 +81,15 @@ def test_a_proof_has_the_withdrawal_of_the_first_stages_data(make, tmp_path):
         claims = make_claims(list_proof_entries(lookup, [], root("two"), LAB))
     (released,) = list_releases(claims.by(LAB))
     assert "source-withdrawn" in {each.code.value for each in release_status(claims, released.release).objections}
+
+
+@pytest.mark.parametrize("make", TWO_STAGES)
+def test_a_verdict_lists_the_first_stage_and_the_segment_that_links_it(make, tmp_path):
+    story = make()
+    with open_story(story, tmp_path) as lookup:
+        works = [lookup.entry(story.indices[name]) for name in ("model two", "release two")]
+        listed = find_origins(lookup, works, LAB, segments=False).entries
+    assert {story.indices[name] for name in ("books", "first", "one")} <= {entry.index for entry in listed}
 
 
 @pytest.mark.parametrize("make", TWO_STAGES)
