@@ -14,6 +14,8 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
+from glasslog.predicates.field_types import Resource
+from glasslog.predicates.training import ModelRole
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import read_small, write_durably
 from glasslog_lab._dataset_input import DatasetInput
@@ -38,12 +40,47 @@ class BaseInput:
 
 
 @dataclass(frozen=True, slots=True)
+class OtherModel:
+    """A model other than the base that a run loaded, or that its lab named.
+
+    Attributes:
+        location: As for the base. For a model without weights here, it is the word that the lab gave.
+        root: Its content root; None if it was not hashed.
+        role: A teacher or an evaluator only if the lab named it so.
+        cited: The reference to it, if the lab named it by an attestation or only by name.
+    """
+
+    location: str
+    root: bytes | None = None
+    role: ModelRole = ModelRole.UNSTATED
+    cited: Resource | None = None
+
+    def to_value(self) -> dict[str, Any]:
+        """Return the JSON value."""
+        return {
+            "location": self.location,
+            "root": None if self.root is None else self.root.hex(),
+            "role": self.role.value,
+            "cited": None if self.cited is None else _dump_reference(self.cited),
+        }
+
+    @classmethod
+    def from_value(cls, value: Mapping[str, Any]) -> OtherModel:
+        """Parse the JSON value; raises KeyError, TypeError or ValueError if it is malformed."""
+        root = None if value["root"] is None else _root(value["root"])
+        cited = None if value["cited"] is None else _load_reference(value["cited"])
+        return cls(_text(value["location"]), root, ModelRole(value["role"]), cited)
+
+
+@dataclass(frozen=True, slots=True)
 class RunInputs:
     """A run's base model, datasets and ``outputs``: the folders it saved to, oldest first.
 
     ``late`` are files that it read only after its replay kit was fixed, so that a replay does not have them.
     ``index_folders`` may hold the indexes and secrets of the datasets that ``record --dataset`` named.
     ``loaded_from`` is where the script loaded its initial weights: "" if that is unknown, None if it loaded none.
+    ``models`` are its other models; None if nobody looked for them, as up to 0.7.0.
+    ``cited_datasets`` are the references that ``record --dataset`` wrote from attestations.
     """
 
     base: BaseInput | None = None
@@ -52,6 +89,8 @@ class RunInputs:
     late: tuple[str, ...] = ()
     index_folders: tuple[str, ...] = ()
     loaded_from: str | None = None
+    models: tuple[OtherModel, ...] | None = None
+    cited_datasets: tuple[Resource, ...] = ()
 
     def to_value(self, folder: Path) -> dict[str, Any]:
         """Return the JSON value. Indexes and secrets are relative to the records ``folder``, so that it can move."""
@@ -75,6 +114,8 @@ class RunInputs:
             **({"late": list(self.late)} if self.late else {}),
             **({"index_folders": list(self.index_folders)} if self.index_folders else {}),
             **({} if self.loaded_from is None else {"loaded_from": self.loaded_from}),
+            **({} if self.models is None else {"models": [model.to_value() for model in self.models]}),
+            **({"cited_datasets": list(map(_dump_reference, self.cited_datasets))} if self.cited_datasets else {}),
         }
 
     @classmethod
@@ -95,7 +136,10 @@ class RunInputs:
         )
         late, index_folders = (tuple(map(_text, value.get(name, ()))) for name in ("late", "index_folders"))
         loaded_from = _text(value["loaded_from"]) if "loaded_from" in value else None
-        return cls(base, datasets, tuple(map(_text, value["outputs"])), late, index_folders, loaded_from)
+        outputs = tuple(map(_text, value["outputs"]))
+        models = tuple(map(OtherModel.from_value, value["models"])) if "models" in value else None
+        cited_datasets = tuple(map(_load_reference, value.get("cited_datasets", ())))
+        return cls(base, datasets, outputs, late, index_folders, loaded_from, models, cited_datasets)
 
 
 def inputs_path(journal_path: Path) -> Path:
@@ -149,11 +193,23 @@ def add_inputs(journal_path: Path, added: RunInputs) -> None:
         late=stored.late or added.late,
         index_folders=tuple(dict.fromkeys((*stored.index_folders, *added.index_folders))),
         loaded_from=added.loaded_from if stored.loaded_from is None else stored.loaded_from,
+        models=added.models if stored.models is None else stored.models,
+        cited_datasets=stored.cited_datasets or added.cited_datasets,
     )
     if merged != stored:
         run, folder = read_start(journal_path).run, journal_path.absolute().parent
         value = {"format": FORMAT, "run": run.hex(), **merged.to_value(folder)}
         write_durably(inputs_path(journal_path), f"{json.dumps(value, indent=2)}\n".encode(), mode=0o600)
+
+
+def _dump_reference(reference: Resource) -> dict[str, Any]:
+    digests = {name: value.hex() for name, value in (reference.digest or {}).items() if isinstance(value, bytes)}
+    return {"name": reference.name, "uri": reference.uri, "digest": digests, "annotations": reference.annotations}
+
+
+def _load_reference(value: Mapping[str, Any]) -> Resource:
+    digests: dict[str, bytes | str] = {name: bytes.fromhex(text) for name, text in dict(value["digest"]).items()}
+    return Resource(name=value["name"], uri=value["uri"], digest=digests or None, annotations=value["annotations"])
 
 
 def _text(value: object) -> str:

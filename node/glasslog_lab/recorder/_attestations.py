@@ -57,6 +57,8 @@ class RunDetails:
     datasets: tuple[Resource, ...] = ()
     dependencies: tuple[Resource, ...] = ()
     parent: Resource | None = None
+    other_models: tuple[Resource, ...] = ()
+    unnamed_models: int = 0
 
 
 def run_statement(start: RunStart, facts: RunDetails | None = None) -> Statement:
@@ -86,6 +88,8 @@ def run_statement(start: RunStart, facts: RunDetails | None = None) -> Statement
         initial_weights=_commit(TENSORS, start.initial_params),
         parent=facts.parent,
         datasets=facts.datasets or recorded,
+        other_models=facts.other_models,
+        unnamed_models=facts.unnamed_models or None,
         data_order=_commit("sha256", start.data_order),
         environment_facts=dict(start.environment) if "environment" in facts.publish else None,
         kit=_commit("sha256", bytes.fromhex(kit) if re.fullmatch("[0-9a-f]{64}", kit) else None),

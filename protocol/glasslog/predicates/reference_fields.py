@@ -70,6 +70,7 @@ REFERENCES: Mapping[tuple[type[object], str], ReferenceTarget] = {
     (ReplayedSegment, "segment"): ReferenceTarget((TrainingSegment,)),
     (Rights, "target"): ReferenceTarget((Dataset, Model)),
     (TrainingRun, "parent"): _CITED_MODEL,
+    (TrainingRun, "other_models"): _CITED_MODEL,
     (TrainingRun, "datasets"): _CITED_DATASET,
     (TrainingSegment, "run"): _RUN,
     (TrainingSegment, "checkpoint"): _MODEL,

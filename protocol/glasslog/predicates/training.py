@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+from enum import StrEnum
 from typing import Literal
 
 from glasslog.predicates.base import Predicate
@@ -24,6 +26,31 @@ from glasslog.predicates.schema import member, record
 
 BUILD_TYPE = "urn:glasslog:buildtype:training:v1"
 LOSS_POINTS_MAX = 32  # per segment (C6)
+_ROLE = "role"  # an annotation of a reference
+
+
+class ModelRole(StrEnum):
+    """What a model other than the base was to a training run (claims.md, Q24)."""
+
+    PART = "part"  # its tensors are in the trained model
+    TEACHER = "teacher"  # its outputs affected the updates
+    EVALUATOR = "evaluator"  # it did not affect the updates, says the lab
+    UNSTATED = "not-stated"
+
+
+def read_role(model: Resource) -> ModelRole:
+    """Return the role of one of a run's other models. A role that a later release adds counts as not stated."""
+    stated = (model.annotations or {}).get(_ROLE)
+    return next((role for role in ModelRole if role == stated), ModelRole.UNSTATED)
+
+
+def add_role(model: Resource, role: ModelRole) -> Resource:
+    """Return a reference to a model with its role in a run."""
+    annotations = dict(model.annotations or {})
+    annotations.pop(_ROLE, None)
+    if role is not ModelRole.UNSTATED:
+        annotations[_ROLE] = role.value
+    return replace(model, annotations=annotations or None)
 
 
 @record
@@ -162,6 +189,11 @@ class TrainingRun(Predicate):
         "The model that the run starts from; omitted for training from scratch.", default=None
     )
     datasets: tuple[Resource, ...] = member("All training datasets, by records root.", default=())
+    other_models: tuple[Resource, ...] = member(
+        "The models that the run used besides its parent. The annotation `role` is `part`, `teacher` or `evaluator`.",
+        default=(),
+    )
+    unnamed_models: Count | None = member("Number of further models that the run loaded.", default=None)
     data_order: Commitment | None = member(
         "The order of the training records: their Merkle root in order, or a salted digest of sampler and seed.",
         default=None,
