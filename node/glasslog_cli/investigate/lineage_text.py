@@ -11,7 +11,14 @@ from glasslog.claims.assessment.source_names import CITED, list_names
 from glasslog.claims.assessment.training_summary import NAMES_SHOWN, ShownDataset, ShownStage, Training
 from glasslog.claims.disputes.finding_descriptions import Examination, describe_link, list_links
 from glasslog.claims.index.weights_attribution import Basis
-from glasslog.claims.lineage.lineage import Derivation, Lineage, Node, describe_releases, describe_withdrawn
+from glasslog.claims.lineage.lineage import (
+    Derivation,
+    Lineage,
+    Node,
+    describe_releases,
+    describe_unlinked_models,
+    describe_withdrawn,
+)
 from glasslog.claims.lineage.lineage_parts import PartKind
 from glasslog.claims.lineage.usage_terms import Terms
 from glasslog.ledger.timestamps import DateOf
@@ -21,7 +28,16 @@ from glasslog.text.sentences import format_log_indices, say
 
 _LINES_MAX = 2_000  # the longest lineage that is printed; the output says if it is truncated
 _DATA_ROWS_MAX = 8  # in a summary, beyond which only the datasets with a remark or a gap have a row
-_ROW_LABELS = {"trained-by": "run", "trained-on": "data", "base": "base", "continued-from": "base", "finetune": "base"}
+_ROW_LABELS = {
+    "has-part": "part",
+    "has-teacher": "teacher",
+    "loaded": "loaded",
+    "trained-by": "run",
+    "trained-on": "data",
+    "base": "base",
+    "continued-from": "base",
+    "finetune": "base",
+}
 
 
 class _Step(NamedTuple):
@@ -52,6 +68,7 @@ def describe_lineage(
         *draw_text(lineage, terms, date),
         *(sentence for sentence, _ in (training.summary.describe() if training.summary.is_listed else ())),
         *map(training.describe_coverage, lineage.coverage),
+        *(sentence for sentence, _ in describe_unlinked_models(lineage)),
         *describe_releases(lineage, date),
         *(f"{describe_link(link)}{format_log_indices([link.index])}" for link in list_links(lineage, examinations)),
         *describe_withdrawn(lineage),
@@ -162,6 +179,7 @@ def list_rows(lineage: Lineage, training: Training, terms: Mapping[bytes, Terms]
             is_earlier_run = node.kind is PartKind.RUN and edge.key == "continued-from"
             label = "earlier run" if is_earlier_run else _ROW_LABELS.get(edge.key, edge.relation)
             yield indent + label, text + step.facts
+    yield from (("", sentence) for sentence, _ in describe_unlinked_models(lineage))
     if training.summary.is_listed:
         shown = training.summary.select()
         yield from ((f"stage {stage.number}", _summarise_stage(stage, lineage.publisher)) for stage in shown)

@@ -44,7 +44,12 @@ _RESULTS = _uris("evaluation", "evaluation-bar", "imprint", "content-summary")
 _FOLLOWED = _ORIGINS | _uris("evaluation", "content-summary")
 _MODEL, _RELEASE, _RUN, _SEGMENT = _uris("model"), _uris("release"), _uris("training-run"), _uris("training-segment")
 _REPLAY, _WITHDRAWAL, _ENVELOPE = _uris("replay"), _uris("withdrawal"), _uris("relayed")
-_BASES = ("parent", "base_model")  # fields in which even a Hub base may have been attested by a member
+_BASES = (
+    "parent",
+    "base_model",
+    "other_models",
+    "generated_by",
+)  # fields in which even a Hub base may have been attested by a member
 _SUBJECT, _ID, _MENTION = frozenset([Role.SUBJECT]), frozenset([Role.ID]), frozenset([Role.MENTION])
 
 

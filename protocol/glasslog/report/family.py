@@ -13,6 +13,7 @@ from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.weights_attribution import Basis, resolve
 from glasslog.claims.lineage.lineage import Lineage, Node
 from glasslog.claims.lineage.lineage_parts import PartKind
+from glasslog.claims.lineage.work_inputs import list_inputs
 from glasslog.detection.grading import Grade
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import TENSORS, Resource
@@ -74,7 +75,10 @@ def _list_named(claims: Claims, lineage: Lineage) -> list[_Named]:
     ]
     authors = {model.author for model in models if _find(model.predicate.base_model, lineage.root)}
     for run in claims.mentioning(TrainingRun, TENSORS, lineage.root):
-        naming += [] if run.author in authors else [(run, PartKind.RUN, "continued-from", [run.predicate.parent])]
+        for relation, kind, reference in list_inputs(run.predicate):
+            is_shown_as_model = relation == "continued-from" and run.author in authors
+            if kind is Model and not is_shown_as_model:
+                naming.append((run, PartKind.RUN, relation, [reference]))
     for dataset in claims.mentioning(Dataset, TENSORS, lineage.root):
         naming.append((dataset, PartKind.DATASET, "generated-by", dataset.predicate.generated_by))
     named: list[_Named] = []

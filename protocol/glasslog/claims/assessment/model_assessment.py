@@ -20,7 +20,7 @@ from glasslog.claims.index.run_history import find_stage, list_outputs
 from glasslog.claims.index.typed_attestation import Claim, list_mentions
 from glasslog.claims.index.weight_derivations import derive_start, derives
 from glasslog.claims.index.weights_attribution import find_cited
-from glasslog.claims.lineage.lineage import Lineage, Node, follow, trace
+from glasslog.claims.lineage.lineage import Lineage, Node, follow, follow_contents, trace
 from glasslog.claims.lineage.lineage_parts import PartKind
 from glasslog.claims.lineage.training_stages import list_concerning_weights
 from glasslog.claims.lineage.usage_terms import Terms, list_terms
@@ -165,8 +165,9 @@ def assess(
     own = claims.by(lineage.publisher or "")
     model = find_model(claims, lineage.publisher, root)
     results = weigh_for_headline(claims, model)
-    cases = _list_cases(own, report, lineage, results)
-    documented = tuple((requirement, requirement.check(own, lineage)) for requirement in profile)
+    contents = follow_contents(own, root)
+    cases = _list_cases(own, report, lineage, contents, results)
+    documented = tuple((requirement, requirement.check(own, contents)) for requirement in profile)
     judgement = replace(
         check_cases(claims, report, cases),
         contested=(root,) if publisher is None and lineage.is_contested else (),
@@ -204,7 +205,9 @@ def assess(
     )
 
 
-def _list_cases(own: Claims, report: Report, lineage: Lineage, results: WeighedResults) -> list[Case]:
+def _list_cases(
+    own: Claims, report: Report, lineage: Lineage, contents: Lineage, results: WeighedResults
+) -> list[Case]:
     """Return the sets of attestations to check: the publisher's in the lineage, and each cited author's (Q6)."""
     scopes: dict[tuple[str | None, int | None], tuple[dict[int, Claim[Predicate]], ...]] = {}
     logged = follow(own.logged, lineage.root) if own.has_errors else None
@@ -222,8 +225,9 @@ def _list_cases(own: Claims, report: Report, lineage: Lineage, results: WeighedR
         if not any(work.index in history for _, history in scopes.values()):
             scopes.setdefault((work.author, None), ({}, {}))[1][work.index] = work
     counted = results.counted
+    of_teachers = frozenset(lineage.nodes.keys() - contents.nodes.keys())
     return [
-        Case(own.everyone.by(*key), report, _in_log_order(scope), _in_log_order(history), counted, weights)
+        Case(own.everyone.by(*key), report, _in_log_order(scope), _in_log_order(history), counted, weights, of_teachers)
         for key, (scope, history) in scopes.items()
         if history
     ]

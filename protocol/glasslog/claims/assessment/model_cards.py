@@ -35,7 +35,9 @@ from glasslog.claims.index.weights_attribution import find_cited
 from glasslog.claims.index.withdrawals import index_withdrawals, stands
 from glasslog.claims.lineage.lineage import Lineage, NamedSource
 from glasslog.claims.lineage.lineage_parts import PartKind
+from glasslog.claims.lineage.prohibitions import Breach, list_prohibited_uses
 from glasslog.claims.lineage.usage_terms import Terms
+from glasslog.claims.lineage.work_inputs import TEACHER_RELATIONS
 from glasslog.claims.verdict.objections import Code, Level, Objection
 from glasslog.claims.verdict.release_status import ReleaseStatus, release_status
 from glasslog.detection.finding_text import name_resource
@@ -67,6 +69,7 @@ _FLAGS = (
     "evidence",
     "lead",
     "diverged",
+    "prohibited",
     "contaminated",
 )
 _NON_COMMERCIAL = re.compile(r"CC-BY-NC(-SA|-ND)?-[\d.]+")
@@ -153,7 +156,7 @@ def _list_bases(lineage: Lineage) -> list[Source]:
     sources = [
         source
         for source in _list_sources(lineage)
-        if source.key not in ("trained-on", "trained-by")
+        if source.key not in ("trained-on", "trained-by", "has-part", *TEACHER_RELATIONS)
         and (isinstance(source, NamedSource) or lineage.nodes[source.source].kind is not PartKind.RUN)
     ]
     declared = [source for source in sources if source.target == lineage.root]
@@ -388,6 +391,7 @@ def list_notices(
         *_list_contest(lineage),
         *(flag for objection in objections for flag in _flag(claims, objection)),
         *_flag_results(claims, results),
+        *_flag_prohibited_uses(claims, lineage),
         *(
             ("contaminated", _describe_contamination(result.author, result.predicate), (result.index,))
             for result in _list_contaminated(claims, lineage)
@@ -409,6 +413,20 @@ def _flag_results(claims: Claims, results: WeighedResults) -> _Found:
             run, sentence = replay.run, " ".join([describe_replay(replay), *mark_former(results, replay)])
             sentence = say("model.checked.run", name=_name_work(run), author=run.author, sentence=sentence)
             yield "diverged", sentence, (replay.claim.index,)
+
+
+def _flag_prohibited_uses(claims: Claims, lineage: Lineage) -> _Found:
+    for use, terms, action, breach in list_prohibited_uses(claims.by(lineage.publisher or ""), lineage.root):
+        if breach is Breach.BROKEN:
+            attested = [work for author in use.source.candidates for work in author.attestations]
+            values = {
+                "author": use.by.author,
+                "work": _name_work(use.by),
+                "source": _name_work(attested[0]) if use.source.binds else f"{use.digest.hex()[:16]}…",
+                "owner": terms.author,
+                "action": action,
+            }
+            yield "prohibited", say("model.right.prohibited", **values), (use.by.index, terms.index)
 
 
 def _flag(claims: Claims, objection: Objection) -> _Found:

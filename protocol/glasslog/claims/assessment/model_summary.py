@@ -29,7 +29,7 @@ from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.weights_attribution import Basis, find_cited
 from glasslog.claims.index.withdrawals import list_all_withdrawals, stands
 from glasslog.claims.lineage.declared_bases import are_related
-from glasslog.claims.lineage.lineage import Derivation, Lineage, NamedSource, Node
+from glasslog.claims.lineage.lineage import Derivation, Lineage, NamedSource, Node, describe_unlinked_models
 from glasslog.claims.lineage.lineage_parts import PartKind
 from glasslog.claims.lineage.lineage_values import name_reference
 from glasslog.claims.lineage.training_stages import list_concerning_weights
@@ -162,7 +162,7 @@ def describe_base(relation: str, base: Resource) -> str:
 
 def describe_named(source: NamedSource) -> str:
     """Return a source that has only a name or URL as a phrase."""
-    key = "base" if source.key in ("generated-by", "made-from") else _RELATIONS.get(source.key, source.key)
+    key = "base" if source.key == "made-from" else _RELATIONS.get(source.key, source.key)
     return say("model.origin.by-name", origin=say(f"model.origin.{key}", name=truncate(source.name)))
 
 
@@ -240,6 +240,7 @@ def _answer_data(lineage: Lineage, training: Training) -> Answer:
     untrained = lineage.untrained[:_LISTED]
     unknown = tuple(say("model.data.unstated", author=node.author, name=_title(node)) for node in untrained)
     covered = tuple(training.describe_coverage(each) for each in lineage.coverage[:_COVERED])
+    covered = (*(sentence for sentence, _ in describe_unlinked_models(lineage)[:_LISTED]), *covered)
     if not unknown or answer.is_answered:
         return replace(answer, more=(*answer.more, *unknown, *covered))
     return Answer(answer.question, unknown[0], (*unknown[1:], *covered), is_answered=False)
@@ -254,7 +255,7 @@ def _describe_origins(lineage: Lineage, training: Training) -> list[_Sentence]:
     sources: list[Source] = [*lineage.edges, *lineage.named]
     for edge in sources:
         is_in_stage = training.summary.is_listed and training.includes(edge) and find_dataset(edge) is not None
-        if is_in_stage or lineage.nodes[edge.target].kind is PartKind.DATASET:
+        if is_in_stage or edge.key == "made-from":
             continue
         model = _find_model(lineage, edge.target, edge.author)
         if isinstance(edge, NamedSource):

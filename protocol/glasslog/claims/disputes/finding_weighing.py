@@ -12,7 +12,7 @@ from glasslog.claims.index.examiner_checks import WORK_DIGESTS, AnyFinding, list
 from glasslog.claims.index.root_commitments import group_commitments
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.weights_attribution import is_searchable, list_producing_runs
-from glasslog.claims.lineage.declared_bases import LoggedWork, find_work, list_sources
+from glasslog.claims.lineage.declared_bases import LoggedWork, find_work, list_sources, list_teachers
 from glasslog.detection.finding_text import name_resource
 from glasslog.detection.grading import grade_logged
 from glasslog.predicates.base import Predicate
@@ -185,8 +185,18 @@ class WeighedFinding:
         return any(isinstance(first.predicate, Dataset) and first.author == self.owner for first in firsts)
 
     def _list_sources(self, work: LoggedWork, stop_at: Collection[bytes] = ()) -> dict[bytes, LoggedWork]:
-        """Only a declared base explains similar weights. Any declared source explains a link through data."""
-        return list_sources(self._claims, work, self.deadline, stop_at, only_bases=self.test in _TESTS_OF_WEIGHTS)
+        return self._list_declared(work, self.deadline, stop_at)
+
+    def _list_declared(
+        self, work: LoggedWork, before: int | None, stop_at: Collection[bytes] = ()
+    ) -> dict[bytes, LoggedWork]:
+        """Only a base explains similar weights. A teacher explains only its text watermark, and no other link."""
+        sources = list_sources(self._claims, work, before, stop_at, only_bases=self.test in _TESTS_OF_WEIGHTS)
+        if self.test == WATERMARK_TEST and not marks_records(self.key):
+            teachers = list_teachers(self._claims, work, before)
+            if self.reference.digest in teachers:
+                sources.setdefault(self.reference.digest, teachers[self.reference.digest])
+        return sources
 
     def _list_maintained(self, work: LoggedWork) -> dict[bytes, LoggedWork]:
         """Return the sources that a work declared in time, without those that it has since retracted."""
@@ -194,7 +204,7 @@ class WeighedFinding:
         attested = own.of(Dataset, RECORDS, work.digest) if work.is_dataset else own.of(Model, TENSORS, work.digest)
         if not sources or not attested:  # an author who retracts the whole work hides nothing
             return sources
-        current = list_sources(self._claims, work, None, (), only_bases=self.test in _TESTS_OF_WEIGHTS)
+        current = self._list_declared(work, None)
         return {root: source for root, source in sources.items() if root in current}
 
     @cached_property

@@ -26,8 +26,10 @@ from glasslog.claims.disputes.result_weighing import WeighedResults, find_model,
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.lineage.declared_bases import LoggedWork
 from glasslog.claims.lineage.usage_terms import Trait, read_traits
+from glasslog.claims.lineage.work_inputs import list_inputs
 from glasslog.ledger.timestamps import DateOf
 from glasslog.predicates.field_types import HEAD, TENSORS
+from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.text.quoting import truncate
 from glasslog.text.sentences import say
@@ -244,7 +246,10 @@ class _Writer:
         if shortfall is not None or run.base is None:
             return say("headline.reproduced", run=name_work(LoggedWork.of(b"", run.claim)), **values)
         names = {"model": name_work(self._model), "base": name_work(run.base), "data": name_works(run.datasets)}
-        return say("headline.accounted", **values, **names)
+        sentence = say("headline.accounted", **values, **names)
+        inputs = list_inputs(run.claim.predicate)
+        count = sum(1 for each in inputs if each.kind is Model and each.relation != "continued-from")
+        return f"{sentence} {say('headline.other-models', count=count)}" if count else sentence
 
 
 def _is_examiners_link(finding: WeighedFinding) -> bool:

@@ -14,6 +14,7 @@ from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.run_history import Stage, find_stage
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.lineage.declared_bases import LoggedWork, list_weight_links
+from glasslog.claims.lineage.lineage_parts import Link
 from glasslog.claims.lineage.training_stages import list_concerning_weights
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS
@@ -66,7 +67,7 @@ def list_recorded_runs(own: Claims, root: bytes) -> list[RecordedRun]:
     links, runs = list_weight_links(own, root), dict[bytes, RecordedRun]()
     links += list_weight_links(own.logged, root) if own.has_errors else []
     weights = list_concerning_weights(own, Model, root)
-    parents = {link.by.index: link for link in reversed(links) if link.source.kind is Model}
+    parents = {link.by.index: link for link in reversed(links) if _is_to_parent(link)}
     for link in links:
         if link.source.kind is TrainingRun and link.by.author == own.author and link.source.digest not in runs:
             run = cast("Claim[TrainingRun]", link.source.attestations[0])
@@ -77,6 +78,10 @@ def list_recorded_runs(own: Claims, root: bytes) -> list[RecordedRun]:
             named = list(dict.fromkeys(map(LoggedWork.of_base, datasets)))
             runs[link.source.digest] = RecordedRun(run, stage, logged, base, named)
     return list(runs.values())
+
+
+def _is_to_parent(link: Link) -> bool:
+    return link.source.kind is Model and link.relation == "continued-from"
 
 
 def find_shortfall(own: Claims, root: bytes, run: RecordedRun, weighed: WeighedReplay) -> Shortfall | None:
@@ -92,7 +97,7 @@ def find_shortfall(own: Claims, root: bytes, run: RecordedRun, weighed: WeighedR
         "inexact": replay.worst_outcome == "exact",
         "start": _starts_at_base(own, run),
         "end": root in run.outputs or _is_converted_output(own, root, run),
-        "data": bool(replay.batches) and bool(used) and used <= declared,
+        "data": bool(replay.batches) and bool(used) and used <= declared and not run.claim.predicate.unnamed_models,
     }
     return next((shortfall for shortfall, is_met in conditions.items() if not is_met), None)
 

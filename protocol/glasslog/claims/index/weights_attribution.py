@@ -182,11 +182,13 @@ def list_run_references(own: Claims, root: bytes) -> list[tuple[object, Claim[Pr
     That attestation is a segment, a release, or a model whose recorded state the run reached.
     """
     named: list[tuple[object, Claim[Predicate]]] = []
+    releases = own.of(Release, TENSORS, root)
     for segment in own.of(TrainingSegment, TENSORS, root):
+        if _is_of_later_run(segment, releases):
+            continue
         runs = own.of(TrainingRun, HEAD, digest_of(segment.predicate.run, HEAD))[:1]
         if not any(digest_of(run.predicate.initial_weights, TENSORS) == root for run in runs):  # saved before training
             named.append((segment.predicate.run, segment))
-    releases = own.of(Release, TENSORS, root)
     named += [(run, release) for release in releases for run in release.predicate.runs]
     # A second reference to a run adds nothing, and checking it may take all of that run's segments.
     known_heads = {digest_of(run, HEAD) for run, _ in named if digest_of(run, STATEMENT) is None}
@@ -195,6 +197,15 @@ def list_run_references(own: Claims, root: bytes) -> list[tuple[object, Claim[Pr
             if digest_of(state.run, HEAD) not in known_heads and _has_reached(own, state):
                 named.append((state.run, model))
     return named
+
+
+def _is_of_later_run(segment: Claim[TrainingSegment], releases: Sequence[Claim[Release]]) -> bool:
+    """Return whether a segment reached some weights only after a release had said that other runs made them."""
+    naming = [release for release in releases if release.predicate.runs]
+    if not naming or segment.index < naming[0].index:
+        return False
+    heads = {digest_of(run, HEAD) for release in naming for run in release.predicate.runs}
+    return digest_of(segment.predicate.run, HEAD) not in heads
 
 
 def _has_reached(own: Claims, state: RecordedState) -> bool:

@@ -16,7 +16,8 @@ from glasslog.claims.index.logged_releases import LoggedRelease, list_releases_o
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.weights_identity import WEIGHTS_KEY, WEIGHTS_ROOT_KEY, Weights
 from glasslog.predicates.base import Predicate
-from glasslog.predicates.field_types import STATEMENT, TENSORS
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.field_types import RECORDS, STATEMENT, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
@@ -183,6 +184,19 @@ def list_withdrawals(
     elif isinstance(work.predicate, Release) and (released := pair_release(own, cast("Claim[Release]", work))):
         found += list_withdrawals(own, released.model, local)
         found += _list_for_files(own, released)
+    elif isinstance(work.predicate, Dataset):
+        for root in work.digests(RECORDS):
+            found += _list_for_records(own, root)
+    return _in_log_order(found)
+
+
+@cached
+def _list_for_records(own: Claims, root: bytes) -> Sequence[Claim[Withdrawal]]:
+    """Return an author's withdrawals for cause of any of its attestations of a records root."""
+    found: list[Claim[Withdrawal]] = []
+    for dataset in own.of(Dataset, RECORDS, root):
+        if dataset.disowned_at is None:
+            found += filter(is_for_cause, own.withdrawing(dataset))
     return _in_log_order(found)
 
 

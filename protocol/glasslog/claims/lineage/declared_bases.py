@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Container
+from collections.abc import Collection, Container, Iterable
 from dataclasses import dataclass, replace
 
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.root_commitments import group_commitments, only_dates
 from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.index.weights_attribution import is_searchable
-from glasslog.claims.lineage.lineage_parts import Link, Part, list_links
+from glasslog.claims.lineage.lineage_parts import Link, list_links, passes_on_contents, passes_on_weights
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import RECORDS, TENSORS, Resource
@@ -113,26 +113,47 @@ def are_related(claims: Claims, one: str, other: str) -> bool:
 def list_weight_links(own: Claims, root: bytes, stop_at: Container[bytes] = ()) -> list[Link]:
     """Return the references to the runs and base models from which one author says that its weights descend.
 
-    A model that only generated training data is not among them, because it passes on no weights.
+    The runs' datasets are among them, but nothing behind those. A teacher passes on no weights, and is left out.
     """
 
-    def follows(part: Part) -> bool:
-        return part.kind is not Dataset and part.digest not in stop_at
+    def follows(link: Link) -> bool:
+        return passes_on_weights(link) and link.source.digest not in stop_at
 
-    return [link for link in list_links(own, Model, root, follows) if link.source.digest not in (b"", root)]
+    links = filter(passes_on_contents, list_links(own, Model, root, follows))
+    return [link for link in links if link.source.digest not in (b"", root)]
 
 
 def list_sources(
     claims: Claims, work: LoggedWork, before: int | None, stop_at: Collection[bytes], *, only_bases: bool
 ) -> dict[bytes, LoggedWork]:
-    """Return the models and datasets that a work's author had declared before a log index, nearest first, by root."""
+    """Return the models and datasets that a work's author had declared before a log index, nearest first, by root.
+
+    Teachers, generators and their lineage are not among them, or a copier could name its victim as a teacher.
+    """
     if work.author is None:
         return {}
     own, digest = claims.effective().everyone.by(work.author, before), work.attested_digest
     if only_bases:
         links = [link for link in list_weight_links(own, digest, stop_at) if link.source.kind is Model]
-    else:
-        links = list_links(own, Dataset if work.is_dataset else Model, digest, lambda part: part.digest not in stop_at)
+        return _index_sources(work, links)
+
+    def follows(link: Link) -> bool:
+        return passes_on_contents(link) and link.source.digest not in stop_at
+
+    links = list_links(own, Dataset if work.is_dataset else Model, digest, follows)
+    return _index_sources(work, filter(passes_on_contents, links))
+
+
+def list_teachers(claims: Claims, work: LoggedWork, before: int | None) -> dict[bytes, LoggedWork]:
+    """Return the teachers and generators anywhere in the lineage that a work's author had declared, by root."""
+    if work.author is None:
+        return {}
+    own = claims.effective().everyone.by(work.author, before)
+    links = list_links(own, Dataset if work.is_dataset else Model, work.attested_digest)
+    return _index_sources(work, (link for link in links if link.is_to_teacher))
+
+
+def _index_sources(work: LoggedWork, links: Iterable[Link]) -> dict[bytes, LoggedWork]:
     sources = dict[bytes, LoggedWork]()
     for link in links:
         if link.source.kind is not TrainingRun and link.source.digest not in (b"", work.digest):

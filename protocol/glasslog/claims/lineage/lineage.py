@@ -31,20 +31,22 @@ from glasslog.claims.lineage.lineage_parts import PartKind, group_cited, list_pa
 from glasslog.claims.lineage.lineage_values import (
     describe_claimant,
     describe_coverage,
+    describe_evaluator,
     describe_withdrawal,
     name_reference,
 )
 from glasslog.claims.lineage.publisher_records import PublisherFacts, Unweighed, list_publishers, list_unweighed
 from glasslog.claims.lineage.training_stages import list_lineage_weights
+from glasslog.claims.lineage.work_inputs import TEACHER_RELATIONS, list_inputs
 from glasslog.ledger.timestamps import DateOf
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
 from glasslog.predicates.model import Model, PinnedBase, read_card
 from glasslog.predicates.release import Release
-from glasslog.predicates.training import TrainingRun
+from glasslog.predicates.training import ModelRole, TrainingRun, read_role
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.text.quoting import add_version, quote_name
+from glasslog.text.quoting import add_version, quote_name, truncate
 from glasslog.text.sentences import format_log_indices, say
 
 _Work: TypeAlias = Model | Dataset | TrainingRun
@@ -277,6 +279,17 @@ class Lineage:
         ]
 
     @property
+    def evaluators(self) -> list[tuple[Claim[TrainingRun], Resource]]:
+        """The models that a run used only to evaluate, each with that run. They are no part of the lineage."""
+        used = ((run, model) for run in self.runs.values() for model in run.predicate.other_models)
+        return [(run, model) for run, model in used if read_role(model) is ModelRole.EVALUATOR]
+
+    @property
+    def unnamed_models(self) -> int:
+        """The number of models that the runs loaded and do not name."""
+        return sum(run.predicate.unnamed_models or 0 for run in self.runs.values())
+
+    @property
     def indices(self) -> tuple[int, ...]:
         """The sorted log indices of all attestations in the lineage."""
         found = {edge.index for edge in self.edges} | {run.index for run in self.runs.values()}
@@ -298,6 +311,8 @@ class Lineage:
             "releases": [release.to_value(date) for release in self.releases],
             "withdrawn_sources": [node.to_value(date) for node in self.withdrawn_sources],
             "withdrawn": [attested.to_value(date) for attested in self.withdrawn],
+            **({"evaluators": [describe_evaluator(*each) for each in self.evaluators]} if self.evaluators else {}),
+            **({"unnamed_models": self.unnamed_models} if self.unnamed_models else {}),
             **({"coverage": [describe_coverage(each) for each in self.coverage]} if self.coverage else {}),
             **({"publishers": [each.to_value(date) for each in self.publishers]} if self.publishers else {}),
             **({"unweighed": self.unweighed.to_value(date)} if self.unweighed.count else {}),
@@ -316,6 +331,20 @@ def describe_releases(lineage: Lineage, date: DateOf) -> list[str]:
             line += f"; WITHDRAWN since {notice.since}, reason: {notice.reason}{format_log_indices([withdrawal.index])}"
         lines.append(line)
     return lines
+
+
+def describe_unlinked_models(lineage: Lineage) -> list[tuple[str, int]]:
+    """Return sentences on the runs' evaluators and unnamed models, each with the log index of its run."""
+    sentences: list[tuple[str, int]] = []
+    for run in lineage.runs.values():
+        if count := run.predicate.unnamed_models:
+            values = {"author": run.author, "run": truncate(run.predicate.name), "count": count}
+            sentences.append((say("model.data.unnamed-models", **values), run.index))
+    for run, model in lineage.evaluators:
+        name = truncate(name_reference(model)) or say("lineage.unnamed")
+        values = {"author": run.author, "run": truncate(run.predicate.name), "name": name}
+        sentences.append((say("model.data.evaluator", **values), run.index))
+    return sentences
 
 
 def describe_withdrawn(lineage: Lineage) -> list[str]:
@@ -394,6 +423,11 @@ def follow(own: Claims, root: bytes, begin: PartKind = PartKind.MODEL, *, every_
     return _Walk(own, root, every_candidate=every_candidate).run(begin)
 
 
+def follow_contents(own: Claims, root: bytes) -> Lineage:
+    """Trace the weights, runs and data that went into a model. Teachers, generators and their lineage are left out."""
+    return _Walk(own, root, with_teachers=False).run(PartKind.MODEL)
+
+
 @cached
 def follow_all(own: Claims, root: bytes, begin: PartKind) -> Lineage:
     """Return the result of ``follow`` with ``every_candidate``, for the rules, which do not modify it."""
@@ -418,8 +452,17 @@ class _Walk:
     only looks for gaps, and does not count an ambiguous reference as a gap.
     """
 
-    def __init__(self, own: Claims, root: bytes, *, every_candidate: bool = False, probe: bool = False) -> None:
+    def __init__(
+        self,
+        own: Claims,
+        root: bytes,
+        *,
+        every_candidate: bool = False,
+        probe: bool = False,
+        with_teachers: bool = True,
+    ) -> None:
         self._own, self._every_candidate, self._probe = own, every_candidate, probe
+        self._with_teachers = with_teachers
         self._lineage = Lineage(root, publisher=own.author)
         self._cited, self._matched = deque[_Visit](), deque[_Visit]()
         self._unresolved: dict[bytes, _Visit] = {}
@@ -487,25 +530,15 @@ class _Walk:
 
     def _list_references(self, node: Node, view: Claims, works: list[Claim[_Work]]) -> Iterator[_Reference]:
         for work in works:
-            models: list[tuple[str, Resource]] = []
-            datasets: list[tuple[str, Resource]] = []
-            match predicate := work.predicate:
-                case Model():
-                    models = [(predicate.base_model_relation or "base", base) for base in predicate.base_model]
-                    for part in predicate.operations if not predicate.base_model else ():
-                        if part.name == "part" and (count := (part.parameters or {}).get("others")):
-                            fact = say("lineage.missing.tensors", count=count, name=quote_name(predicate.name))
-                            self._lineage.missing.append((fact, work.index))
-                case TrainingRun():
-                    models = [] if predicate.parent is None else [("continued-from", predicate.parent)]
-                    datasets = [("trained-on", dataset) for dataset in predicate.datasets]
-                case Dataset():
-                    models = [("generated-by", model) for model in predicate.generated_by]
-                    datasets = [("made-from", dataset) for dataset in predicate.derived_from]
-            for key, model in models:
-                yield PartKind.MODEL, key, work, model, resolve(view, work, Model, model)
-            for key, dataset in datasets:
-                yield PartKind.DATASET, key, work, dataset, resolve(view, work, Dataset, dataset)
+            if isinstance(predicate := work.predicate, Model) and not predicate.base_model:
+                for part in predicate.operations:
+                    if part.name == "part" and (count := (part.parameters or {}).get("others")):
+                        fact = say("lineage.missing.tensors", count=count, name=quote_name(predicate.name))
+                        self._lineage.missing.append((fact, work.index))
+            for key, kind, reference in list_inputs(predicate):
+                if self._with_teachers or key not in TEACHER_RELATIONS:
+                    part_kind = PartKind.MODEL if kind is Model else PartKind.DATASET
+                    yield part_kind, key, work, reference, resolve(view, work, kind, reference)
             if node.kind is PartKind.RUN and (earlier := find_continued_run(view, cast("Claim[TrainingRun]", work))):
                 continued = resolve(view, work, TrainingRun, earlier.segment.predicate.run)
                 if continued.basis is not Basis.OWN:  # it was withdrawn as an error, and no copy takes its place

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum
 from functools import partial
 from typing import TypeAlias, cast
@@ -23,9 +23,10 @@ from glasslog.claims.index.weights_attribution import (
     list_run_references,
     resolve,
 )
+from glasslog.claims.lineage.work_inputs import TEACHER_RELATIONS, list_inputs
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
+from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
@@ -62,6 +63,8 @@ class Link:
     Attributes:
         target: The digest of the model, dataset or run whose input it names.
         by: The attestation that makes it.
+        view: The attestations of its author, as far as they count for this lineage.
+        relation: How the source was used, as in ``work_inputs``.
         reference: The resource or commitment, as attested.
         source: What it leads to. Its digest is empty if the reference names nothing that can be part of the lineage.
         binds: Whether the reference is binding (Q6).
@@ -70,10 +73,27 @@ class Link:
 
     target: bytes
     by: Claim[Predicate]
+    view: Claims = field(compare=False, repr=False)
+    relation: str
     reference: object
     source: Part
     binds: bool
     is_cited: bool
+
+    @property
+    def is_to_teacher(self) -> bool:
+        """Whether the source is a teacher, a generator, or a loaded model that may be a teacher."""
+        return self.relation in TEACHER_RELATIONS
+
+
+def passes_on_contents(link: Link) -> bool:
+    """Return whether the source's weights or records went into the target, and not only its outputs."""
+    return not link.is_to_teacher
+
+
+def passes_on_weights(link: Link) -> bool:
+    """Return whether the source is a model or a run from which the target's weights descend."""
+    return link.source.kind is not Dataset and not link.is_to_teacher
 
 
 def list_parts(own: Claims, kind: type[_Work], digest: bytes) -> list[Part]:
@@ -91,11 +111,11 @@ def select_parts(links: Iterable[Link]) -> list[Part]:
 
 
 def list_links(
-    own: Claims, kind: type[_Work], digest: bytes, follows: Callable[[Part], bool] = lambda _: True
+    own: Claims, kind: type[_Work], digest: bytes, follows: Callable[[Link], bool] = lambda _: True
 ) -> list[Link]:
     """Return the references in the lineage of one author's claim, nearest first, except those back to that claim.
 
-    ``follows`` selects the parts whose own references are included.
+    ``follows`` selects the references behind which the walk continues.
     """
     start = Part(kind, digest, (), is_cited=True)
     links: list[Link] = []
@@ -111,7 +131,7 @@ def list_links(
             author = source.attestations[0].author if source.attestations else None
             if (source.kind, source.digest, author) != (kind, digest, own.author):
                 links.append(link)
-            if source_view is not None and follows(source):
+            if source_view is not None and follows(link):
                 # A citation fixes what counts of another author. The author's own attestations count whenever logged.
                 waiting.append((source, own if own.counts(source.attestations[0]) else source_view))
     return links
@@ -128,9 +148,9 @@ def group_cited(parts: Iterable[Part]) -> dict[tuple[bytes, str], list[Claim[_Wo
 
 def _list_inputs(target: Part, view: Claims, *, is_start: bool) -> Iterator[tuple[Link, Claims | None]]:
     """Yield a part's direct inputs, each with the view through which the lineage continues, if it does."""
-    for by, kind, reference in _list_references(target, view, is_start=is_start):
+    for by, relation, kind, reference in _list_references(target, view, is_start=is_start):
         resolved = resolve(view, by, kind, reference)
-        link_to = partial(Link, target.digest, by, reference, is_cited=target.is_cited)
+        link_to = partial(Link, target.digest, by, view, relation, reference, is_cited=target.is_cited)
         if _is_allowed(target, by, kind, resolved):
             source_view = None if resolved.attestation is None else resolved.candidates[0].view
             yield link_to(_make_part(target, kind, resolved), resolved.binds), source_view
@@ -146,28 +166,19 @@ def _list_inputs(target: Part, view: Claims, *, is_start: bool) -> Iterator[tupl
 
 def _list_references(
     target: Part, view: Claims, *, is_start: bool
-) -> Iterator[tuple[Claim[Predicate], type[_Work], object]]:
+) -> Iterator[tuple[Claim[Predicate], str, type[_Work], object]]:
     """Yield the references that one author makes from a part, each with the attestation that makes it (Q5)."""
     works = view.of(target.kind, target.algorithm, target.digest)
     for work in works:
-        models: tuple[Resource | None, ...]
-        datasets: tuple[Resource, ...]
-        match predicate := work.predicate:
-            case Model():
-                models, datasets = predicate.base_model, ()
-            case TrainingRun():
-                models, datasets = (predicate.parent,), predicate.datasets
-            case Dataset():
-                models, datasets = predicate.generated_by, predicate.derived_from
-        yield from ((work, Model, model) for model in models if model is not None)
-        yield from ((work, Dataset, dataset) for dataset in datasets)
+        for relation, kind, reference in list_inputs(work.predicate):
+            yield work, relation, kind, reference
         if target.kind is TrainingRun and (earlier := find_continued_run(view, cast("Claim[TrainingRun]", work))):
-            yield work, TrainingRun, earlier.segment.predicate.run
+            yield work, "continued-from", TrainingRun, earlier.segment.predicate.run
     if target.kind is Model:
-        yield from ((by, TrainingRun, run) for run, by in list_run_references(view, target.digest))
+        yield from ((by, "trained-by", TrainingRun, run) for run, by in list_run_references(view, target.digest))
         if is_start and not works:  # the author releases another author's model
             releases = view.of(Release, TENSORS, target.digest)
-            yield from ((release, Model, release.predicate.model) for release in releases)
+            yield from ((release, "base", Model, release.predicate.model) for release in releases)
 
 
 def _is_allowed(target: Part, by: Claim[Predicate], kind: type[_Work], resolved: Resolution[_Work]) -> bool:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from glasslog.claims.index.run_history import RunCoverage
-from glasslog.claims.index.typed_attestation import Claim
+from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.weights_attribution import Claimant
 from glasslog.ledger.timestamps import DateOf
-from glasslog.predicates.field_types import Resource
+from glasslog.predicates.field_types import TENSORS, Resource
 from glasslog.predicates.schema import dump_record
+from glasslog.predicates.training import TrainingRun
 from glasslog.predicates.withdrawal import Withdrawal
 
 
@@ -40,3 +41,10 @@ def describe_coverage(stated: RunCoverage) -> dict[str, object]:
     """Return a run's coverage as JSON for a report."""
     counts = {str(name): count for name, count in dump_record(stated.coverage).items()}
     return {"index": stated.run.index, **counts, "partial": stated.is_partial, "sentence": stated.describe()}
+
+
+def describe_evaluator(run: Claim[TrainingRun], model: Resource) -> dict[str, object]:
+    """Return a model that a run used only to evaluate, as JSON."""
+    root = digest_of(model, TENSORS)
+    digest = None if root is None else root.hex()
+    return {"name": name_reference(model) or None, "digest": digest, "index": run.index, "author": run.author}

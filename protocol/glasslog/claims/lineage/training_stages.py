@@ -9,7 +9,7 @@ from typing import cast
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.run_history import Stage, add_sources, find_predecessor, find_stage
 from glasslog.claims.index.typed_attestation import Claim
-from glasslog.claims.lineage.lineage_parts import Link, list_links
+from glasslog.claims.lineage.lineage_parts import Link, list_links, passes_on_weights
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.model import Model
 from glasslog.predicates.training import TrainingRun
@@ -18,10 +18,10 @@ from glasslog.predicates.training import TrainingRun
 def list_stages(own: Claims, root: bytes) -> list[Stage]:
     """Return the stages that led to one author's model, oldest first, including those of its base models.
 
-    ``own`` is the view of that author, as in ``claims.effective().by(author)``. A model that only generated training
-    data passes on no weights, so its runs are no stages.
+    ``own`` is the view of that author, as in ``claims.effective().by(author)``. A teacher or generator passes on no
+    weights, so its runs are no stages.
     """
-    links = list_links(own, Model, root, lambda part: part.kind is not Dataset)
+    links = list_links(own, Model, root, passes_on_weights)
     weights = list_lineage_weights(own, Model, root)
     return [find_stage(own.everyone, run, weights) for run in _order_runs(root, links)]
 
@@ -62,7 +62,7 @@ def _order_runs(root: bytes, links: Iterable[Link]) -> Iterator[Claim[TrainingRu
     """Yield each run once, after all the runs that it builds on."""
     inputs = defaultdict[bytes, list[Link]](list)
     for link in links:
-        if link.source.kind is not Dataset and link.source.attestations:
+        if passes_on_weights(link) and link.source.attestations:
             inputs[link.target].append(link)
     visited = {root}
     stack: list[tuple[Link | None, Iterator[Link]]] = [(None, _in_log_order(inputs[root]))]

@@ -11,7 +11,7 @@ from glasslog.claims.index.run_history import Stage, find_stage, find_tree, list
 from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.index.weight_derivations import derives
 from glasslog.claims.index.weights_attribution import Candidate, resolve
-from glasslog.claims.lineage.lineage import Lineage, follow
+from glasslog.claims.lineage.lineage import Lineage, follow_contents
 from glasslog.claims.lineage.lineage_parts import PartKind
 from glasslog.claims.lineage.training_stages import list_lineage_weights
 from glasslog.claims.rules.rule_engine import (
@@ -134,7 +134,7 @@ def _list_cited_stages(claims: Claims, lineage: Lineage) -> list[Stage]:
 def compute_mismatch(case: Case, summary: Claim[ContentSummary]) -> Iterator[RuleInstance]:
     """Compare the declared compute with the lineage's total. A partial total that is already too high fails."""
     for root in summary.digests(TENSORS):
-        yield _check_compute(case.claims, summary, follow(case.claims.by(summary.author), root))
+        yield _check_compute(case.claims, summary, follow_contents(case.claims.by(summary.author), root))
 
 
 def _check_compute(claims: Claims, summary: Claim[ContentSummary], lineage: Lineage) -> RuleInstance:
@@ -179,7 +179,7 @@ def summary_mismatch(case: Case, summary: Claim[ContentSummary]) -> Iterator[Rul
     """Compare a training content summary's categories, languages and dates with its listed or lineage datasets."""
     own, found = case.claims.by(summary.author), list[RuleInstance]()
     for root in summary.digests(TENSORS):
-        lineage = follow(own, root)
+        lineage = follow_contents(own, root)
         cited = {(node.digest, view.author) for node, view in lineage.cited}
         for used in _list_datasets(lineage):
             for instance in _compare(summary, None, used):

@@ -18,7 +18,7 @@ from glasslog.claims.index.weights_attribution import ALGORITHMS, Basis, Candida
 from glasslog.claims.index.withdrawals import stands
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.examiner_results import Replay
-from glasslog.predicates.field_types import HEAD
+from glasslog.predicates.field_types import HEAD, TENSORS
 from glasslog.predicates.training import TrainingRun
 
 if TYPE_CHECKING:
@@ -155,6 +155,7 @@ class Case:
     withdrawn as errors and their inputs, because replays, findings and thresholds outlast a withdrawal.
     ``counted`` are the log indices of the replays and findings that count, if the case is that of one model.
     ``weights`` are then the content roots in its lineage, so that a run is read only as far as it led to them.
+    ``of_teachers`` are the digests of its teachers and generators, and of what only they were made from.
     """
 
     claims: Claims
@@ -163,6 +164,7 @@ class Case:
     history: Sequence[Claim[Predicate]] = ()
     counted: Container[int] | None = None
     weights: frozenset[bytes] = frozenset()
+    of_teachers: frozenset[bytes] = frozenset()
     _checked: dict[object, list[Claim[Any]]] = field(default_factory=dict[object, list[Claim[Any]]], init=False)
 
     def covers(self, claim: Claim[Predicate]) -> bool:
@@ -194,6 +196,11 @@ class Case:
         if self.scope is None:
             return self.claims.every(predicate)
         return filter(self.claims.counts, _select(self.scope, predicate))
+
+    def every_licensed(self, predicate: type[P]) -> Iterable[Claim[P]]:
+        """Like ``every``, for rules about licences and terms. How a teacher was made does not concern its student."""
+        algorithm = ALGORITHMS.get(predicate, TENSORS)
+        return (claim for claim in self.every(predicate) if self.of_teachers.isdisjoint(claim.identities(algorithm)))
 
     def ever(self, predicate: type[P]) -> Iterable[Claim[P]]:
         """Return the attestations of one type to check, including those withdrawn as errors."""
@@ -248,7 +255,7 @@ class EachCheck:
     """A check of one attestation at a time. An audit runs all such checks in one pass over the log.
 
     Results are listed by type, in the order of ``kinds``, and then in log order. ``Predicate`` stands for all types.
-    ``select`` is ``Case.every``, ``Case.ever`` or ``Case.checks``. ``then`` is a last check of the whole case.
+    ``select`` is a method of ``Case``, such as ``every``. ``then`` is a last check of the whole case.
     """
 
     kinds: tuple[type[Predicate], ...]

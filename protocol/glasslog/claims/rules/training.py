@@ -16,6 +16,7 @@ from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.weight_derivations import derive_start
 from glasslog.claims.index.weights_attribution import Basis, Candidate, Resolution, resolve
 from glasslog.claims.index.withdrawals import list_withdrawals
+from glasslog.claims.lineage.work_inputs import list_inputs
 from glasslog.claims.rules.rule_engine import (
     Case,
     RuleInstance,
@@ -31,7 +32,7 @@ from glasslog.claims.rules.rule_engine import (
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.examiner_results import Replay
-from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, STATEMENT, TENSORS, Resource
+from glasslog.predicates.field_types import HEAD, ORDER, RECORDS, STATEMENT, TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
@@ -169,6 +170,8 @@ def _check_consumed(case: Case, stage: Stage, declared: set[bytes | None], at: t
         return undetermined("some of the run's steps commit to no batch, so their data cannot be checked", *at)
     if not run.predicate.datasets:
         return undetermined("order committed, but the run declares no dataset to compare it with", *at)
+    if run.predicate.unnamed_models:
+        return undetermined("order committed, but the run loaded models that it does not name", *at)
     first = next(iter(claims.by(run.author).logged.of(TrainingRun, HEAD, run.digest(HEAD))), run)
     replays = _list_counting(claims.everyone, first, case.weights)
     for claim in (replay.claim for replay in replays if replay.flags):
@@ -289,8 +292,7 @@ def withdrawn_used(case: Case, run: Claim[TrainingRun]) -> Iterator[RuleInstance
     claims = case.claims
     versions = claims.by(run.author).logged.of(TrainingRun, HEAD, run.digest(HEAD))
     began = versions[0].index if versions else run.index  # a corrected run began with its first version
-    used: list[tuple[type[Model | Dataset], Resource | None]] = [(Dataset, each) for each in run.predicate.datasets]
-    for kind, reference in (*used, (Model, run.predicate.parent)):
+    for _, kind, reference in sorted(list_inputs(run.predicate), key=lambda each: each.kind is Model):
         found = resolve(claims, run, kind, reference)
         has_errors = found.basis is Basis.NONE
         view = claims.logged if has_errors else claims

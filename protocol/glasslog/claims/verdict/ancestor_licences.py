@@ -15,7 +15,7 @@ from glasslog.claims.index.logged_pins import LoggedPin
 from glasslog.claims.index.logged_releases import LoggedRelease, list_releases_of
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.withdrawals import stands
-from glasslog.claims.lineage.lineage_parts import Link, list_links
+from glasslog.claims.lineage.lineage_parts import Link, list_links, passes_on_contents
 from glasslog.claims.lineage.pinned_sources import PinnedSource, digest_base, list_pinned_sources
 from glasslog.claims.verdict.signer_checks import is_signer_in_doubt
 from glasslog.predicates._source_names import list_base_sources
@@ -73,11 +73,15 @@ def list_ancestors(claims: Claims, attested: LoggedRelease | LoggedPin, accepted
     else:
         own_models.append(attested.model)
         if attested.model.weights is not None:
-            links = list_links(claims.by(attested.author), Model, attested.model.weights)
+            links = list_links(claims.by(attested.author), Model, attested.model.weights, passes_on_contents)
         else:
             # No digest identifies the model, so its references cannot be followed. Only their names are known.
             card_bases = [Resource(name=base.name or base.uri or "unnamed") for base in attested.contents.base_model]
-    bases = list_pinned_sources(claims, links, card_bases, trusted)
+    bases = list_pinned_sources(claims, filter(passes_on_contents, links), card_bases, trusted)
+
+    # A generator's own licence counts, and a teacher's does not. What either was made from is left out (Q24).
+    to_generators = [link for link in links if link.relation == "generated-by"]
+    bases += [source for source in list_pinned_sources(claims, to_generators, (), trusted) if source.link is not None]
 
     # 2. Collect the licences that pins quote from their ancestors' model cards (PN7).
     base_pins: list[Claim[Pin]] = []

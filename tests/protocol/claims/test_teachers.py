@@ -1,0 +1,101 @@
+"""An owner's withdrawal or prohibition reaches the models that learned from its work, and nothing else does (Q24)."""
+
+import pytest
+
+from glasslog.audit import audit
+from glasslog.claims import Claims, Outcome, check_claims
+from glasslog.claims.assessment.model_assessment import assess
+from glasslog.claims.index.claim_store import MemoryClaimStore
+from glasslog.claims.index.logged_releases import list_releases
+from glasslog.claims.lineage.declared_bases import find_work, list_sources
+from glasslog.claims.verdict.ancestor_licences import list_ancestors
+from glasslog.predicates.field_types import HEAD, TENSORS, Resource
+from glasslog.predicates.model import RecordedState
+from glasslog.predicates.training import ModelRole
+from support import claims_ledger as told
+from support.audit_ledger import LAB
+from support.claims_ledger import Step, fixes, root, subject
+from support.teacher_stories import STORIES, Teaching
+
+
+def read(story):
+    world, claims = story.grow(), Claims(MemoryClaimStore())
+    return claims, audit(world.source(), world.policy, listener=claims)
+
+
+def assess_student(story):
+    return assess(*read(story), root("student"))
+
+
+def find_outcome(judgement, name):
+    return next(result.outcome for result in judgement.results if result.rule.name == name)
+
+
+@pytest.mark.parametrize("name", STORIES)
+def test_a_student_is_flagged_only_by_the_owner_of_what_it_learned_from(name):
+    make, flags = STORIES[name]
+    assessment = assess_student(make())
+    assert [notice.kind for notice in assessment.notices] == flags
+    assert (find_outcome(assessment.judgement, "licence-forbids") is Outcome.FAIL) == ("prohibited" in flags)
+
+
+@pytest.mark.parametrize("name", ["a prohibited teacher", "a prohibited generator", "prohibited raw data"])
+def test_an_audit_of_the_whole_log_finds_a_broken_prohibition(name):
+    make, _ = STORIES[name]
+    assert find_outcome(check_claims(*read(make())), "licence-forbids") is Outcome.FAIL
+
+
+def test_a_prohibition_is_undetermined_if_the_run_does_not_say_why_it_loaded_the_model():
+    assessment = assess_student(Teaching().prohibit("distil").load(ModelRole.UNSTATED))
+    assert find_outcome(assessment.judgement, "licence-forbids") is Outcome.UNABLE
+
+
+def test_a_run_must_not_use_a_teacher_that_was_already_withdrawn():
+    assessment = assess_student(Teaching().recall().load())
+    assert find_outcome(assessment.judgement, "withdrawn-used") is Outcome.FAIL
+
+
+@pytest.mark.parametrize(("role", "is_passed_on"), [(ModelRole.PART, True), (ModelRole.TEACHER, False)])
+def test_only_a_part_passes_on_its_licence_and_its_stages(role, is_passed_on):
+    state = RecordedState(run=fixes(HEAD, "student run"), step=10, params_root=fixes(TENSORS, "student"))
+    claims, report = read(Teaching().load(role).change("model student", recorded=(state,)))
+    assessment = assess(claims, report, root("student"))
+    assert (find_outcome(assessment.judgement, "licence-widened") is Outcome.FAIL) == is_passed_on
+    assert [stage.run for stage in assessment.training.summary.stages] == ["teacher run"] * is_passed_on + [
+        "student run"
+    ]
+    (released,) = list_releases(claims.by(LAB))
+    names = {name for ancestor in list_ancestors(claims, released, ()) for name in ancestor.names}
+    assert any("teacher" in name or "secrets" in name for name in names) == is_passed_on
+
+
+@pytest.mark.parametrize("make", [lambda: Teaching().load(), lambda: Teaching().generate().study("tokens")])
+def test_a_students_summary_need_not_cover_its_teachers_compute_and_data(make):
+    story = make().change("secrets", source_category=("user-data",)).add("summary", Step(LAB, told.summary))
+    sources = (told.Source(category="crawled"),)
+    story.about("summary", subject(TENSORS, "student")).change("summary", compute="1000", sources=sources)
+    judgement = assess_student(story).judgement
+    assert find_outcome(judgement, "compute-mismatch") is Outcome.PASS
+    assert find_outcome(judgement, "summary-mismatch") is Outcome.PASS
+
+
+@pytest.mark.parametrize("only_bases", [True, False])
+@pytest.mark.parametrize("make", [lambda: Teaching().load(), lambda: Teaching().generate().study("tokens")])
+def test_a_copier_declares_no_source_by_naming_its_victim_as_a_teacher(make, only_bases):
+    claims, _ = read(make())
+    sources = list_sources(claims, find_work(claims, root("student"), LAB), None, (), only_bases=only_bases)
+    assert sources.keys().isdisjoint([root("teacher"), root("secrets")])
+
+
+def test_an_assessment_says_what_the_model_learned_from_and_what_is_not_named():
+    story = Teaching().generate().study("tokens", unnamed_models=1)
+    judge = Resource(name="judge", annotations={"role": "evaluator"})
+    api = Resource(name="chat API", annotations={"role": "teacher"})
+    assessment = assess_student(story.change("student run", other_models=(judge, api)))
+    answer = assessment.answers[1]
+    text = " ".join([answer.says, *answer.more])
+    assert "trained with the teacher “chat API”, by name only" in text
+    assert "“outputs” was generated by “teacher" in text
+    assert "used “judge” only as an evaluator" in text
+    lineage = assessment.to_value()["lineage"]
+    assert ([each["name"] for each in lineage["evaluators"]], lineage["unnamed_models"]) == (["judge"], 1)
