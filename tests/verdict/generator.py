@@ -328,7 +328,13 @@ class Script(_Choices):
             generated_by = self.cite_some(Model, owner, (0, 0, 0, 1))
             self.attest(owner, Dataset("corpus", self._make_digest(), derived_from, generated_by))
         datasets = self.cite_some(Dataset, author, (1, 1, 2))
-        return self.attest(author, Run("training", self._make_digest(), parent, datasets))
+        head = self._make_digest()
+        # Separate random numbers leave the rest of each seed's log as it is, with the rare cases that it has.
+        chooser = _Choices(random.Random(head), self.entries)
+        models = chooser.cite_some(Model, author, (0, 0, 1, 2))
+        roles = chooser.numbers.choices(("part", "teacher", "evaluator", "not-stated"), k=len(models))
+        other_models = tuple(zip(roles, models, strict=True))
+        return self.attest(author, Run("training", head, parent, datasets, other_models=other_models))
 
     def _release(self, model, runs=()):
         version, day = self.numbers.choice("1123"), self.numbers.randint(1, 28)

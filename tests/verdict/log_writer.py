@@ -18,7 +18,7 @@ from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.pin import Pin, refer_to_source
 from glasslog.predicates.publishers import Admission, Quota
 from glasslog.predicates.release import Release
-from glasslog.predicates.training import Seam
+from glasslog.predicates.training import ModelRole, Seam, add_role
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.publishers.statements import make_admission
 from glasslog.search_index.shards import SMALL
@@ -252,6 +252,7 @@ def _make_run(body):
         "noise",
         parent=None if body.parent is None else _cite(body.parent),
         datasets=cite_all(body.datasets),
+        other_models=tuple(add_role(_cite(model), ModelRole(role)) for role, model in body.other_models),
         data_order=None,
         build_definition=replace(claims_ledger.BUILD, resolved_dependencies=()),
     )(None)

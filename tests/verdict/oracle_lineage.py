@@ -65,10 +65,21 @@ class Lineage:
             body = attestation.body
             if not self._counts(attestation, part.before):
                 continue
-            if isinstance(body, Segment) and (MODEL, body.output) == part.about:
+            if (
+                isinstance(body, Segment)
+                and (MODEL, body.output) == part.about
+                and not self._is_late(attestation, part)
+            ):
                 yield attestation, Reference(RUN, body.run)
             if attestation.about == part.about:
                 yield from ((attestation, reference) for reference in self._read_references(attestation, part))
+
+    def _is_late(self, segment, part):
+        """Q5: once a release has named its runs, a segment of another run adds nothing."""
+        releases = [each for each in self._log.by(part.author, Release) if each.about == part.about and each.body.runs]
+        releases = [each for each in releases if self._counts(each, part.before)]
+        named = {run.digest for each in releases for run in each.body.runs}
+        return any(each.index < segment.index for each in releases) and segment.body.run not in named
 
     def _read_references(self, attestation, part):
         match body := attestation.body:
@@ -84,7 +95,8 @@ class Lineage:
                 has_model = any(self._counts(model, part.before) for model in models)
                 return body.runs if has_model else [*body.runs, Reference(MODEL, id=body.model)]
             case Run():
-                return [*filter(None, [body.parent]), *body.datasets]
+                used = [model for role, model in body.other_models if role != "evaluator"]
+                return [*filter(None, [body.parent]), *used, *body.datasets]
             case Dataset():
                 return [*body.derived_from, *body.generated_by]
 

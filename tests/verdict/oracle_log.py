@@ -276,6 +276,10 @@ class CreditedLog:
         if isinstance(attestation.body, Release) and (model := self.find_model(attestation)) is not None:
             found |= self.list_withdrawals(model)
             found.update(self._list_withdrawals_of_other_releases(attestation, model))
+        if isinstance(attestation.body, Dataset):
+            same = [each for each in self.by(author, Dataset) if each.about == attestation.about]
+            named = {each for other in same if not other.is_disowned for each in self.list_naming(other)}
+            found |= set(filter(is_for_cause, named))
         return found
 
     def list_unreadable(self, author, works, weights):

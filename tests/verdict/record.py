@@ -87,6 +87,7 @@ class Run:
     parent: Reference | None = None
     datasets: tuple[Reference, ...] = ()
     initial: bytes | None = None  # the content root before the first step, if it matters
+    other_models: tuple[tuple[str, Reference], ...] = ()  # each with its role
 
 
 @dataclass(frozen=True)
