@@ -13,6 +13,7 @@ from typing import Annotated, Any
 import typer
 
 from glasslog.errors import ProtocolError
+from glasslog.predicates.field_types import RECORDS, STATEMENT, Resource
 from glasslog.text.plurals import count_of
 from glasslog_artifacts.progress import show_stages
 from glasslog_cli.options import location_option, with_headings
@@ -116,7 +117,8 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     """
     options = _choose_pace(context, {"level": level, "every": every, "seconds": seconds}, budget, gather=gather)
     options |= {"seed": seed, "hyperparameters": _parse_pairs(hyperparameter), "publish_loss": publish_loss}
-    roots = _resolve_roots(dataset or ())
+    declared = _resolve_datasets(dataset or ())
+    roots = [digest.hex() for cited in declared if isinstance(digest := (cited.digest or {})[RECORDS], bytes)]
     check_dataset_count(max(len(roots), len(set(data or ()))))
     _check_start(folder, name, options | _make_data_options(roots, data_order))
     check_command(command)
@@ -127,7 +129,8 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
 
         with _printing_few("glasslog: ") as on_note, show_stages() as on_progress:
             inputs = measure_inputs(base, data or (), folder, on_progress, on_note)
-    inputs = replace(inputs, index_folders=_list_index_folders(dataset or ()))
+    attested = tuple(cited for cited in declared if STATEMENT in (cited.digest or {}))
+    inputs = replace(inputs, index_folders=_list_index_folders(dataset or ()), cited_datasets=attested)
     options |= _make_data_options(roots, data_order, [measured.root for measured in inputs.datasets])
     _check_start(folder, name, options)
     launch(
@@ -211,17 +214,15 @@ def _printing_few(prefix: str = "") -> Generator[Callable[[str], None]]:
             print_error(f"{prefix}{count_of(more, 'more line')} like those above, for the other datasets")
 
 
-def _resolve_roots(datasets: Sequence[str]) -> list[str]:
-    """Return the records roots of the datasets in hexadecimal."""
+def _resolve_datasets(datasets: Sequence[str]) -> list[Resource]:
+    """Return the references to the datasets. Each has a records root."""
     if not datasets:  # these imports would only delay the training
         return []
-    from glasslog.predicates.field_types import RECORDS
     from glasslog_api.attest.attestation_lookup import LookupSources
     from glasslog_cli.publish.training_run import resolve_references
 
     with _printing_few() as on_note:
-        found = resolve_references("datasets", datasets, LookupSources(on_note=on_note))
-    return [digest.hex() for resource in found if isinstance(digest := (resource.digest or {})[RECORDS], bytes)]
+        return resolve_references("datasets", datasets, LookupSources(on_note=on_note))
 
 
 def _make_data_options(declared: Sequence[str], order: str | None, measured: Sequence[bytes] = ()) -> dict[str, Any]:

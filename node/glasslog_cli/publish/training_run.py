@@ -216,7 +216,8 @@ def resolve_references(field: str, words: Sequence[str], places: LookupSources |
             if algorithm not in (resource.digest or {}):
                 raise OperatingError("RECORD-10", f"{word[:80]!r} does not resolve to a 32-byte root")
             digests = {key: value for key, value in (resource.digest or {}).items() if key in (algorithm, STATEMENT)}
-            found.append(Resource(digest=digests))  # a name may be a secret
+            annotations = {key: value for key, value in (resource.annotations or {}).items() if key == "author"}
+            found.append(Resource(digest=digests, annotations=annotations or None))  # a name may be a secret
     return found
 
 

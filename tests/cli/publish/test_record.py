@@ -143,6 +143,15 @@ def test_inputs_are_hashed_first_and_a_dataset_can_be_attested_after_it_changed(
     assert str(tmp_path) not in json.dumps(attested.statement)
 
 
+def test_a_dataset_that_is_named_by_its_attestation_keeps_that_reference(tmp_path: Path) -> None:
+    (tmp_path / "rows.jsonl").write_text('{"text": "a"}\n')
+    attested = attest_dataset(tmp_path / "rows.jsonl", index=tmp_path / "rows.records", source="synthetic")
+    (tmp_path / "rows.json").write_text(json.dumps(attested.statement))
+    done = record(tmp_path, "--dataset", "rows.json", *declare(1), "--", *SHOW_OPTIONS)
+    (cited,) = RunInputs.from_value(json.loads(done.stdout)["inputs"], tmp_path).cited_datasets
+    assert cited.digest == {RECORDS: bytes.fromhex(attested.records_root), STATEMENT: bytes.fromhex(attested.id)}
+
+
 @pytest.mark.parametrize(
     ("words", "message"),
     [
