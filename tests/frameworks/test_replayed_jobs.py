@@ -16,7 +16,7 @@ import pytest
 
 from glasslog.predicates.field_types import RECORDS
 from glasslog_lab.recorder._journal import read_journal, read_start
-from glasslog_lab.recorder._pytorch.loaded_weights import LoadedWeights
+from glasslog_lab.recorder._pytorch.loaded_weights import LoadedWeights, sample_tensor
 from glasslog_lab.recorder._replay.segments import draw_sample
 from support.bubblewrap import find_obstacle
 from support.command_line import run_cli
@@ -189,4 +189,7 @@ def test_only_a_model_with_loaded_weights_counts_as_loaded(
         state = torch.load(path)
         (other if way == "teacher" else model).load_state_dict(state.get("model", state))
     expected = {"built": "", "teacher": None, "copy": None}.get(way, str(path))
-    assert loaded.find_source((model.bfloat16() if way == "cast" else model).parameters()) == expected
+    sample = sample_tensor((model.bfloat16() if way == "cast" else model).weight)
+    assert (
+        next((source.location for source in loaded.list_sources() if sample in source.list_samples()), None) == expected
+    )

@@ -1,4 +1,4 @@
-"""Hash the base model and datasets of a training run before it starts (specs/protocol/custody.md, C12)."""
+"""Hash the models and datasets of a training run before it starts (specs/protocol/custody.md, C12)."""
 
 from __future__ import annotations
 
@@ -8,16 +8,20 @@ from collections.abc import Sequence
 from hashlib import sha256
 from pathlib import Path
 
+from glasslog.predicates.field_types import TENSORS
+from glasslog.predicates.training import ModelRole, TrainingRun
 from glasslog_api.arguments import OnNote, OnProgress, ignore_progress
+from glasslog_api.attest.attestation_lookup import LookupSources, read_file
 from glasslog_api.attest.dataset import index_dataset
+from glasslog_api.attest.references import References
 from glasslog_api.model_argument_resolution import report_reading
 from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
-from glasslog_artifacts.files.locations import Location, Where, resolve
+from glasslog_artifacts.files.locations import Location, Where, is_url, resolve
 from glasslog_artifacts.weights.model_digests import ModelMeasurement, measure
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import cannot_write, hold_lock, make_private_folder
 from glasslog_lab._dataset_input import DatasetInput
-from glasslog_lab.recorder._artifact_locations import BaseInput, RunInputs
+from glasslog_lab.recorder._artifact_locations import BaseInput, OtherModel, RunInputs
 
 _DETAILED_DATASETS_MAX = 10  # with more, progress counts datasets instead of the stages of each
 
@@ -47,8 +51,44 @@ def measure_inputs(
     return RunInputs(base_input, tuple({dataset.root: dataset for dataset in datasets}.values()))
 
 
-def measure_base(location: Location, on_progress: OnProgress) -> tuple[bytes, ModelMeasurement]:
-    """Return a base model's content root and tensors.
+def measure_models(
+    teachers: Sequence[str], evaluators: Sequence[str], on_progress: OnProgress, on_note: OnNote
+) -> tuple[OtherModel, ...]:
+    """Resolve the models that a lab names for a run, and hash those that it gives as weights.
+
+    Raises:
+        OperatingError: RECORD-06 a word is empty, or a model has both roles; as ``measure_base`` and ``refer``.
+    """
+    models = dict[str, OtherModel]()
+    for role, words in (ModelRole.TEACHER, teachers), (ModelRole.EVALUATOR, evaluators):
+        for word in words:
+            if not word.strip():
+                raise OperatingError("RECORD-06", f"--{role} is empty", "give a model's weights, attestation or name")
+            model = _measure_model(word, role, on_progress, on_note)
+            if models.setdefault(model.location, model).role is not role:
+                fact = f"{model.location} is named both as a teacher and as an evaluator"
+                raise OperatingError("RECORD-06", fact, "if it affects the updates, name it only with --teacher")
+    return tuple(models.values())
+
+
+def _measure_model(word: str, role: ModelRole, on_progress: OnProgress, on_note: OnNote) -> OtherModel:
+    is_attestation = read_file(word) is not None
+    is_stored = is_url(word) and not word.lower().startswith(("http://", "https://"))
+    if not is_attestation and (is_stored or os.path.lexists(word) or word.startswith(("/", "./", "../"))):
+        location = resolve(word, weights_only=True)
+        root, _ = measure_base(location, on_progress, "model")
+        return OtherModel(_stable_location(location), root, role)
+    references = References(LookupSources(on_note=on_note))
+    (cited,) = references.refer(TrainingRun, "other_models", word, digits=TENSORS)
+    if cited.digest is None and cited.uri is None:
+        on_note(f"no file or folder is called {word}, so it is taken as the name of a model")
+    return OtherModel(word, role=role, cited=cited)
+
+
+def measure_base(
+    location: Location, on_progress: OnProgress, kind: str = "base model"
+) -> tuple[bytes, ModelMeasurement]:
+    """Return a model's content root and tensors. An error calls it ``kind``.
 
     Raises:
         OperatingError: WEIGHTS-07 it has no tensors; as ``measure``.
@@ -57,7 +97,7 @@ def measure_base(location: Location, on_progress: OnProgress) -> tuple[bytes, Mo
     measured = measure(location, digests=["tensors"], cache=Cache(find_cache_folder()), on_read=on_read)
     if measured.content_root is None:
         fact = f"{location.text} holds no weights that glasslog can read completely: {measured.no_root}"
-        raise OperatingError("WEIGHTS-07", fact, "name the base model's folder, its weights file or hf://ORG/NAME")
+        raise OperatingError("WEIGHTS-07", fact, f"name the {kind}'s folder, its weights file or hf://ORG/NAME")
     return measured.content_root, measured
 
 

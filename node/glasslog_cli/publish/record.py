@@ -20,7 +20,7 @@ from glasslog_cli.options import location_option, with_headings
 from glasslog_cli.output import print_error
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Recorder
-from glasslog_lab.recorder._artifact_locations import RunInputs
+from glasslog_lab.recorder._artifact_locations import OtherModel, RunInputs
 from glasslog_lab.recorder._environment import DATASETS
 from glasslog_lab.recorder._exit_report import DEFAULT_FOLDER
 from glasslog_lab.recorder._launch import check_command, launch, read_options
@@ -51,6 +51,18 @@ _DatasetOption = Annotated[
     list[str] | None,
     typer.Option(envvar="GLASSLOG_RUN_DATASETS", help="A training dataset, by attestation or records root."),
 ]
+_TeacherOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        metavar="MODEL",
+        help="A model whose outputs affect the updates, such as a distillation teacher or a reward model: its weights, "
+        "its attestation, or the name or URL of a model behind an API.",
+    ),
+]
+_EvaluatorOption = Annotated[
+    list[str] | None,
+    typer.Option(metavar="MODEL", help="A model that does not affect the updates, in the same forms as --teacher."),
+]
 _ResumeOption = Annotated[
     str | None,
     typer.Option(
@@ -64,7 +76,7 @@ _ResumeOption = Annotated[
 @with_headings(
     {
         "Recording": "folder name budget level every seconds gradients optimizer_state gather publish_loss resume_with",
-        "Inputs of the run": "base data dataset data_order seed hyperparameter",
+        "Inputs of the run": "base teacher evaluator data dataset data_order seed hyperparameter",
     }
 )
 def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
@@ -100,9 +112,9 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
             envvar="GLASSLOG_RUN_HYPERPARAMETERS", help="An extra hyperparameter to commit to, as NAME=VALUE."
         ),
     ] = None,
-    base: Annotated[
-        str | None, location_option("The base model. Default: the one that a transformers model reports.")
-    ] = None,
+    base: Annotated[str | None, location_option("The base model. Default: the one that the script loads.")] = None,
+    teacher: _TeacherOption = None,
+    evaluator: _EvaluatorOption = None,
     data: Annotated[
         list[str] | None, location_option("A training dataset, which is hashed before the run starts.", dataset=True)
     ] = None,
@@ -123,14 +135,14 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     _check_start(folder, name, options | _make_data_options(roots, data_order))
     check_command(command)
     resume_words = None if resume_with is None else parse_resume_words(resume_with, command)
-    inputs = RunInputs()
+    models, inputs = _resolve_models(teacher or (), evaluator or ()), RunInputs()
     if base is not None or data:
         from glasslog_api.attest.run_input_hashing import measure_inputs
 
         with _printing_few("glasslog: ") as on_note, show_stages() as on_progress:
             inputs = measure_inputs(base, data or (), folder, on_progress, on_note)
     attested = tuple(cited for cited in declared if STATEMENT in (cited.digest or {}))
-    inputs = replace(inputs, index_folders=_list_index_folders(dataset or ()), cited_datasets=attested)
+    inputs = replace(inputs, index_folders=_list_index_folders(dataset or ()), cited_datasets=attested, models=models)
     options |= _make_data_options(roots, data_order, [measured.root for measured in inputs.datasets])
     _check_start(folder, name, options)
     launch(
@@ -223,6 +235,16 @@ def _resolve_datasets(datasets: Sequence[str]) -> list[Resource]:
 
     with _printing_few() as on_note:
         return resolve_references("datasets", datasets, LookupSources(on_note=on_note))
+
+
+def _resolve_models(teachers: Sequence[str], evaluators: Sequence[str]) -> tuple[OtherModel, ...]:
+    """Return the models that the lab names, with the content roots of those that have weights."""
+    if not teachers and not evaluators:
+        return ()
+    from glasslog_api.attest.run_input_hashing import measure_models
+
+    with show_stages() as on_progress:
+        return measure_models(teachers, evaluators, on_progress, lambda line: print_error(f"glasslog: {line}"))
 
 
 def _make_data_options(declared: Sequence[str], order: str | None, measured: Sequence[bytes] = ()) -> dict[str, Any]:

@@ -6,8 +6,9 @@ The file holds local paths. It is private: nothing in it enters the journal or a
 from __future__ import annotations
 
 import json
+import os
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from importlib import import_module
@@ -24,15 +25,16 @@ from glasslog_lab.recorder._journal import read_start
 FORMAT = "glasslog/run-inputs/v1"
 OUTPUTS_MAX = 1_000  # the most recent ones are kept
 _FILE_BYTES_MAX = 16 << 20
+_NAMED_ROLES = ModelRole.TEACHER, ModelRole.EVALUATOR
 _COMMIT = re.compile("[0-9a-f]{40}")
-_loaded = dict[str, str | None]()  # by ``name_or_path``: the location that ``from_pretrained`` last read
+_WEIGHTS_SUFFIXES = ".safetensors", ".bin", ".pt", ".pth", ".ckpt", ".distcp"
 
 
 @dataclass(frozen=True, slots=True)
 class BaseInput:
     """The base model: an absolute path, ``hf://ORG/NAME@COMMIT`` or an object-store URL.
 
-    ``root`` is its content root before the run. It is None if the location is only what the model reported.
+    ``root`` is its content root before the run. It is None if the recorder found the location itself.
     """
 
     location: str
@@ -48,12 +50,19 @@ class OtherModel:
         root: Its content root; None if it was not hashed.
         role: A teacher or an evaluator only if the lab named it so.
         cited: The reference to it, if the lab named it by an attestation or only by name.
+        written: For local weights without a ``root``, ``read_last_write`` when the run loaded them. The training
+            process hashes no other model, so this is what shows that they have changed since.
     """
 
     location: str
     root: bytes | None = None
     role: ModelRole = ModelRole.UNSTATED
     cited: Resource | None = None
+    written: int | None = None
+
+    def has_changed(self) -> bool:
+        """Return whether weights that were not hashed have been written again, so that their root may be another."""
+        return self.written is not None and read_last_write(self.location) not in (None, self.written)
 
     def to_value(self) -> dict[str, Any]:
         """Return the JSON value."""
@@ -62,6 +71,7 @@ class OtherModel:
             "root": None if self.root is None else self.root.hex(),
             "role": self.role.value,
             "cited": None if self.cited is None else _dump_reference(self.cited),
+            "written": self.written,
         }
 
     @classmethod
@@ -69,7 +79,8 @@ class OtherModel:
         """Parse the JSON value; raises KeyError, TypeError or ValueError if it is malformed."""
         root = None if value["root"] is None else _root(value["root"])
         cited = None if value["cited"] is None else _load_reference(value["cited"])
-        return cls(_text(value["location"]), root, ModelRole(value["role"]), cited)
+        written = None if value.get("written") is None else int(value["written"])
+        return cls(_text(value["location"]), root, ModelRole(value["role"]), cited, written)
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,14 +187,19 @@ def list_late_inputs(journal_path: Path) -> tuple[str, ...]:
         return ()
 
 
-def add_inputs(journal_path: Path, added: RunInputs) -> None:
+def add_inputs(journal_path: Path, added: RunInputs, *, is_resumed: bool = False) -> None:
     """Add to the stored inputs, atomically. A resumed run keeps the base and datasets that it started with.
+
+    If the first job of a run that ``is_resumed`` listed no models, the run's attestation must stay as it was.
 
     Raises:
         OSError: the file could not be written.
         OperatingError: as ``read_inputs``.
     """
     stored = read_inputs(journal_path)
+    if is_resumed and stored.models is None:
+        named = tuple(model for model in added.models or () if model.role in _NAMED_ROLES)
+        added = replace(added, models=named or None, cited_datasets=())
     outputs = (*(output for output in stored.outputs if output not in added.outputs), *added.outputs)
     merged = replace(
         stored,
@@ -193,13 +209,27 @@ def add_inputs(journal_path: Path, added: RunInputs) -> None:
         late=stored.late or added.late,
         index_folders=tuple(dict.fromkeys((*stored.index_folders, *added.index_folders))),
         loaded_from=added.loaded_from if stored.loaded_from is None else stored.loaded_from,
-        models=added.models if stored.models is None else stored.models,
+        models=_merge_models(stored.models, added.models),
         cited_datasets=stored.cited_datasets or added.cited_datasets,
     )
     if merged != stored:
         run, folder = read_start(journal_path).run, journal_path.absolute().parent
         value = {"format": FORMAT, "run": run.hex(), **merged.to_value(folder)}
         write_durably(inputs_path(journal_path), f"{json.dumps(value, indent=2)}\n".encode(), mode=0o600)
+
+
+def _merge_models(
+    stored: tuple[OtherModel, ...] | None, added: tuple[OtherModel, ...] | None
+) -> tuple[OtherModel, ...] | None:
+    """Add the models at new locations. A later job may also name a model that an earlier one only loaded."""
+    if stored is None and added is None:
+        return None
+    merged = dict[str, OtherModel]()
+    for model in (*(stored or ()), *(added or ())):
+        known = merged.setdefault(model.location, model)
+        if known.role is ModelRole.UNSTATED and model.role in _NAMED_ROLES:
+            merged[model.location] = replace(known, role=model.role)
+    return tuple(merged.values())
 
 
 def _dump_reference(reference: Resource) -> dict[str, Any]:
@@ -225,34 +255,43 @@ def _root(text: str) -> bytes:
     return root
 
 
-def note_loaded(name: str, options: Mapping[str, Any]) -> None:
-    """Remember the location that ``from_pretrained`` read: a model keeps neither its revision nor its subfolder."""
-    _loaded[name] = _locate(name, options.get("revision"), options.get("cache_dir"), options.get("subfolder") or "")
+def name_models(teachers: Iterable[Path | str], evaluators: Iterable[Path | str]) -> tuple[OtherModel, ...]:
+    """Return the models that a lab names from Python. They are read only when the run is attested."""
+    models = list[OtherModel]()
+    for role, words in (ModelRole.TEACHER, teachers), (ModelRole.EVALUATOR, evaluators):
+        for word in map(os.fspath, [words] if isinstance(words, str | Path) else words):
+            location = os.path.abspath(word) if os.path.lexists(word) else word  # noqa: PTH100  links are kept
+            models.append(OtherModel(location, role=role, written=read_last_write(location)))
+    return tuple(models)
 
 
-def find_base(model: Any) -> BaseInput | None:  # noqa: ANN401  torch is not installed where types are checked
-    """Return the unverified location that a transformers model says it was loaded from, without using the network."""
-    with suppress(Exception):  # any object may be called ``config``
-        for module in model.modules():
-            config = getattr(module, "config", None)
-            if name := str(getattr(config, "name_or_path", None) or ""):
-                location = _loaded[name] if name in _loaded else _locate(name, getattr(config, "_commit_hash", None))
-                return None if location is None else BaseInput(location)
+def read_last_write(location: str) -> int | None:
+    """Return when the weights in a local file or folder were last written, in nanoseconds; None for other locations."""
+    path = Path(location)
+    if not path.is_absolute():
+        return None
+    with suppress(OSError):
+        files = list(path.iterdir()) if path.is_dir() else [path]
+        return max((file.stat().st_mtime_ns for file in files if file.suffix in _WEIGHTS_SUFFIXES), default=None)
     return None
 
 
-def _locate(name: str, revision: str | None, cache: str | Path | None = None, subfolder: str = "") -> str | None:
+def locate_pretrained(name: str, options: Mapping[str, Any]) -> tuple[str, Path] | None:
+    """Return the location and the local path that ``from_pretrained`` reads with these options, without the network."""
+    subfolder, cache = options.get("subfolder") or "", options.get("cache_dir")
     if not name:
         return None
     if Path(name).exists():
-        return str(Path(name, subfolder).resolve())
+        path = Path(name, subfolder).resolve()
+        return str(path), path
     hub: Any = import_module("huggingface_hub")
-    revision = getattr(revision, "resolved", revision)
-    config = Path(subfolder, "config.json")
-    cached = hub.try_to_load_from_cache(name, config.as_posix(), cache_dir=cache, revision=revision)
-    if not isinstance(cached, str):
-        return None
-    snapshot = Path(cached).parents[len(config.parts) - 1]
-    if subfolder or cache is not None or not _COMMIT.fullmatch(snapshot.name):
-        return str((snapshot / subfolder).absolute())
-    return f"hf://{name}@{snapshot.name}"
+    revision = getattr(options.get("revision"), "resolved", options.get("revision"))
+    for description in Path(subfolder, "config.json"), Path(subfolder, "adapter_config.json"):
+        cached = hub.try_to_load_from_cache(name, description.as_posix(), cache_dir=cache, revision=revision)
+        if isinstance(cached, str):
+            snapshot = Path(cached).parents[len(description.parts) - 1]
+            path = (snapshot / subfolder).absolute()
+            if subfolder or cache is not None or not _COMMIT.fullmatch(snapshot.name):
+                return str(path), path
+            return f"hf://{name}@{snapshot.name}", path
+    return None

@@ -30,11 +30,15 @@ _NEXT_FOR_NO_PYTHON = (
     "put `glasslog record --` directly before the Python command that trains (3.11 or later, without -I, -E or -S),"
     " inside any container, remote shell or background job; a wrapper script must extend PYTHONPATH, not replace it"
 )
+_NEXT_FOR_NO_STEP = (
+    "check that the command trains; record updates made without an optimizer with glasslog_lab.recorder.Recorder"
+)
 
 Note = Literal[
     "command",
     "python",
     "torch",
+    "model",
     "framework",
     "exception",
     "fault",
@@ -249,10 +253,17 @@ def _find_cause(found: Mapping[str, str], command: Sequence[str], *, orderly: bo
     if "torch" not in found:
         cause = "no Python process that loaded the recorder imported torch"
         return cause, "check that the command trains with PyTorch, and passes PYTHONPATH on to the process that trains"
-    return (
-        "torch was imported, but no torch.optim.Optimizer took a step",
-        "check that the command trains; record updates made without an optimizer with glasslog_lab.recorder.Recorder",
-    )
+    return _explain_no_step(found)
+
+
+def _explain_no_step(found: Mapping[str, str]) -> tuple[str, str]:
+    """Return the cause and the next step for a command that used PyTorch and ended normally."""
+    if "model" in found:
+        attest = format_command("attest", "dataset", "DATA", generated_by=found["model"])
+        cause = "a model was loaded, but no torch.optim.Optimizer took a step"
+        step = f"if the command generated data with that model, attest the data with `{attest}`"
+        return cause, f"{step}. Otherwise {_NEXT_FOR_NO_STEP}"
+    return "torch was imported, but no torch.optim.Optimizer took a step", _NEXT_FOR_NO_STEP
 
 
 def _find_isolating_option(command: Sequence[str]) -> str | None:

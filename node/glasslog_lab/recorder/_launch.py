@@ -25,14 +25,13 @@ from typing import TYPE_CHECKING, Any, NoReturn
 import glasslog
 import glasslog_lab
 from glasslog_host.errors import OperatingError
-from glasslog_lab.recorder._artifact_locations import RunInputs, find_base
-from glasslog_lab.recorder._exit_report import NOTES, note, open_notes, print_warning, report, take_notes, watch
+from glasslog_lab.recorder._artifact_locations import RunInputs
+from glasslog_lab.recorder._exit_report import NOTES, note, open_notes, report, take_notes, watch
 from glasslog_lab.recorder._job_failure import watch_exit_status
 from glasslog_lab.recorder._kit_capture import KitCapture, describe_launch
-from glasslog_lab.recorder._pytorch.loaded_weights import LOADERS, LoadedWeights
+from glasslog_lab.recorder._pytorch.loaded_weights import LOADERS, PRETRAINED, LoadedWeights
 
 if TYPE_CHECKING:
-    from glasslog_lab.recorder._recording import Recorder
     from glasslog_lab.recorder.torch import Attached
 
 OPTIONS = "GLASSLOG_RECORD"
@@ -133,18 +132,20 @@ def install() -> None:
     sys.meta_path.insert(0, imports)
     attached: list[Attached] = []
     kit = _capture_kit(options)
-    imports.add("torch", lambda _: attached.append(_attach(options, kit)))
+    loaded = LoadedWeights(lambda _: None) if kit is None else LoadedWeights(kit.note_loaded)
+    imports.add("torch", lambda _: attached.append(_attach(options, kit, loaded)))
     for name in _HUGGING_FACE:  # registered now, since one of them may be the first to import torch
         imports.add(name, partial(_watch_hugging_face, attached))
     for name in _SAVERS:
         imports.add(name, partial(_watch_saver, attached))
     if kit is not None:
         imports.add("datasets.data_files", kit.watch_datasets)
-        loaded = LoadedWeights(kit.note_loaded)
+    if "replay" not in options:
         for name in LOADERS:
             imports.add(name, loaded.watch)
-        imports.add("torch", lambda _: attached[0].after_begin.append(partial(_report_origin, attached[0], loaded)))
-    if "replay" in options:
+        for name in PRETRAINED:
+            imports.add(name, loaded.watch_pretrained)
+    else:
         from glasslog_lab.recorder._replay_child import install_replay
 
         install_replay(options["replay"], imports.add, attached)
@@ -157,21 +158,6 @@ def _capture_kit(options: Mapping[str, Any]) -> KitCapture | None:
     launched = Path(os.environ[NOTES], "launch")
     has_datasets = bool(options.get("inputs", {}).get("index_folders"))
     return KitCapture(launched, options["folder"], options.get("resume_with"), has_datasets=has_datasets)
-
-
-def _report_origin(attached: Attached, loaded: LoadedWeights, recorder: Recorder) -> None:
-    """Say where the weights of a run that has just begun come from, unless it resumes its own journal."""
-    from glasslog_lab.recorder._start_origin import describe_origin
-
-    loaded.stop()
-    if recorder.start.rank or recorder.steps or recorder.path is None:
-        return
-    with suppress(Exception):  # only a message is lost
-        model = next(training.model for training in attached.trainings if training.recorder is recorder)
-        source, has_base = loaded.find_source(model.parameters()), bool(attached.inputs.base or find_base(model))
-        recorder.add_inputs(RunInputs(loaded_from=source))
-        if line := describe_origin(recorder.path, recorder.start.initial_params, source, has_base=has_base):
-            print_warning(line)
 
 
 def _watch_hugging_face(attached: Sequence[Attached], module: ModuleType) -> None:
@@ -283,15 +269,17 @@ class _ReportingLoader(Loader):
         self._on_loaded(module)
 
 
-def _attach(options: dict[str, Any], kit: KitCapture | None) -> Attached:
+def _attach(options: dict[str, Any], kit: KitCapture | None, loaded: LoadedWeights) -> Attached:
     from multiprocessing.util import Finalize
 
+    from glasslog_lab.recorder._pytorch.run_models import ModelFinder
     from glasslog_lab.recorder.torch import attach
 
     note("torch")
     options = read_options(options)
     folder, inputs = options.pop("folder"), options.pop("inputs", None)
     attached = attach(folder, **{name: value for name, value in options.items() if name not in _OWN_OPTIONS})
+    attached._model_finder = ModelFinder(loaded)  # noqa: SLF001  no part of the public interface
     if kit is not None:
         attached.before_begin.append(kit.commit)
         attached.after_begin.append(kit.store)

@@ -16,7 +16,7 @@ from typing import Any, Self
 from glasslog.custody import Chain, Counts, Event, EventKind, Level, Roots, RunEnd, RunStart
 from glasslog.custody.run_records import ABORTED
 from glasslog_host.errors import OperatingError
-from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs
+from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs, name_models
 from glasslog_lab.recorder._budget import Budget
 from glasslog_lab.recorder._digests import (
     Deferred,
@@ -77,6 +77,9 @@ class Recorder:
         budget: The percentage of training time that recording may take. The run is then at level ``L0``, and hashes
             the parameters at the start, at checkpoints, at the end, and after as many steps as the budget allows.
         publish_loss: Put a downsampled curve of the steps' value ``loss`` into the run's public attestations.
+        teachers: Models whose outputs affect the updates, such as a distillation teacher or a reward model. Each is a
+            folder, a file, an ``hf://`` URL, an attestation, or the name or URL of a model behind an API.
+        evaluators: Models that do not affect the updates, in the same forms.
         strict: Make ``begin`` raise if the folder is not writable or the journal is damaged.
         seed: The random seed. The run commits to this and all following arguments before its first update.
         data_order: A digest of the order of the training data.
@@ -105,6 +108,8 @@ class Recorder:
         seconds: float = DEFAULT_SECONDS,
         budget: float | None = None,
         publish_loss: bool = False,
+        teachers: Iterable[Path | str] = (),
+        evaluators: Iterable[Path | str] = (),
         strict: bool = False,
         seed: int | None = None,
         data_order: bytes | None = None,
@@ -124,6 +129,8 @@ class Recorder:
         self._folder = Path(folder)
         self._saved: tuple[int, State] | None = None
         self._strict = strict
+        self._named_models = name_models(teachers, evaluators)
+        self._is_resumed = False
         self._start = RunStart(
             name=name,
             level=level,
@@ -320,9 +327,9 @@ class Recorder:
             self.write_beside(lambda path: write_state(path, SavedState(step, current.root, *current.list_tensors())))
 
     def add_inputs(self, inputs: RunInputs) -> None:
-        """Store the locations of the run's base model, datasets or outputs beside the journal (C12)."""
+        """Store the locations of the run's models, datasets or outputs beside the journal (C12)."""
         if inputs != RunInputs():
-            self.write_beside(lambda path: add_inputs(path, inputs))
+            self.write_beside(lambda path: add_inputs(path, inputs, is_resumed=self._is_resumed))
 
     def write_beside(self, write: Callable[[Path], None]) -> None:
         """Write a file beside the journal in the background. A failure is a warning and leaves the chain complete."""
@@ -470,6 +477,8 @@ class Recorder:
         self._path = file.path
         self._writer = Writer(chain, file, cache, *self.segment_limits, charge=self.budget.charge, warn=self._warn)
         self._writer.form = None if self._state is None else self._state.form
+        self._is_resumed = bool(resumed)
+        self.add_inputs(RunInputs(models=self._named_models or None))
         if resumed:
             self._writer.counts = resumed.counts
             self._resume(resumed, root, first_step, read_kit_digest(environment))

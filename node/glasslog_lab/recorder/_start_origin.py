@@ -1,17 +1,105 @@
-"""Tell the user of ``glasslog record`` where a new run's weights come from (specs/protocol/custody.md, C13)."""
+"""Find the earlier runs that a run continues, and tell the user where its weights come from (custody.md, C13)."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
+from math import inf
 from pathlib import Path
 
 from glasslog.custody import EventKind, Record
 from glasslog.errors import ProtocolError
+from glasslog.predicates.training import ModelRole
 from glasslog_host.errors import OperatingError
 from glasslog_host.shell_commands import format_command
+from glasslog_lab.recorder._artifact_locations import OtherModel, read_inputs
 from glasslog_lab.recorder._environment import SAME_RUN
 from glasslog_lab.recorder._journal import MAGIC, RECORD, read_frames, read_start
+
+_SAVING_SECONDS = 2  # a job may save an average just after its last record
+_ROLES = {
+    ModelRole.PART: "is a part of the trained model",
+    ModelRole.TEACHER: "is a teacher",
+    ModelRole.EVALUATOR: "is an evaluator",
+    ModelRole.UNSTATED: "was loaded too, and its role is not stated",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class RunHistory:
+    """What is known of a run's earlier jobs, and of the runs that it continues.
+
+    Attributes:
+        base: The location of the run's own base, if an earlier job stored it.
+        models: The other models that its earlier jobs stored.
+        bases: The locations from which any of them started.
+        outputs: Where any of them saved the model.
+        periods: The times during which they were recording, in seconds since 1970.
+    """
+
+    base: str | None = None
+    models: tuple[OtherModel, ...] = ()
+    bases: tuple[str, ...] = ()
+    outputs: tuple[Path, ...] = ()
+    periods: tuple[tuple[float, float], ...] = ()
+
+    @property
+    def is_continued(self) -> bool:
+        """Whether recorded training led to the weights from which this job starts."""
+        return bool(self.periods)
+
+    def has_model(self, location: str) -> bool:
+        """Return whether the run already lists a model at this location."""
+        return any(model.location == location for model in self.models)
+
+    def has_saved(self, path: Path) -> bool:
+        """Return whether a file or folder is one of the outputs."""
+        return path.resolve() in self.outputs or any(output.parent == path for output in self._list_files())
+
+    def may_have_written(self, path: Path, written: int | None, states: Sequence[Path]) -> bool:
+        """Return whether weights were ``written`` during the training, beside an output or one of its ``states``."""
+        if written is None or not any(first <= written / 1e9 <= last for first, last in self.periods):
+            return False
+        return any(path.parent.resolve() in (place, place.parent) for place in (*self.outputs, *states))
+
+    def _list_files(self) -> Iterator[Path]:
+        return (output for output in self.outputs if output.suffix in (".safetensors", ".bin"))
+
+
+def read_history(journal_path: Path, *, is_resumed: bool) -> RunHistory:
+    """Return the history of a run, from the journals in its records folder. Unreadable ones end the search."""
+    chain, periods = [journal_path], list[tuple[float, float]]()
+    own, bases, outputs = None, list[str](), list[Path]()
+    with suppress(OSError, OperatingError):
+        for path in chain:  # grows during the loop
+            start, inputs = read_start(path), read_inputs(path)
+            if path != journal_path:
+                periods.append((start.started, path.stat().st_mtime + _SAVING_SECONDS))
+            elif is_resumed:
+                periods.append((start.started, inf))
+                own = inputs
+            bases += filter(None, [inputs.base and inputs.base.location, inputs.loaded_from])
+            outputs += [Path(output).resolve() for output in inputs.outputs]
+            others = (other for other in path.parent.glob("*.journal") if other not in chain)
+            if start.initial_params is not None and (earlier := find_earlier_run(others, start.initial_params)):
+                chain.append(earlier[0])
+    base = None if own is None or own.base is None else own.base.location
+    models = () if own is None else own.models or ()
+    return RunHistory(base, models, tuple(bases), tuple(outputs), tuple(periods))
+
+
+def describe_models(models: Sequence[OtherModel], resumed: RunHistory | None) -> Iterator[str]:
+    """Yield a line on each of a job's other models. ``resumed`` is the history of a run that this job resumes."""
+    for model in models:
+        yield f"glasslog: {model.location} {_ROLES[model.role]}"
+        if resumed is not None and not resumed.has_model(model.location):
+            yield (
+                f"RECORD-22 the run's earlier jobs did not list {model.location}. If the run is already logged, the log"
+                " lacks this model."
+            )
+    if any(model.role is ModelRole.UNSTATED for model in models):
+        yield "glasslog: to state a model's role, give it to --teacher or --evaluator, here or when you publish"
 
 
 def describe_origin(journal_path: Path, root: bytes | None, source: str | None, *, has_base: bool) -> str:
@@ -21,7 +109,7 @@ def describe_origin(journal_path: Path, root: bytes | None, source: str | None, 
         journal_path: The journal of the run that begins.
         root: The content root of its initial weights, if they were hashed.
         source: The path from which the script loaded them; "" if the path is unknown, None if it loaded none.
-        has_base: Whether ``--base`` or the model itself names their origin.
+        has_base: Whether ``--base`` names their origin, or the script loaded them from a model.
     """
     if source is None and not has_base:
         return ""

@@ -13,7 +13,6 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
-from glasslog_lab.recorder._artifact_locations import note_loaded
 from glasslog_lab.recorder._job_failure import aborting
 from glasslog_lab.recorder.torch import Attached, attach
 
@@ -100,7 +99,7 @@ def _call_before(owner: Any, name: str, hook: Callable[..., None]) -> None:
 
 
 def watch_module(module: ModuleType, attached: Sequence[Attached]) -> None:
-    """Patch a newly imported transformers or PEFT ``module`` to report loads and saves to the hooks in ``attached``.
+    """Patch a newly imported transformers or PEFT ``module`` to report saves to the hooks in ``attached``.
 
     ``attached`` may still be empty.
     """
@@ -129,17 +128,3 @@ def watch_module(module: ModuleType, attached: Sequence[Attached]) -> None:
                 _call_before(tuner, merge, on_merge)
     else:
         _call_before(module.PreTrainedModel, "save_pretrained", on_save_pretrained)
-        _watch_loading(module.PreTrainedModel)
-
-
-def _watch_loading(owner: Any) -> None:
-    original = owner.from_pretrained.__func__
-
-    @wraps(original)
-    def from_pretrained(*args: Any, **kwargs: Any) -> Any:
-        loaded = original(*args, **kwargs)
-        with suppress(Exception):  # `publish` then asks for the base
-            note_loaded(str(loaded.config.name_or_path), kwargs)
-        return loaded
-
-    owner.from_pretrained = classmethod(from_pretrained)

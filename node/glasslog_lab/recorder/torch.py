@@ -12,14 +12,13 @@ import warnings
 import weakref
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
-from dataclasses import replace
 from functools import partial, wraps
 from importlib import import_module
 from pathlib import Path
 from typing import Any
 
 from glasslog.custody import Level
-from glasslog_lab.recorder._artifact_locations import RunInputs, find_base
+from glasslog_lab.recorder._artifact_locations import RunInputs
 from glasslog_lab.recorder._digests import Memory
 from glasslog_lab.recorder._environment import BUDGET, UNWATCHED
 from glasslog_lab.recorder._pytorch.batches import watch_training
@@ -37,6 +36,7 @@ from glasslog_lab.recorder._pytorch.module_inspection import (
     unwrap,
 )
 from glasslog_lab.recorder._pytorch.optimizers import StepHooks
+from glasslog_lab.recorder._pytorch.run_models import ModelFinder
 from glasslog_lab.recorder._pytorch.saved_forms import SavedForms
 from glasslog_lab.recorder._pytorch.step_hooks import HOOKS
 from glasslog_lab.recorder._pytorch.unrecorded_training import warn_of_loose_tensors, warn_of_sharding
@@ -96,6 +96,7 @@ class Attached:
         commits = [name for name, enabled in (("gradients", gradients), ("optimizer", optimizer_state)) if enabled]
         options = {"commits": commits, **(options or {})}
         self.inputs = RunInputs()  # stored beside the journal of each run that begins
+        self._model_finder = ModelFinder()
         self.values = dict[str, float]()
         self.tokens = self.epoch = self.flop = 0
         self.enabled = True  # if False, steps are not recorded, and their changes are declared later
@@ -222,6 +223,7 @@ class Attached:
             with trainings[place].measure():
                 trainings[place].before_step(optimizer)
                 self.forms.before_step(trainings[place])
+                self._model_finder.note_late(trainings[place])
 
     def _starts_over(self, training: Training, optimizer: Any) -> bool:
         """Declare a change of the weights since the last step, unless it begins a new run; return whether it does."""
@@ -447,7 +449,7 @@ class Attached:
         is_numbered = self._only is not None or not recorder.level  # otherwise the weights identify the step
         training.begin(recorder, self.first_step if is_numbered else None, self._names, self.forms.loaded)
         with recorder.budget.measure(mandatory=True):
-            recorder.add_inputs(replace(self.inputs, base=self.inputs.base or find_base(training.model)))
+            self._model_finder.begin(training, self.inputs)
             for notify in self.after_begin:
                 notify(recorder)
         if recorder.path is not None:
@@ -504,7 +506,7 @@ def attach(
         first_step: The next step's number, when resuming ``model`` from a checkpoint.
         shared_name: A run name for all ranks of a distributed job; ranks other than 0 append ``-rankN``.
         gather: Record sharded weights at level L2, with all ranks waiting for each other at each step.
-        **options: Passed to ``Recorder``, such as ``budget``.
+        **options: Passed to ``Recorder``, such as ``budget`` and ``teachers``.
 
     Returns:
         The installed hooks. Call their ``close`` after training.

@@ -14,16 +14,17 @@ from pathlib import Path
 
 import pytest
 
-from glasslog.predicates.field_types import RECORDS, STATEMENT, Resource
-from glasslog.predicates.training import TrainingRun
+from glasslog.predicates.field_types import RECORDS, STATEMENT, TENSORS, Resource
+from glasslog.predicates.training import ModelRole, TrainingRun
 from glasslog_api.attest.dataset import attest_dataset
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_lab.recorder import Recorder
-from glasslog_lab.recorder._artifact_locations import BaseInput, RunInputs
+from glasslog_lab.recorder._artifact_locations import BaseInput, OtherModel, RunInputs
 from glasslog_lab.recorder._attestations import RunDetails, run_statement
 from glasslog_lab.recorder._environment import DATASETS, TIED
 from glasslog_lab.recorder._journal import read_start
 from glasslog_lab.recorder._recorder_options import DATASETS_MAX
+from support.command_line import run_cli
 from support.hub_server import Hub, serve_hub
 from support.waiting import PATIENCE
 from support.weights_files import make_raw_safetensors
@@ -143,6 +144,20 @@ def test_inputs_are_hashed_first_and_a_dataset_can_be_attested_after_it_changed(
     assert str(tmp_path) not in json.dumps(attested.statement)
 
 
+def test_teachers_and_evaluators_are_named_by_weights_attestation_name_or_url(tmp_path: Path) -> None:
+    (tmp_path / "teacher.safetensors").write_bytes(WEIGHTS)
+    root, url = measure(tmp_path / "teacher.safetensors").content_root, "https://api.example/v1/judge"
+    attested = run_cli("attest", "model", tmp_path / "teacher.safetensors", "-o", tmp_path / "teacher.json")
+    assert attested.returncode == 0, attested.stderr
+    words = "--teacher teacher.safetensors --teacher teacher.json --teacher gpt-5 --evaluator"
+    done = record(tmp_path, *words.split(), url, "--", *SHOW_OPTIONS)
+    assert "no file or folder is called gpt-5" in done.stderr
+    weights, cited, named, judge = RunInputs.from_value(json.loads(done.stdout)["inputs"], tmp_path).models or ()
+    assert weights == OtherModel(str(tmp_path / "teacher.safetensors"), root, ModelRole.TEACHER)
+    assert (cited.cited.digest[TENSORS], STATEMENT in cited.cited.digest) == (root, True)
+    assert (named.cited, judge.cited, judge.role) == (Resource(name="gpt-5"), Resource(uri=url), ModelRole.EVALUATOR)
+
+
 def test_a_dataset_that_is_named_by_its_attestation_keeps_that_reference(tmp_path: Path) -> None:
     (tmp_path / "rows.jsonl").write_text('{"text": "a"}\n')
     attested = attest_dataset(tmp_path / "rows.jsonl", index=tmp_path / "rows.records", source="synthetic")
@@ -159,6 +174,10 @@ def test_a_dataset_that_is_named_by_its_attestation_keeps_that_reference(tmp_pat
         ("--base data", "WEIGHTS-07 data holds no weights"),
         ("--data missing.jsonl", "FILE-01 cannot read missing.jsonl"),
         ("--data .", "is inside the dataset"),
+        ("--teacher ./missing", "FILE-01 cannot read "),
+        ("--teacher data", "WEIGHTS-07 data holds no weights"),
+        ("--evaluator ''", "RECORD-06 --evaluator is empty"),
+        ("--teacher gpt-5 --evaluator gpt-5", "named both as a teacher and as an evaluator"),
         ("--data ''", "RECORD-06 --base or --data is empty"),
     ],
 )

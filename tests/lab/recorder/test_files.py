@@ -11,7 +11,7 @@ from glasslog.weights.tensors import content_root
 from glasslog_host.errors import OperatingError
 from glasslog_lab._dataset_input import DatasetInput
 from glasslog_lab.recorder import Memory, Recorder, _tensor_lists
-from glasslog_lab.recorder._artifact_locations import BaseInput, RunInputs, read_inputs
+from glasslog_lab.recorder._artifact_locations import BaseInput, OtherModel, RunInputs, read_inputs
 from glasslog_lab.recorder._journal import list_journals, read_journal
 from glasslog_lab.recorder._tensor_lists import read_states
 from support.waiting import PATIENCE
@@ -102,6 +102,16 @@ def test_a_resumed_run_keeps_its_inputs_and_the_folder_can_move(tmp_path: Path) 
         (moved / "run.inputs").write_text(json.dumps(broken))
         with pytest.raises(OperatingError, match="RECORD-14"):
             read_inputs(moved / "run.journal")
+
+
+@pytest.mark.parametrize("first", [None, ()], ids=["released", "current"])
+def test_a_later_job_adds_its_models_unless_a_released_version_began_the_run(tmp_path: Path, first: tuple | None):
+    loaded = (OtherModel("/models/reward"),)
+    for step, models in enumerate([first, loaded]):
+        with Recorder(tmp_path, strict=True).begin(weights(step)) as recorder:
+            recorder.add_inputs(RunInputs(models=models))
+            recorder.step(weights(step + 1))
+    assert read_inputs(tmp_path / "run.journal").models == (None if first is None else loaded)
 
 
 def test_training_on_with_another_dataset_is_another_run(tmp_path: Path) -> None:

@@ -118,7 +118,7 @@ def name_model(model: Any) -> str:
 def find_models(values: Iterable[Any]) -> list[Any]:
     """Return top-level modules that together own these parameters, chosen greedily by how many each owns."""
     left = {id(value) for value in values}
-    modules = _list_modules()
+    modules = list_modules()
     inner = {id(child) for module in modules for child in module.children()}
     outermost = [
         (module, {id(value) for value in module.parameters()}) for module in modules if id(module) not in inner
@@ -152,7 +152,7 @@ def find_model(optimizer: Any) -> Any:
     """
     trained = find_ids(optimizer)
     found = list[tuple[int, Any]]()
-    for module in _list_modules():
+    for module in list_modules():
         owned = {id(value) for value in module.parameters()}
         if trained <= owned:
             found.append((-sum(1 for _ in module.modules()) if owned == trained else len(owned), module))
@@ -163,7 +163,7 @@ def is_copied(model: Any) -> bool:
     """Return whether ``DistributedDataParallel`` or DeepSpeed keeps this model the same on every rank."""
     if (is_parallel := _is_model_parallel(model)) is not None:
         return not is_parallel
-    wrappers = [module for module in _list_modules() if type(module).__name__ == "DistributedDataParallel"]
+    wrappers = [module for module in list_modules() if type(module).__name__ == "DistributedDataParallel"]
     return any(module is model for wrapper in wrappers for module in wrapper.modules()) or any(
         wrapper is module for wrapper in wrappers for module in model.modules()
     )
@@ -172,13 +172,13 @@ def is_copied(model: Any) -> bool:
 def _is_model_parallel(model: Any) -> bool | None:
     """Return whether DeepSpeed gives the ranks different parts of this model; None if DeepSpeed does not train it."""
     if deepspeed.is_imported() and model not in _model_parallel:
-        engine = deepspeed.find_engine(model, _list_modules())
+        engine = deepspeed.find_engine(model, list_modules())
         if engine is not None:
             _model_parallel[model] = deepspeed.is_model_parallel(engine)
     return _model_parallel.get(model) if _model_parallel else None
 
 
-def _list_modules() -> list[Any]:
+def list_modules() -> list[Any]:
     """Return all live modules. The oldest GC generation is cached, because a hyperparameter sweep calls this often."""
     torch: Any = import_module("torch")
 

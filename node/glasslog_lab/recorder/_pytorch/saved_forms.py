@@ -85,7 +85,9 @@ class SavedForms:
         """Patch the imported savers, renames and the casts of modules; return the function that undoes it."""
         undo = ExitStack()
         for name in ("torch", "safetensors.torch", _DISTRIBUTED_SAVER, _DISTRIBUTED_LOADER, _DEEPSPEED):
-            if name in sys.modules:
+            # A module that is importing torch has no functions yet. `glasslog record` patches it once it has.
+            is_importing = getattr(getattr(sys.modules.get(name), "__spec__", None), "_initializing", False)
+            if name in sys.modules and (name == "torch" or not is_importing):
                 undo.callback(watch_saver(sys.modules[name], lambda: [self]))
         undo.callback(patch(import_module("torch").nn.Module, "_apply", self._wrap_casts))
         for name in ("rename", "replace"):
