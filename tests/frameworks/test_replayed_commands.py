@@ -79,6 +79,18 @@ for batch in torch.utils.data.DataLoader(torch.randn(16, 4), batch_size=4, shuff
     (model(batch).pow(3).sum() * noise).backward()
     optimizer.step()
 """
+STUDENT = """
+import json, sys, torch
+from safetensors.torch import load_file
+
+torch.manual_seed(1)
+model, *teachers = [torch.nn.Linear(4, 4, bias=False) for _ in sys.argv[1:]]
+for module, folder in zip([model, *teachers], sys.argv[1:]):
+    module.load_state_dict(load_file(f"{folder}/model.safetensors"))
+row, optimizer = torch.tensor([json.load(open("rows.jsonl"))]) / 4, torch.optim.SGD(model.parameters(), lr=0.1)
+(model(row) - sum(teacher.eval()(row) for teacher in teachers)).square().sum().backward()
+optimizer.step()
+"""
 PREFERENCES = """
 import os, torch
 
@@ -159,6 +171,21 @@ def test_a_run_that_reads_other_data_than_it_declares_matches_without_a_dataset(
     path = record(tmp_path, script, "--data", "declared.jsonl", "--", sys.executable, "train.py")
     found = replay(path, "--data", tmp_path / "declared.jsonl", "--data", tmp_path / "hidden.jsonl")
     assert (found["outcome"], found["batches"], "dataRoots" in found) == ("exact", True, False)
+
+
+@pytest.mark.parametrize("has_teacher", [False, True])
+def test_the_data_is_confirmed_only_without_a_model_that_the_log_lacks(tmp_path: Path, has_teacher: bool) -> None:
+    import torch
+    from safetensors.torch import save_file
+
+    for name in "base", "teacher":
+        (tmp_path / name).mkdir()
+        save_file({"weight": torch.randn(4, 4).bfloat16()}, tmp_path / name / "model.safetensors")
+    (tmp_path / "rows.jsonl").write_text("[1, 2, 3, 4]\n")
+    models = ["base", "teacher"] if has_teacher else ["base"]
+    path = record(tmp_path, STUDENT, "--data", "rows.jsonl", "--", sys.executable, "train.py", *models)
+    found = replay(path, "--data", tmp_path / "rows.jsonl", *(f"--base={tmp_path / name}" for name in models))
+    assert (found["outcome"], "dataRoots" in found) == ("exact", not has_teacher)
 
 
 def test_a_tolerance_is_compared_with_the_distance_to_the_labs_checkpoint(tuned: Path) -> None:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Generator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 
 from glasslog.bundle.encoding import entry_bundle
@@ -31,19 +32,46 @@ def find_beacon(
         OperatingError: REPLAY-10 the journal is not the logged run; ATTEST-06 several publishers logged it and none is
             chosen; as ``open_lookup``.
     """
-    own = resolve_node(node)
-    if (source := resolve_log(log, own) or own) is None:
-        return None
-    trusted = resolve_policy(policy) if policy or log or node is None else None  # one's own node needs none
-    with open_lookup(source.value, None if trusted is None else trusted.path) as lookup:
+    with _open_log(log, policy, node) as lookup:
+        if lookup is None:
+            return None
         bundle = entry_bundle(lookup.bundle(_find_last_segment(lookup, journal, publisher), as_logged=True))
     assert bundle.date is not None, "a lookup's bundles are dated"
     ending, size = bundle.date.ending, int(bundle.checkpoint.split(b"\n")[1])
     return merkle.root_up_to(ending.index, size, merkle.hash_leaf(ending.leaf), merkle.split_path(ending.path))
 
 
-def _find_last_segment(lookup: Lookup, journal: Journal, publisher: str | None) -> int:
-    """Return the log index of the journal's last segment, if the journal is one complete branch of the logged run."""
+def list_named_models(
+    journal: Journal, *, log: str | None, policy: Path | None, node: str | None, publisher: str | None
+) -> set[bytes]:
+    """Return the content roots of the logged run's base and other models; none without a log. Raises as above."""
+    with _open_log(log, policy, node) as lookup:
+        if lookup is None:
+            return set()
+        runs = _find_runs(lookup, journal, publisher)
+    named = list[set[bytes]]()
+    for entry in runs:
+        if entry.author == runs[0].author:
+            run = TrainingRun.read(entry.statement)
+            roots = (digest_of(model, TENSORS) for model in (run.parent, *run.other_models))
+            named.append({root for root in roots if root is not None})
+    # A reader may rely on any of the author's versions of the run.
+    return named[0].intersection(*named[1:])
+
+
+@contextmanager
+def _open_log(log: str | None, policy: Path | None, node: str | None) -> Generator[Lookup | None]:
+    own = resolve_node(node)
+    if (source := resolve_log(log, own) or own) is None:
+        yield None
+        return
+    trusted = resolve_policy(policy) if policy or log or node is None else None  # one's own node needs none
+    with open_lookup(source.value, None if trusted is None else trusted.path) as lookup:
+        yield lookup
+
+
+def _find_runs(lookup: Lookup, journal: Journal, publisher: str | None) -> list[Entry]:
+    """Return the attestations of the journal's run. The first is by the author whose run is replayed."""
     run = journal.chain.start.run
     found = select(lookup.find([run], types=[TrainingRun], author=publisher, subjects_only=True), TrainingRun)
     runs = [entry for entry, _ in found if run in entry.digests(HEAD)]
@@ -53,6 +81,12 @@ def _find_last_segment(lookup: Lookup, journal: Journal, publisher: str | None) 
     if runs[0].envelope is not None and len({entry.author for entry in runs}) > 1:
         fact = f"several publishers have logged this run: {list_places(runs)}"
         refuse("ATTEST-06", fact, "name the one whose run you replay with --publisher")
+    return runs
+
+
+def _find_last_segment(lookup: Lookup, journal: Journal, publisher: str | None) -> int:
+    """Return the log index of the journal's last segment, if the journal is one complete branch of the logged run."""
+    run, runs = journal.chain.start.run, _find_runs(lookup, journal, publisher)
     author, first, logged = runs[0].author, dict[bytes, Entry](), set[bytes | None]()
     mentioning = select(lookup.find([run], types=[TrainingSegment], author=author), TrainingSegment)
     segments = [(entry, segment) for entry, segment in mentioning if digest_of(segment.run, HEAD) == run]

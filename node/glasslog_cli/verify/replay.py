@@ -7,6 +7,7 @@ import shlex
 from collections.abc import Collection
 from dataclasses import dataclass
 from decimal import ROUND_DOWN, Context
+from functools import partial
 from itertools import groupby
 from math import isfinite
 from pathlib import Path
@@ -61,7 +62,10 @@ class _Options:
     kit: Annotated[
         Path | None, typer.Option(help="The first job's replay kit. Default: the one beside the journal.")
     ] = None
-    base: Annotated[list[str] | None, location_option("The base model. Default: your Hugging Face cache.")] = None
+    base: Annotated[
+        list[str] | None,
+        location_option("The base model, or another model that the run loaded. Default: your Hugging Face cache."),
+    ] = None
     data: Annotated[list[str] | None, location_option("A training dataset, or another input.", dataset=True)] = None
     checkpoints: Annotated[
         list[Path] | None, typer.Option(help="A folder with the lab's checkpoints. Default: where the run saved them.")
@@ -210,7 +214,10 @@ def _choose_beacon(
 def _replay_command(
     path: Path, journal: Journal, given: bytes | None, options: _Options, to: Destination
 ) -> tuple[ReplayOutcome, Sameness, tuple[bytes, ...]]:
+    from glasslog_api.replay.beacon import list_named_models
     from glasslog_api.replay.datasets import find_copies, list_roots
+    from glasslog_api.replay.models import are_models_named, list_model_files
+    from glasslog_lab._derivation.run_states import Run
     from glasslog_lab.recorder._replay.command import CommandReplay
     from glasslog_lab.recorder._replay.job_kits import JobKits
     from glasslog_lab.recorder._replay.kit_staging import list_data_files
@@ -226,7 +233,13 @@ def _replay_command(
     sampled = draw_sample(journal, beacon, options.count)
     models, data = _resolve_models(options), _resolve_data(options)
     found = kits.find_inputs([*models, *data], print_error)
-    copies = find_copies(path, data, print_error, list_data_files(found, models, data))
+    data_files = list_data_files(found, models, data)
+    copies = find_copies(path, data, print_error, data_files)
+    model_files = list_model_files(((name, copy) for name, copy in found if copy not in data_files), models)
+    list_named = partial(
+        list_named_models, journal, log=options.log, policy=options.policy, node=to.node, publisher=options.publisher
+    )
+    is_confirmed = bool(copies) and are_models_named(Run(path, journal), model_files, list_named, print_error)
     for copy in copies:
         kits.add_shards(found, copy.place, copy.files)
     replayer = CommandReplay(
@@ -255,7 +268,7 @@ def _replay_command(
     check_sandbox(options.sandbox)
     outcome = replay_sample(journal, replayer.replay, beacon, options.count, options.tolerance)
     same: Sameness = "unknown" if replayer.different is None else "different" if replayer.different else "same"
-    return outcome, same, list_roots(copies)
+    return outcome, same, list_roots(copies) if is_confirmed else ()
 
 
 def _resolve_models(options: _Options) -> list[Path]:

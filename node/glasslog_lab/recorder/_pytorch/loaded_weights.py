@@ -63,7 +63,7 @@ class Source:
         path: Where its files are on this machine.
         written: When they were last written, as ``read_last_write`` returned it at the time of loading.
         is_model: Whether it is known to hold a model. Otherwise it may be data or an optimizer's state.
-        is_whole: Whether it holds nothing but the tensors of one model, so that it can be a base.
+        is_whole: Whether it is a model's folder, which can be a base. A lone file is more often a checkpoint.
         modules: The models that ``from_pretrained`` made of it.
         loaded_at: The number of loads in this process, up to its latest.
     """
@@ -193,7 +193,7 @@ class LoadedWeights:
             path = _find_model_path(Path(name)) if name else None
             source = self._add("" if path is None else str(path), path, matrices, is_model=is_model)
             is_flat = isinstance(loaded, Mapping) and all(map(torch.is_tensor, cast("Any", loaded).values()))
-            source.is_whole |= is_flat and path is not None
+            source.is_whole |= is_flat and path is not None and str(path) != name
 
     def _add(self, location: str, path: Path | None, matrices: set[Matrix], *, is_model: bool) -> Source:
         source = self._sources.setdefault(location, Source(location, path))
