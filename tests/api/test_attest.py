@@ -153,6 +153,26 @@ def test_base_model_from_the_hub_or_its_cache_is_pinned(hub: Hub) -> None:
     assert any("cited by its URL only" in note and "LOCATION-02" in note for note in unread.notes)
 
 
+def test_a_generator_is_cited_as_a_base_model_is(hub: Hub) -> None:
+    hub.push("lab/base", Path("base"))
+    run_json("attest model base -o base.json")
+    for word in ("hf://lab/base", "base", "base.json", BASE_ROOT, "gpt-4o", "https://api.example/v1/large"):
+        bases = attest_model("tuned", base_model=word).statement["predicate"]["baseModel"]
+        data = attest_dataset("data", source="synthetic", generated_by=word)
+        assert data.statement["predicate"]["generatedBy"] == bases
+        assert not any("--generated-by" in note for note in data.notes)
+    printed = run_json("attest dataset data --source synthetic --generated-by base.json --generated-by gpt-4o")
+    assert [each["name"] for each in printed["statements"][0]["statement"]["predicate"]["generatedBy"]] == [
+        "base",
+        "gpt-4o",
+    ]
+
+
+@pytest.mark.parametrize(("source", "lines"), [("synthetic", 1), ("crawled", 0)])
+def test_synthetic_data_without_a_generator_gets_advice(source: str, lines: int) -> None:
+    assert sum("--generated-by" in note for note in attest_dataset("data", source=source).notes) == lines
+
+
 def test_commands_take_hub_locations(hub: Hub) -> None:
     hub.push("lab/base", Path("base"))
     hub.push("datasets/lab/sums", Path("data"))

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from glasslog.detection.overlap.ngrams import ENOUGH, ONE_IN
 from glasslog.detection.overlap.text_sampling import ANSWERABLE_ONE_IN, ANSWERABLE_ONE_IN_MAX
+from glasslog.encoding.statement import to_json_value
 from glasslog.gate.rejections_and_waivers import Waive
 from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.field_types import TENSORS
+from glasslog.predicates.schema import dump_record
 from glasslog.records import Blinding
 from glasslog.text.plurals import count_of
 from glasslog_api.arguments import (
@@ -132,6 +135,7 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
     origin: OneOrMany | None = None,
     language: OneOrMany | None = None,
     derived_from: OneOrMany | None = None,
+    generated_by: OneOrMany | None = None,
     rights: OneOrMany | None = None,
     facts: StrPath | None = None,
     croissant: StrPath | None = None,
@@ -171,6 +175,7 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
         name, version, license: Its title (default: the file's or folder's name), version and SPDX expression.
         size, consent: Sizes such as ``text=1200000``, published as ranges; the legal basis for personal data.
         origin, language, derived_from, rights: Country codes; language tags; source datasets; rights attestations.
+        generated_by: The models whose outputs it has: locations, attestation files, content roots, URIs or names.
         facts, croissant: A TOML file with more fields, which arguments override; a Croissant file to check against.
         options, exclude: A ``glasslog.ReadOptions`` for splitting files into records; files to leave out.
         index, from_index: Where to write the index (default: ``NAME.records``); an index to attest instead of data.
@@ -202,7 +207,8 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
         ngrams = _plan_overlap(case, places, one_in, from_index, overlap=overlap, answerable=answerable)
         declared = _declare(
             facts,
-            places,
+            replace(places, on_progress=on_progress),
+            list_values(generated_by),
             name=name,
             version=version,
             license=license,
@@ -462,7 +468,9 @@ def _name_record_kind(form: str) -> str | None:
     return next(iter(kinds)) if len(kinds) == 1 and kinds != {"bytes"} and " field " not in form else None
 
 
-def _declare(facts: Path | None, places: LookupSources, **arguments: str | list[str] | None) -> Facts:
+def _declare(
+    facts: Path | None, places: LookupSources, generators: Sequence[str], **arguments: str | list[str] | None
+) -> Facts:
     """Return the fields that the facts file and the arguments declare, with references resolved."""
     declared = {} if facts is None else read_facts(facts)
     given: Facts = {name: value for name, value in arguments.items() if value}
@@ -472,8 +480,20 @@ def _declare(facts: Path | None, places: LookupSources, **arguments: str | list[
         given["contact"] = read_contact(given["contact"])
     if "consent" in given:
         given["consent"] = {"basis": given["consent"]}
-    declared = References(places).complete(Dataset, declared | given)
+    references = References(places)
+    if generators:
+        declared.pop("generatedBy", None)
+    declared = references.complete(Dataset, declared | given)
+    if generators:
+        declared["generatedBy"] = [
+            to_json_value(dump_record(model))
+            for word in generators
+            for model in references.refer(Dataset, "generated_by", word, many=True, digits=TENSORS)
+        ]
     check_facts(declared)
+    has_origin = declared.get("generatedBy") or declared.get("derivedFrom")
+    if "synthetic" in declared.get("sourceCategory", ()) and not has_origin:
+        places.on_note("If a model generated this data, name it with --generated-by, so that the lineage has it.")
     return declared
 
 

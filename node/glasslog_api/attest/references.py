@@ -68,7 +68,7 @@ _OBJECT_STORES = (
     "abfs://",
     "abfss://",
 )  # other URLs are cited without being read
-_BASE_FIELDS = frozenset({"base_model", "base_models", "parent"})
+_BASE_FIELDS = frozenset({"base_model", "base_models", "parent", "generated_by", "other_models"})
 # A name with one of these suffixes must be an existing file, so that a typo does not become a permanent name.
 _FILE_SUFFIXES = frozenset(
     {

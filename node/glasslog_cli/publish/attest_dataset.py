@@ -18,6 +18,7 @@ from glasslog_cli.options import (
     LookedUpIn,
     TrustedIn,
     location_argument,
+    location_option,
     with_headings,
 )
 from glasslog_cli.output import print_error
@@ -54,6 +55,12 @@ Plain = Annotated[
 DerivedFrom = Annotated[
     list[str] | None, typer.Option(help="The attestation of a dataset that this one was made from.")
 ]
+GeneratedBy = Annotated[
+    list[str] | None,
+    location_option(
+        "A model that generated the data: its attestation, content root, name or location.", metavar="MODEL"
+    ),
+]
 RightsStated = Annotated[
     list[str] | None, typer.Option(help="A rights attestation that covers the dataset, by file or id.")
 ]
@@ -77,7 +84,8 @@ Answerable = Annotated[
 
 @with_headings(
     {
-        "Metadata": "name version license source size consent origin language derived_from rights contact facts",
+        "Metadata": "name version license source size consent origin language derived_from generated_by rights "
+        "contact facts",
         "Index and commitment": "index from_index normal_field normal empty plain secret order",
         "N-gram index": "answerable overlap one_in case between institute",
         "Performance": "jobs scheduler cache",
@@ -109,6 +117,7 @@ def attest_dataset(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an a
     origin: Annotated[list[str] | None, typer.Option(help="A country that the data comes from: DE, FR ...")] = None,
     language: Annotated[list[str] | None, typer.Option(help="A language in the dataset: en, de ...")] = None,
     derived_from: DerivedFrom = None,
+    generated_by: GeneratedBy = None,
     rights: RightsStated = None,
     order: Annotated[bool, typer.Option(help="Also commit to the order of the records.")] = True,
     jobs: Jobs = None,
@@ -148,6 +157,7 @@ def attest_dataset(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an a
             origin=origin,
             language=language,
             derived_from=derived_from,
+            generated_by=generated_by,
             rights=rights,
             facts=facts,
             croissant=read_as.croissant,
