@@ -17,17 +17,21 @@ import pytest
 import glasslog
 from glasslog.custody import Event, EventKind
 from glasslog.encoding.statement import decode_statement
+from glasslog.predicates.field_types import RECORDS as RECORDS_ROOT
+from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.registry import read_statement
-from glasslog.predicates.training import TrainingRun, TrainingSegment
+from glasslog.predicates.training import ModelRole, TrainingRun, TrainingSegment
 from glasslog_api.arguments import ignore_note, ignore_progress
 from glasslog_api.attest.run_input_hashing import measure_inputs
 from glasslog_cli.publish import run_submission
 from glasslog_lab.recorder import Memory, Recorder, _journal
+from glasslog_lab.recorder._artifact_locations import OtherModel, RunInputs
 from glasslog_lab.recorder._digests import content_root
 from glasslog_lab.recorder._journal import read_journal, read_start
 from glasslog_reader._log_view import open_lookup
 from support.budgeted_runs import make_saved, make_steps, root_after, save_after, write_run
 from support.command_line import invoke, run_cli
+from support.hub_server import serve_hub
 from support.single_operator import OPERATOR, init_log
 from support.waiting import PATIENCE, wait_until
 from support.weights_files import make_raw_safetensors
@@ -75,7 +79,7 @@ class Lab:
     def __init__(self, log, seed):
         self.log, self.seed = log, seed
 
-    def start(self, name="run", *, data=None, load_from=None, base=None, records=RECORDS):
+    def start(self, name="run", *, data=None, load_from=None, base=None, records=RECORDS, **noted):
         """Begin a job as `glasslog record --data DATA --base BASE` does."""
         files = [] if data is None else [f"{data}.jsonl"]
         for file in files:
@@ -84,7 +88,7 @@ class Lab:
         weights = self.weights_after(0) if load_from is None else load(load_from)
         root = next((dataset.root for dataset in inputs.datasets), None)
         recorder = Recorder(records, name, dataset=root, strict=True).begin(list_tensors(weights))
-        recorder.add_inputs(replace(inputs, loaded_from=load_from))
+        recorder.add_inputs(replace(inputs, loaded_from=load_from, **noted))
         return recorder, weights
 
     def job(self, out, name="run", *, rates=(1, 1, 1, 1), end="finished", **options):
@@ -483,3 +487,175 @@ def test_the_follower_outlasts_crashes_and_follows_later_stages(lab, monkeypatch
     follower.join(PATIENCE)
     assert [result.exit_code for result in results] == [0]
     assert (count_closed("finished"), sorted(run.name for run in read_spool(TrainingRun))) == (2, ["branch", "run"])
+
+
+# --- the other models of a run ---
+
+
+@pytest.fixture
+def hub(tmp_path):
+    yield from serve_hub(tmp_path / "hub")
+
+
+def make_other(lab, folder, role=ModelRole.UNSTATED, *, is_hashed=False):
+    """Save a model of its own weights; return it as the recorder notes it, and its content root."""
+    weights = lab.weights_after(1000 + zlib.crc32(folder.encode()) % 10**6)
+    save(folder, weights)
+    root = content_root(list_tensors(weights))
+    return OtherModel(str(Path(folder).absolute()), root if is_hashed else None, role), root.hex()
+
+
+def find_run(publication, position=-1):
+    return [each["statement"]["predicate"] for each in publication["attestations"] if each["kind"] == "run"][position]
+
+
+def list_roles(run):
+    """Return the role of each other model, by its content root or else its name."""
+    return {
+        each.get("digest", {}).get(TENSORS) or each["name"]: each.get("annotations", {}).get("role")
+        for each in run.get("otherModels", ())
+    }
+
+
+def preview_run(lab, *words):
+    return lab.run("attest", "run", RECORDS, *words, "--json").json["statements"][0]["statement"]["predicate"]
+
+
+def test_only_public_models_are_named_by_default_and_both_commands_agree(lab):
+    (released, released_root), (private, private_root) = make_other(lab, "released"), make_other(lab, "private")
+    logged, logged_root = make_other(lab, "logged", ModelRole.PART, is_hashed=True)
+    deleted, _ = make_other(lab, "deleted")
+    model_id = lab.publish("released", "--no-run")["attestations"][0]["id"]
+    lab.run("attest", "model", "logged", "--node", lab.log.config, "--wait")
+    lab.job("out", data="books", models=(released, private, logged, deleted))
+    shutil.rmtree("deleted")
+    shutil.rmtree("logged")
+
+    previewed = preview_run(lab)
+    published = lab.publish("out", *DECLARED)
+    run = find_run(published)
+    assert run == previewed
+    assert list_roles(run) == {released_root: None, logged_root: "part"}
+    assert run["otherModels"][0]["digest"][STATEMENT] == model_id
+    assert run["unnamedModels"] == 2
+    public = json.dumps([each["statement"] for each in published["attestations"]])
+    assert private_root not in public
+    assert "private" not in public
+    assert any(private.location in note and "--teacher" in note for note in published["notes"])
+    assert any(f"loaded the model 'm{lab.seed}'" in note for note in published["notes"])
+
+    shutil.rmtree("released")
+    lab.attest()
+    assert not any(each["is_new"] for each in lab.publish("out", *DECLARED)["attestations"])
+    assert lab.count_versions("run") == 1
+
+
+def test_a_follower_without_a_log_cites_the_release_in_a_proof_file(lab, monkeypatch):
+    released, _ = make_other(lab, "released")
+    model_id = lab.publish("released", "--no-run")["attestations"][0]["id"]
+    stale, _ = make_other(lab, "stale")
+    shutil.copy("released/glasslog.proof", "stale")
+    lab.job("out", models=(released, stale))
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(Path("elsewhere").absolute()))
+    sent = []
+    monkeypatch.setattr(run_submission, "emit", lambda statements, *_, **__: sent.extend(statements))
+    assert invoke("attest", "run", RECORDS, "--follow", "--spool", "spool").exit_code == 0
+    run = TrainingRun.read(sent[0])
+    assert [each.digest[STATEMENT].hex() for each in run.other_models] == [model_id]
+    assert run.unnamed_models == 1
+
+
+def test_a_lab_names_teachers_and_evaluators_until_the_run_is_logged(lab):
+    (teacher, teacher_root), (judge, judge_root) = make_other(lab, "teacher"), make_other(lab, "judge", is_hashed=True)
+    _, served_root = make_other(lab, "served")
+    lab.run("attest", "model", "served", "-o", "served.json", "--node", lab.log.config, "--wait")
+    lab.job("out", models=(teacher, judge))
+    shutil.rmtree("judge")
+    options = ("--teacher", "teacher", "--teacher", "served.json", "--teacher", "gpt-4o", "--evaluator", "judge")
+    roles = {teacher_root: "teacher", served_root: "teacher", "gpt-4o": "teacher", judge_root: "evaluator"}
+
+    previewed = preview_run(lab, *options)
+    assert (list_roles(previewed), previewed.get("unnamedModels")) == (roles, None)
+    Path("glasslog.toml").write_text('[model]\nteacher = ["teacher", "served.json", "gpt-4o"]\nevaluator = "judge"\n')
+    assert preview_run(lab) == previewed
+    Path("glasslog.toml").unlink()
+    lab.attest(*options)
+    published = glasslog.publish(
+        "out", name=f"m{lab.seed}@1", license="MIT", fingerprint=False, teacher="teacher", evaluator=["judge"]
+    )
+    assert find_run(published.to_dict()) == previewed
+
+    for late in (("--teacher", "another"), ("--evaluator", "teacher")):
+        refused = lab.publish("out", *late, status=2)
+        assert (refused["code"], "is already in the log without" in refused["fact"]) == ("PUBLISH-04", True)
+        assert "is already in the log without" in lab.attest(*late, status=2).stderr
+    assert lab.count_versions("run") == 1
+
+
+def test_a_run_that_was_withdrawn_as_an_error_takes_a_late_teacher(lab):
+    lab.job("out", models=())
+    lab.attest()
+    run_id = lab.publish("out", "--teacher", "gpt-4o", status=2)["next"].split()[-4]
+    withdrawal = ("--about", run_id, "--reason", "error", "--since", datetime.now(UTC).date())
+    lab.run("attest", "withdrawal", *withdrawal, "--node", lab.log.config, "--wait")
+    assert list_roles(find_run(lab.publish("out", "--teacher", "gpt-4o"))) == {"gpt-4o": "teacher"}
+
+
+def test_a_named_model_belongs_to_the_stage_that_loaded_it_or_else_to_the_last(lab):
+    teacher, teacher_root = make_other(lab, "teacher")
+    lab.job("one", data="books", models=(teacher,))
+    lab.job("two", data="maths", load_from="one", models=())
+    options = ("--teacher", "teacher", "--teacher", "gpt-4o")
+    expected = [{teacher_root: "teacher"}, {"gpt-4o": "teacher"}]
+    published = lab.publish("two", *DECLARED, *options, "--dry-run")
+    assert [list_roles(find_run(published, stage)) for stage in (0, 1)] == expected
+    attested = lab.run("attest", "run", RECORDS, *options, "--json").json["statements"]
+    runs = [each["statement"]["predicate"] for each in attested if "buildDefinition" in each["statement"]["predicate"]]
+    assert all(find_run(published, stage) in runs for stage in (0, 1))
+
+
+@pytest.mark.parametrize(
+    ("words", "cause"),
+    [
+        (("--teacher", "gpt-4o", "--no-run"), "is attested with a run"),
+        (("--teacher", "gpt-4o", "--evaluator", "gpt-4o"), "both as a teacher and as an evaluator"),
+        (("--teacher", ""), "is empty"),
+        (("--teacher", "./missing"), "no such file"),
+        (("--teacher", "999999"), "neither a file nor a logged attestation"),
+    ],
+)
+def test_a_teacher_that_cannot_be_attested_is_refused(lab, words, cause):
+    lab.job("out", models=())
+    assert cause in lab.publish("out", *words, status=2)["fact"]
+
+
+def test_a_private_repository_of_the_hub_is_only_counted(lab, hub):
+    models, roots = [], []
+    for name in ("open", "closed"):
+        roots.append(make_other(lab, name)[1])
+        models.append(OtherModel(f"hf://lab/{name}@{hub.push(f'lab/{name}', Path(name))}", bytes.fromhex(roots[-1])))
+    hub.private.add("lab/closed")
+    lab.job("out", models=tuple(models))
+
+    def preview(**options):
+        return find_run(glasslog.publish("out", name="m@1", license="MIT", dry_run=True, **options).to_dict())
+
+    run = preview()
+    assert ([each["name"] for each in run["otherModels"]], run["unnamedModels"]) == (["lab/open"], 1)
+    assert list_roles(preview(teacher="hf://lab/closed")) == {roots[0]: None, roots[1]: "teacher"}
+    assert "model.safetensors" not in hub.downloads
+
+
+def test_a_run_cites_the_dataset_attestations_that_it_was_recorded_with(lab):
+    cited = Resource(digest={RECORDS_ROOT: bytes(32), STATEMENT: b"1" * 32}, annotations={"author": "owner.example"})
+    weights = lab.weights_after(0)
+    with Recorder(RECORDS, dataset=bytes(32), strict=True).begin(list_tensors(weights)) as recorder:
+        recorder.add_inputs(RunInputs(cited_datasets=(cited,)))
+        weights[1:] += 1
+        recorder.step(list_tensors(weights))
+    save("out", weights)
+    digest = {RECORDS_ROOT: "00" * 32, STATEMENT: "31" * 32}
+    expected = [{"digest": digest, "annotations": {"author": "owner.example"}}]
+    assert find_run(lab.publish("out", "--dry-run"))["datasets"] == expected
+    assert preview_run(lab)["datasets"] == expected
+    assert preview_run(lab, "--dataset", f"{RECORDS_ROOT}:{'00' * 32}")["datasets"] == expected

@@ -23,7 +23,7 @@ def choose_cited_commit(
     if (head := find_unnamed_commit(location)) is None:
         return location.pin
     try:
-        with _open_log(places) as own:
+        with open_citing_log(places) as own:
             return choose_base_commit(location, root, own, places.on_note, is_proved=is_proved)
     except UnknownCommitError:
         raise
@@ -36,7 +36,7 @@ def choose_cited_commit(
 
 
 @contextmanager
-def _open_log(places: LookupSources) -> Generator[OwnEntries]:
+def open_citing_log(places: LookupSources) -> Generator[OwnEntries]:
     """Open the given log, or else the given node's, or else the default one, if there is any."""
     node, log, policy = resolve_node(places.node), places.log or places.node, places.policy
     if log is None and (default := resolve_log(None, node) or node) is not None:

@@ -103,6 +103,15 @@ def find_present_name(repository: str, tolerated: Collection[Failure] = ()) -> s
     return None if info is None else find_repository(info.id)
 
 
+def is_public_repository(repository: str) -> bool:
+    """Return whether the Hub says that anybody can see a repository; False if it cannot be asked."""
+    try:
+        info = _look_up(repository, _OPTIONAL)
+    except OperatingError:
+        return False
+    return info is not None and info.private is False
+
+
 def fetch_card(source: str, rename: Callable[[str], str | None]) -> CardClaims:
     """Return what the present card of a Hub repository declares; nothing if it is gone, private or not served.
 

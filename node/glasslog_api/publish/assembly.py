@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -20,6 +20,7 @@ from glasslog_api.arguments import (
     OnProgress,
 )
 from glasslog_api.attest.attestation_lookup import is_id
+from glasslog_api.attest.logged_runs import find_logged_run
 from glasslog_api.attest.publisher_references import add_author, restate_bases
 from glasslog_api.attest.submission import NOT_SENT, refuse_contradictions
 from glasslog_api.parts import runs
@@ -35,9 +36,10 @@ from glasslog_api.publish.base_commit import choose_base_commit, find_unnamed_co
 from glasslog_api.publish.datasets import ReleaseDatasets
 from glasslog_api.publish.file_selection import FileSelection
 from glasslog_api.publish.folder_warnings import list_uncited_base_warnings
+from glasslog_api.publish.other_models import NamedModel, OtherModelsFinder
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.plan import EvaluationResult, ReleasePlan
-from glasslog_api.publish.provenance import Provenance, RecordedRun
+from glasslog_api.publish.provenance import OtherModels, Provenance, RecordedRun
 from glasslog_api.publish.submission import PlannedAttestation, compare_with_log
 from glasslog_api.verify.files.model_files import cite_main
 from glasslog_api.verify.result import Reason
@@ -78,6 +80,7 @@ class PublishRequest:
     adapters: Sequence[Path]
     operation: str | None
     data: Sequence[str]
+    named_models: Sequence[NamedModel]
     fingerprint: bool
     main: str | None
     data_facts: dict[str, str]
@@ -119,6 +122,7 @@ class _Inputs:
     trained_on: Sequence[Resource]
     fingerprint: Statement | None
     results: Sequence[tuple[EvaluationResult, Resource]]
+    other_models: Mapping[bytes, OtherModels]
 
 
 def assemble(empty: ReleasePlan, request: PublishRequest, datasets: ReleaseDatasets) -> Assembled:
@@ -232,7 +236,8 @@ def _cite_used_commit(plan: ReleasePlan, provenance: Provenance) -> Provenance:
 def _read_inputs(
     plan: ReleasePlan, request: PublishRequest, provenance: Provenance, datasets: ReleaseDatasets
 ) -> _Inputs:
-    """Index the datasets and take the fingerprint."""
+    """Cite the runs' other models, index the datasets and take the fingerprint."""
+    other_models = _find_other_models(provenance, plan.own, request)
     if request.data:
         _check_takes_data(provenance.sources)
     records = provenance.sources[-1].records if provenance.sources else datasets.project.path.parent / RECORDS_FOLDER
@@ -254,7 +259,19 @@ def _read_inputs(
             # With the training dataset's root, the custody rules can detect an evaluation on the training data.
             same = datasets.find_same_records(result.dataset, trained_on)
             results.append((result, datasets.cite(same or tested_on)))
-    return _Inputs(datasets.statements, [cited[dataset.root] for dataset in own] if added else (), fingerprint, results)
+    named = [cited[dataset.root] for dataset in own] if added else []
+    return _Inputs(datasets.statements, named, fingerprint, results, other_models)
+
+
+def _find_other_models(provenance: Provenance, own: OwnEntries, request: PublishRequest) -> dict[bytes, OtherModels]:
+    """Return the other models of each stage, by its head."""
+    finder = OtherModelsFinder(request.named_models, request.on_note, request.on_progress)
+    runs = [stage.models for stage in provenance.stages]
+    found = dict[bytes, OtherModels]()
+    for stage in provenance.stages:
+        found[stage.head] = finder.find(stage.models, runs, own, find_logged_run(stage.head, own.lookup, own.key))
+    finder.check_named()
+    return found
 
 
 def _check_takes_data(runs: Sequence[RecordedRun]) -> None:
@@ -274,7 +291,7 @@ def _assemble(
 ) -> Assembled:
     """Put the attestations in order, and check them against the log. The ``tolerated`` licence rules only warn."""
     plan, own = empty.start_again(), empty.own
-    parent = plan.add_stages(provenance, inputs.trained_on)
+    parent = plan.add_stages(provenance, inputs.trained_on, inputs.other_models)
     main = () if request.main is None else (cite_main(plan.measured, request.main),)
     facts: dict[str, Any] = {"description": request.description}
     if evidence := (*main, *cite_variants(plan.measured)):

@@ -41,32 +41,48 @@ def find_attested_base(base: str | None, own: OwnEntries) -> Claim[Model] | None
     Raises:
         OperatingError: PUBLISH-01, there is no such attestation that counts; as ``find_by_id``.
     """
-    is_index = base is not None and base.isascii() and base.isdigit() and len(base) <= _INDEX_DIGITS_MAX
     if base is not None and os.path.lexists(base):
         return _find_proved_files(resolve(base), own)
-    if base is None or not (is_index or is_id(base)):
+    if base is None or not (is_log_index(base) or is_id(base)):
         return None
+    model = find_logged_model(base, own)
+    if model is None:
+        step = "give the base's weights, or the id or log index of its model attestation"
+        refuse("PUBLISH-01", f"{base} is neither a file nor a logged attestation of a model", step)
+    return model
+
+
+def is_log_index(word: str) -> bool:
+    """Return whether a text is a decimal number that can be a log index."""
+    return word.isascii() and word.isdigit() and len(word) <= _INDEX_DIGITS_MAX
+
+
+def find_logged_model(word: str, own: OwnEntries) -> Claim[Model] | None:
+    """Return the model attestation with this log index or id; None if there is none.
+
+    Raises:
+        OperatingError: PUBLISH-01, it no longer counts; CLIENT-03, there is no log; as ``find_by_id``.
+    """
     lookup = _require_log(own)
-    if is_index:
-        entry = lookup.entry(int(base)) if int(base) < lookup.size else None
+    if is_log_index(word):
+        entry = lookup.entry(int(word)) if int(word) < lookup.size else None
     else:
-        entry = find_by_id(lookup, bytes.fromhex(base), own.publisher)
+        entry = find_by_id(lookup, bytes.fromhex(word), own.publisher)
     claims = open_claims(lookup).with_publishers
     cited = None if entry is None else claims.at(entry.index)
     model = cast("Claim[Model]", cited) if cited is not None and isinstance(cited.predicate, Model) else None
     if model is None or model.weights is None:
-        step = "give the base's weights, or the id or log index of its model attestation"
-        refuse("PUBLISH-01", f"{base} is neither a file nor a logged attestation of a model", step)
+        return None
     if claims.is_retracted(model):
         fact = f"{model.author} disowned the attestation at log index {model.index}, or withdrew it as an error"
-        refuse("PUBLISH-01", fact, "cite another one, or give the base's weights with --base")
+        refuse("PUBLISH-01", fact, "cite another one, or give the model's weights instead")
     return model
 
 
 def _find_proved_files(location: Location, own: OwnEntries) -> Claim[Model] | None:
     """Return the attestation that the proof file of a base without a content root names, if these are its files."""
     try:
-        released = None if own.lookup is None else _read_proved(location, own.lookup)
+        released = None if own.lookup is None else read_proved(location, own.lookup)
     except (OperatingError, ProtocolError):
         return None  # `find_proved_base` says why
     if released is None or released.root is not None:
@@ -103,7 +119,7 @@ def find_proved_base(provenance: Provenance, own: OwnEntries, on_note: OnNote) -
     if location is None or own.lookup is None:
         return None
     try:
-        released = _read_proved(location, own.lookup)
+        released = read_proved(location, own.lookup)
         root = digest_of(provenance.base_reference, TENSORS)
         if released is not None and root not in (released.root, *released.model.digests(TENSORS)):
             refuse("PUBLISH-07", f"it is for {released.title}, which has other weights")
@@ -113,7 +129,7 @@ def find_proved_base(provenance: Provenance, own: OwnEntries, on_note: OnNote) -
     return None if released is None else released.model
 
 
-def _read_proved(location: Location, lookup: Lookup) -> LoggedRelease | None:
+def read_proved(location: Location, lookup: Lookup) -> LoggedRelease | None:
     """Compare the proof's release with the log that is being published to, which needs no second trust policy."""
     proof = read_proof(location, None)
     if proof is None:
@@ -147,9 +163,14 @@ def cite_base(provenance: Provenance, base: Claim[Model], weights: bytes | None,
         refuse("PUBLISH-07", fact, "cite the attestation of those weights")
     if attested is not None and attested == weights:
         refuse("PUBLISH-01", f"the attestation at log index {base.index} is about this model", "leave out --base")
-    identifier = base.id if base.envelope is None or base.author == author else base.envelope
+    identifier = choose_id(base, author)
     reference = reference or Resource(digest={STATEMENT: identifier} if attested is None else {TENSORS: attested})
     return replace(provenance, base_reference=add_id(reference, identifier))
+
+
+def choose_id(model: Claim[Model], author: str) -> bytes:
+    """Return the id by which an author cites a model attestation: of another publisher's, that of its envelope."""
+    return model.id if model.envelope is None or model.author == author else model.envelope
 
 
 def describe_citation(provenance: Provenance, base: Claim[Model]) -> str:

@@ -28,7 +28,7 @@ from glasslog_api.arguments import OnNote
 from glasslog_api.attest.logged_runs import describe_branches, find_logged_run
 from glasslog_api.parts.model_cards import drop_card
 from glasslog_api.publish.own_entries import LoggedVersion, OwnEntries
-from glasslog_api.publish.provenance import Checkpoint, Provenance, RecordedRun
+from glasslog_api.publish.provenance import Checkpoint, OtherModels, Provenance, RecordedRun
 from glasslog_artifacts.weights.attestation import make_model, make_model_attestation
 from glasslog_artifacts.weights.model_digests import ModelMeasurement
 from glasslog_artifacts.weights.variant_roots import cite_variants
@@ -166,16 +166,18 @@ class ReleasePlan:
                     " To cite its author's, add --base-publisher NAME."
                 )
 
-    def add_stages(self, provenance: Provenance, datasets: Sequence[Resource]) -> Resource | None:
+    def add_stages(
+        self, provenance: Provenance, datasets: Sequence[Resource], others: Mapping[bytes, OtherModels]
+    ) -> Resource | None:
         """Add the runs that led to the model, oldest first; return the attested parent of the one that has its base.
 
-        ``datasets`` are those that the caller named for the model's own run.
+        ``datasets`` are those that the caller named for the model's own run. ``others`` are by the head of each run.
         """
         based, parents = provenance.based_stages, list[Resource | None]()
         for stage in provenance.stages:
             is_based = any(stage is each for each in based)
             wanted = provenance.run_parent if is_based else stage.base
-            parent = self._add_run(stage, wanted, datasets if stage.is_source else ())
+            parent = self._add_run(stage, wanted, datasets if stage.is_source else (), others[stage.head])
             if self._is_implied(stage, wanted):
                 parent = wanted
             if is_based:
@@ -195,11 +197,14 @@ class ReleasePlan:
             return False
         return any(each.root == stage.initial_weights and each.recipe is None for each in stage.checkpoints)
 
-    def _add_run(self, stage: RecordedRun, wanted: Resource | None, datasets: Sequence[Resource]) -> Resource | None:
+    def _add_run(
+        self, stage: RecordedRun, wanted: Resource | None, datasets: Sequence[Resource], others: OtherModels
+    ) -> Resource | None:
         """Add a run, its initial weights and its segments to the plan; return the run's attested parent model."""
         if stage.coverage is not None:
             self.on_note(stage.coverage)
-        run, *segments = stage.attest(tuple(Resource(digest=dataset.digest) for dataset in datasets), wanted)
+        named = tuple(Resource(digest=dataset.digest) for dataset in datasets)
+        run, *segments = stage.attest(named, wanted, others, self.own.lookup)
         logged = find_logged_run(stage.head, self.own.lookup, self.own.key)
         if logged is not None:  # such as by `attest run --follow`, or for a checkpoint
             self._check_logged_datasets(TrainingRun.read(run), logged, is_named=bool(datasets))

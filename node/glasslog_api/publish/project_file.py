@@ -16,7 +16,8 @@ from glasslog_host.text_files import TextError, decode_text, parse_table, quote
 
 PROJECT_NAME = "glasslog.toml"
 _BYTES_MAX = 1 << 20
-_MODEL_KEYS = ("name", "license", "description", "exclude")
+_MODEL_KEYS = ("name", "license", "description", "exclude", "teacher", "evaluator")
+_ROLE_KEYS = ("teacher", "evaluator")
 _DATASET_KEYS = ("source", "license", "name", "version", "facts", "answerable", "contact")
 _FLAGS = {"answerable"}  # read as "true" or "false"
 _CONTEXT_KEYS = ("policy", "node", "log", "publisher")
@@ -30,6 +31,7 @@ class Project:
     model: Mapping[str, str] = field(default_factory=dict[str, str])
     datasets: dict[str, Mapping[str, str]] = field(default_factory=dict[str, Mapping[str, str]])
     exclude: tuple[str, ...] = ()
+    other_models: Mapping[str, tuple[str, ...]] = field(default_factory=dict[str, tuple[str, ...]])
 
     @classmethod
     def find(cls) -> Project:
@@ -55,13 +57,24 @@ class Project:
         _check_keys(path, "", table, ("model", "datasets"))
         datasets = _read_table(path, "datasets", table.get("datasets", {}))
         model = dict(_read_table(path, "model", table.get("model", {})))
-        exclude = _read_patterns(path, model.pop("exclude", []))
+        exclude = _read_list(path, "exclude", model.pop("exclude", []), "*.log")
+        other_models = {key: _read_list(path, key, model.pop(key, []), "hf://ORG/NAME") for key in _ROLE_KEYS}
         return cls(
             path,
             _read_texts(path, "model", model, _MODEL_KEYS),
             {key: _read_texts(path, f"datasets.{quote(key)}", value, _DATASET_KEYS) for key, value in datasets.items()},
             exclude,
+            other_models,
         )
+
+    def list_models(self, role: str) -> list[str]:
+        """Return the teachers or the evaluators that the file names. A path is relative to the file."""
+        words = list[str]()
+        for word in self.other_models.get(role, ()):
+            path = self.path.parent / word
+            is_path = bool(word) and not is_url(word) and (word.startswith(".") or os.path.lexists(path))
+            words.append(str(path) if is_path else word)
+        return words
 
     def describe_dataset(self, location: str) -> dict[str, str]:
         """Return what the file declares about a dataset, given as an absolute path or a URL."""
@@ -107,12 +120,12 @@ def _read_table(path: Path, name: str, value: object) -> Mapping[str, object]:
     return cast("Mapping[str, object]", value)
 
 
-def _read_patterns(path: Path, value: object) -> tuple[str, ...]:
+def _read_list(path: Path, key: str, value: object, example: str) -> tuple[str, ...]:
     items = cast("list[object]", value) if isinstance(value, list) else [value]
-    patterns = tuple(item for item in items if isinstance(item, str))
-    if len(patterns) < len(items):
-        refuse("PUBLISH-02", f"{path}: model.exclude is not a list of strings", 'write it as exclude = ["*.log"]')
-    return patterns
+    texts = tuple(item for item in items if isinstance(item, str))
+    if len(texts) < len(items):
+        refuse("PUBLISH-02", f"{path}: model.{key} is not a list of strings", f'write it as {key} = ["{example}"]')
+    return texts
 
 
 def _read_texts(path: Path, name: str, value: object, keys: tuple[str, ...]) -> Mapping[str, str]:

@@ -5,15 +5,17 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from glasslog.claims.index.typed_attestation import digest_of
 from glasslog.encoding.statement import Statement
 from glasslog.predicates.field_types import TENSORS, Resource
 from glasslog.predicates.model import Model
+from glasslog.predicates.training import ModelRole
 from glasslog_api.publish.base_commit import is_recomputed
 from glasslog_artifacts.files.locations import Location
 from glasslog_lab._dataset_input import DatasetInput
+from glasslog_reader._lookup import Lookup
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +37,42 @@ class Checkpoint:
     recipe: bytes | None = None
 
 
+class RecordedModel(NamedTuple):
+    """One of a run's other models, as the recorder noted it. ``is_changed`` says that its files have changed since."""
+
+    location: str
+    root: bytes | None
+    role: ModelRole
+    cited: Resource | None
+    is_changed: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunModels:
+    """What a journal says about the other models of its run.
+
+    Attributes:
+        name: The run's name.
+        recorded: Its other models.
+        start_roots: The content roots of its base and its initial weights.
+        unlisted: The weights files in its replay kit, if its recorder did not list models.
+        is_last: Whether no later stage continues it.
+    """
+
+    name: str
+    recorded: tuple[RecordedModel, ...] = ()
+    start_roots: frozenset[bytes] = frozenset()
+    unlisted: tuple[str, ...] = ()
+    is_last: bool = True
+
+
+class OtherModels(NamedTuple):
+    """The fields ``otherModels`` and ``unnamedModels`` of a run's attestation."""
+
+    references: tuple[Resource, ...] = ()
+    unnamed: int = 0
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RecordedRun:
     """What a publication needs of a training run's journal.
@@ -47,7 +85,9 @@ class RecordedRun:
         datasets: Its datasets, as the recorder noted them.
         declares_data: Whether it committed to datasets when it started.
         coverage: A note for the user on which steps are covered, if the run claims its level by coverage.
-        attest: Returns the attestations of the run and of its segments, given the datasets and the parent to cite.
+        attest: Returns the attestations of the run and of its segments, given its datasets, its parent, its other
+            models and the log.
+        models: What the recorder noted about its other models.
         is_source: Whether the model is linked to this run directly, and not through a later run.
         checkpoints: The weights of earlier runs that it started from.
         base: The reference to the model that it started from.
@@ -64,7 +104,8 @@ class RecordedRun:
     datasets: Sequence[DatasetInput]
     declares_data: bool
     coverage: str | None
-    attest: Callable[[tuple[Resource, ...], Resource | None], Sequence[Statement]]
+    attest: Callable[[tuple[Resource, ...], Resource | None, OtherModels, Lookup | None], Sequence[Statement]]
+    models: RunModels
     is_source: bool = True
     checkpoints: tuple[Checkpoint, ...] = ()
     base: Resource | None = None

@@ -38,6 +38,7 @@ from glasslog_api.publish.file_selection import SelectionOptions, select_files
 from glasslog_api.publish.folder_warnings import list_folder_warnings
 from glasslog_api.publish.ignore_patterns import Patterns
 from glasslog_api.publish.measurement import measure_release
+from glasslog_api.publish.other_models import list_named_models
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.plan import EvaluationResult, ReleasePlan
 from glasslog_api.publish.project_file import Project
@@ -167,6 +168,8 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
     follow_links: bool = False,
     confirm: Ask | None = None,
     operation: str | None = None,
+    teacher: OneOrMany | None = None,
+    evaluator: OneOrMany | None = None,
 ) -> Publication:
     """Publish a model: attest its datasets, run, weights, fingerprint, evaluations and release, and write its proof.
 
@@ -195,6 +198,7 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
         on_progress, on_note: Called with a stage, the units done and the total; with each of the result's ``notes``.
         base_publisher: Whose attestation of the base to cite: a name or ID. Default: as the base's proof file says.
         operation: A step after the run that cannot be checked, as in ``attest_model``; the link is then self-reported.
+        teacher, evaluator: Models whose outputs did, or did not, affect the updates: weights, attestations or names.
 
     Returns:
         The attestations with their log indices, and where the proof and the copy are.
@@ -221,6 +225,7 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
             results=results,
             harness=harness,
             data=list_values(data),
+            named_models=list_named_models(project, list_values(teacher), list_values(evaluator)),
             main=main,
             base=None if base is None else os.fspath(base),
             base_publisher=base_publisher,

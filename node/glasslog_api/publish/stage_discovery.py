@@ -16,7 +16,8 @@ from glasslog.predicates.field_types import HEAD, TENSORS, Commitment, Resource
 from glasslog.predicates.model import Model
 from glasslog_api.arguments import OnNote
 from glasslog_api.parts.model_cards import cite_hub_base
-from glasslog_api.publish.provenance import Checkpoint, RecordedRun
+from glasslog_api.publish.provenance import Checkpoint, OtherModels, RecordedRun
+from glasslog_api.publish.recorded_inputs import cite_datasets, read_run_models
 from glasslog_artifacts.files.locations import Location
 from glasslog_artifacts.weights.model_digests import ModelMeasurement
 from glasslog_host.errors import OperatingError, refuse
@@ -28,6 +29,7 @@ from glasslog_lab._derivation.tensor_reader import Weights
 from glasslog_lab.recorder._artifact_locations import RunInputs, read_inputs
 from glasslog_lab.recorder._attestations import RunDetails, journal_statements
 from glasslog_lab.recorder._environment import DATASETS, describe_claim
+from glasslog_reader._lookup import Lookup
 
 _NAME_CHARACTERS = 48
 
@@ -191,14 +193,13 @@ class StageFinder:
             unlinked = (
                 unlinked or f"no journal that was found commits to {quote(inputs.loaded_from or 'those weights')}"
             )
-        described = replace(
-            _read_run(run, inputs), is_source=is_source, checkpoints=checkpoints, unknown_origin=unlinked
-        )
+        location = None if base is None or base.weights is None else base.weights.location
+        described = _read_run(run, inputs, location, is_source=is_source)
+        described = replace(described, checkpoints=checkpoints, unknown_origin=unlinked)
         if base is None:
             return described
         for line in base.start.lines:
             self.on_note(line)
-        location = None if base.weights is None else base.weights.location
         return replace(
             described, base=base.reference, base_location=location, start=base.start.statement, recipe=base.start.recipe
         )
@@ -230,14 +231,24 @@ def was_saved_to(inputs: RunInputs, location: Location, measured: ModelMeasureme
     return location.path is not None and Path(os.path.realpath(location.path)) in (*outputs, *folders)
 
 
-def _read_run(run: Run, inputs: RunInputs) -> RecordedRun:
+def _read_run(run: Run, inputs: RunInputs, base: Location | None, *, is_source: bool) -> RecordedRun:
     journal, start, coverage = run.journal, run.start, None
     if journal.end.by_coverage:
         later = " Steps after its last segment are not published." if journal.open_records else ""
         coverage = f"Run {quote(start.name)}: {describe_claim(start, journal.end)}.{later}"
 
-    def attest(datasets: tuple[Resource, ...], parent: Resource | None) -> list[Statement]:
-        return list(journal_statements(journal, RunDetails(datasets=datasets, parent=parent)))
+    def attest(
+        datasets: tuple[Resource, ...], parent: Resource | None, others: OtherModels, lookup: Lookup | None
+    ) -> list[Statement]:
+        details = RunDetails(
+            datasets=cite_datasets(start, inputs, datasets, lookup),
+            parent=parent,
+            other_models=others.references,
+            unnamed_models=others.unnamed,
+        )
+        return list(journal_statements(journal, details))
+
+    models = read_run_models(run.path, start, inputs, None if base is None else base.path)
 
     return RecordedRun(
         name=start.name,
@@ -248,6 +259,8 @@ def _read_run(run: Run, inputs: RunInputs) -> RecordedRun:
         declares_data=bool(start.dataset or start.environment.get(DATASETS)),
         coverage=coverage,
         attest=attest,
+        models=replace(models, is_last=is_source),
+        is_source=is_source,
     )
 
 

@@ -18,6 +18,7 @@ from glasslog_artifacts.progress import show_stages
 from glasslog_artifacts.progress_steps import Steps
 from glasslog_cli.options import AsIs, JsonFlag, TokenOption, Waivers, location_argument, location_option, with_headings
 from glasslog_cli.output import print_error, print_json, print_lines, print_prompt
+from glasslog_cli.publish.model_role_options import EvaluatorOption, TeacherOption
 from glasslog_cli.publish.release_summary import describe_publication, is_summarised
 from glasslog_host.contexts import ADDRESS_PREFIXES, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
@@ -136,7 +137,8 @@ NodeOption = Annotated[
     {
         "Release": "name license description evaluation harness fingerprint main proof",
         "Files": "exclude to follow_links yes",
-        "Lineage": "run no_run base base_publisher adapter operation data data_source data_license answerable contact",
+        "Lineage": "run no_run base base_publisher adapter operation teacher evaluator data data_source data_license "
+        "answerable contact",
         "Node and log": "node token_file policy log as_is waive timeout",
     }
 )
@@ -154,6 +156,8 @@ def command(  # noqa: PLR0913  one parameter for each option
     base_publisher: _BasePublisherOption = None,
     adapter: _AdapterOption = None,
     operation: _OperationOption = None,
+    teacher: TeacherOption = None,
+    evaluator: EvaluatorOption = None,
     data: _DataOption = None,
     data_source: Annotated[str | None, typer.Option(help=f"Where the datasets come from: {_SOURCES}.")] = None,
     data_license: Annotated[str | None, typer.Option(metavar="SPDX", help="The datasets' licence, or unknown.")] = None,
@@ -219,6 +223,8 @@ def command(  # noqa: PLR0913  one parameter for each option
             ask=ask,
             confirm=None if yes else ask,
             operation=operation,
+            teacher=teacher,
+            evaluator=evaluator,
             on_progress=terminal.show_progress,
             on_note=note,
             base_publisher=base_publisher,

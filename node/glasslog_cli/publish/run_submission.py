@@ -17,13 +17,20 @@ from glasslog.errors import ProtocolError
 from glasslog.predicates.field_types import RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import read_pin
 from glasslog.predicates.training import TrainingRun, TrainingSegment
+from glasslog_api.attest.attestation_lookup import LookupSources
+from glasslog_api.attest.base_check import open_citing_log
 from glasslog_api.attest.logged_runs import describe_branches, find_logged_run
 from glasslog_api.attest.publisher_references import open_own_log
 from glasslog_api.attest.submission import list_warnings
+from glasslog_api.publish.other_models import OtherModelsFinder
+from glasslog_api.publish.own_entries import OwnEntries
+from glasslog_api.publish.provenance import OtherModels, RunModels
+from glasslog_api.publish.recorded_inputs import cite_datasets, read_run_models
 from glasslog_cli.output import print_error
 from glasslog_cli.publish.destination import Destination, emit
 from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
+from glasslog_lab.recorder._artifact_locations import read_inputs
 from glasslog_lab.recorder._attestations import RunDetails, run_statement, segment_statement
 from glasslog_lab.recorder._environment import SAME_RUN, describe_claim, describe_runs
 from glasslog_lab.recorder._journal import Journal, JournalTail, list_journals, read_journal, read_start
@@ -66,6 +73,8 @@ class RunSubmitter:
     facts: RunDetails
     base: Weights | bytes | None
     to: Destination
+    places: LookupSources
+    finder: OtherModelsFinder
 
     def send_all(self) -> None:
         """Attest the runs and their ended segments, in the order of the journals' names."""
@@ -82,6 +91,7 @@ class RunSubmitter:
                 run, derived = self._attest_run(file, start, journal, lookup, author)
                 statements += [run, *(segment_statement(start, *ended) for ended in journal.segments)]
                 starts += derived
+        self.finder.check_named()
         # The initial weights come last, because programs address the others by position.
         emit([*statements, *starts], self.to, apart=True, check_rules=self._check_rules)
 
@@ -89,7 +99,8 @@ class RunSubmitter:
         """Attest segments as the journals grow, until every run has finished. A restart logs nothing twice.
 
         Raises:
-            OperatingError: PUBLISH-04, once the other runs have finished, if one would fail a custody rule.
+            OperatingError: PUBLISH-04, once the other runs have finished, if one would fail a custody rule; as
+                ``OtherModelsFinder.check_named``.
         """
         followed = dict[Path, _Followed]()
         while True:
@@ -105,6 +116,7 @@ class RunSubmitter:
                 time.sleep(FOLLOW_SECONDS)
         for refusal in filter(None, (each.refusal for each in followed.values())):
             raise refusal
+        self.finder.check_named()
 
     def _list_followed(self) -> dict[Path, RunStart]:
         """Return the journals that have begun, oldest first. The folder may still be missing or empty."""
@@ -128,6 +140,8 @@ class RunSubmitter:
         segments = [TrainingSegment.read(statement) for statement in statements]
         check: Callable[[Sequence[Statement], str | None], Sequence[str]]
         if followed.run is None:
+            if not ended and not journal.end.last_step:
+                return False  # the run's models and datasets are noted between its start and its first step
             if self.base is not None and not ended and not read_states(file):
                 return False  # the first tensor list is written just after the start
             with self._open_log() as (lookup, author):
@@ -156,12 +170,46 @@ class RunSubmitter:
     ) -> tuple[Statement, list[Statement]]:
         """Return a run's attestation, and the one that derives its initial weights from its parent if needed."""
         facts, derived = self._fit_options(file, start, journal)
-        statement = run_statement(start, facts)
+        logged = None
         with suppress(OperatingError, ProtocolError):  # the check of the rules reports an unreadable log
             logged = find_logged_run(start.run, lookup, author)
-            if logged is not None and _has_facts(TrainingRun.read(logged), TrainingRun.read(statement), facts):
-                statement = logged
+        others = self._find_other_models(file, OwnEntries(author, lookup), logged)
+        datasets = cite_datasets(start, read_inputs(file), facts.datasets, lookup)
+        details = replace(facts, datasets=datasets, other_models=others.references, unnamed_models=others.unnamed)
+        statement = run_statement(start, details)
+        if logged is not None and _has_facts(TrainingRun.read(logged), TrainingRun.read(statement), facts):
+            statement = logged
         return statement, derived
+
+    def _find_other_models(self, file: Path, own: OwnEntries, logged: Statement | None) -> OtherModels:
+        """Return a run's other models. They are looked up in a log also if the attestations are not sent."""
+        earlier = self._list_earlier_stages() if self.finder.named else []
+        runs = {path: self._read_models(path, is_last=path not in earlier) for path in dict.fromkeys([file, *earlier])}
+        with ExitStack() as stack:
+            if own.lookup is None and (runs[file].recorded or self.finder.named):
+                try:
+                    own = stack.enter_context(open_citing_log(self.places))
+                except (OperatingError, ProtocolError) as error:
+                    print_error(f"Warning: the run's other models are not looked up in the log: {error.fact}")
+            return self.finder.find(runs[file], list(runs.values()), own, logged)
+
+    def _read_models(self, file: Path, *, is_last: bool) -> RunModels:
+        base = None if self.base is None or isinstance(self.base, bytes) else self.base.location.path
+        return replace(read_run_models(file, read_start(file), read_inputs(file), base), is_last=is_last)
+
+    def _list_earlier_stages(self) -> list[Path]:
+        """Return the journals of the runs whose weights a later run started from."""
+        from glasslog_lab._derivation.run_catalog import RunCatalog
+
+        files = list(self._list_followed())
+        catalog, earlier = RunCatalog(files), list[Path]()
+        for file in files:
+            run = catalog.open(file)
+            base = read_inputs(file).base
+            roots = (run.start.initial_params, None if base is None else base.root)
+            trainers = (catalog.find_trainer(root, catalog.list_before(run)) for root in roots)
+            earlier += [trained.run.path for trained in trainers if trained is not None]
+        return earlier
 
     def _fit_options(self, file: Path, start: RunStart, journal: Journal | None) -> tuple[RunDetails, list[Statement]]:
         """Return the options that apply to one run of a folder, and the derivation of its initial weights.

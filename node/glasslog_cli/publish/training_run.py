@@ -12,12 +12,14 @@ import typer
 from glasslog.predicates.field_types import RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.schema import dump_record
 from glasslog.predicates.training import TrainingRun
+from glasslog_api.arguments import ignore_progress
 from glasslog_api.attest.attestation_lookup import LookupSources
 from glasslog_api.attest.references import References
 from glasslog_artifacts.progress import show_stages
 from glasslog_cli.options import JsonFlag, LookedUpIn, TrustedIn, location_option
 from glasslog_cli.output import print_error, print_json, print_line, print_lines, print_result
 from glasslog_cli.publish.destination import Destination, publish_option, with_destination
+from glasslog_cli.publish.model_role_options import EvaluatorOption, TeacherOption
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder._attestations import PUBLISHABLE, RunDetails
 from glasslog_lab.recorder._data_order import order_path, read_order
@@ -128,7 +130,7 @@ def describe_journal(journal: Journal) -> dict[str, object]:
 
 
 @with_destination
-def attest_run(
+def attest_run(  # noqa: PLR0913  one parameter for each option
     *,
     path: Annotated[Path, typer.Argument(help="The run's journal, or a folder of journals.")],
     dataset: Annotated[
@@ -138,6 +140,8 @@ def attest_run(
         str | None,
         location_option("The base model: its attestation, its content root, or its weights.", metavar="MODEL"),
     ] = None,
+    teacher: TeacherOption = None,
+    evaluator: EvaluatorOption = None,
     publish: Annotated[list[str] | None, publish_option()] = None,
     follow: Annotated[
         bool, typer.Option("--follow", help="Send each segment as it ends, until all runs finish. Needs --spool.")
@@ -148,12 +152,14 @@ def attest_run(
 ) -> None:
     """Attest a training run and its segments from its journal.
 
-    The same journal always gives the same attestations. For a folder, every run is attested except ranks that duplicate
-    rank 0 and models that took no step. With --parent, initial weights that are a cast, tied or adapted copy of the
-    base model are attested as derived from it.
+    For a folder, every run is attested except ranks that duplicate rank 0 and models that took no step. With --parent,
+    initial weights that are a cast, tied or adapted copy of the base model are attested as derived from it. Other
+    models that the run loaded are named if they are public, and otherwise counted.
 
     A run that is already logged is not logged again. Nothing is sent if a custody rule would fail against the log.
     """
+    from glasslog_api.publish.other_models import OtherModelsFinder, list_named_models
+    from glasslog_api.publish.project_file import Project
     from glasslog_cli.publish.run_submission import RunSubmitter
 
     if unknown := [name for name in publish or [] if name not in PUBLISHABLE]:
@@ -162,7 +168,8 @@ def attest_run(
     datasets = tuple(resolve_references("datasets", dataset or (), places))
     cited, base = (None, None) if parent is None else _read_parent(_add_recorded_commit(parent, path), places)
     facts = RunDetails(publish=publish or (), datasets=datasets, parent=cited)
-    submitter = RunSubmitter(path, facts, base, to)
+    named = list_named_models(Project.find(), teacher or (), evaluator or ())
+    submitter = RunSubmitter(path, facts, base, to, places, OtherModelsFinder(named, print_error, ignore_progress))
     if not follow:
         submitter.send_all()
     elif to.spool is None or to.show_public or to.output is not None:
@@ -208,7 +215,7 @@ def _read_parent(word: str, places: LookupSources) -> tuple[Resource, Weights | 
 
 
 def resolve_references(field: str, words: Sequence[str], places: LookupSources | None = None) -> list[Resource]:
-    """Resolve a run's datasets or parent to their roots, with the attestation's id where known."""
+    """Resolve a run's datasets or parent to their roots, with the attestation's id and author where known."""
     references, found = References(places or LookupSources(on_note=print_error)), list[Resource]()
     algorithm = RECORDS if field == "datasets" else TENSORS
     for word in words:
@@ -216,7 +223,8 @@ def resolve_references(field: str, words: Sequence[str], places: LookupSources |
             if algorithm not in (resource.digest or {}):
                 raise OperatingError("RECORD-10", f"{word[:80]!r} does not resolve to a 32-byte root")
             digests = {key: value for key, value in (resource.digest or {}).items() if key in (algorithm, STATEMENT)}
-            found.append(Resource(digest=digests))  # a name may be a secret
+            author = {key: value for key, value in (resource.annotations or {}).items() if key == "author"}
+            found.append(Resource(digest=digests, annotations=author or None))  # a name may be a secret
     return found
 
 
