@@ -23,13 +23,18 @@ from glasslog.bundle.model_proof import ModelProof
 from glasslog.encoding.statement import Statement, from_json
 from glasslog.predicates.base import Subject, list_subjects, statement_id
 from glasslog.predicates.examiner_results import Replay, ReplayedSegment
-from glasslog.predicates.field_types import HEAD, STATEMENT, TENSORS, Commitment, Resource
+from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Commitment, Organisation, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
+from glasslog.predicates.training import ModelRole
+from glasslog.predicates.usage_terms_and_reports import Rights, Rule
 from glasslog_api.publish import plan
 from glasslog_cli.__main__ import run
+from glasslog_lab.client import Client
+from glasslog_lab.recorder._artifact_locations import OtherModel, RunInputs
 from glasslog_trials.testnet import Testnet as Network
 from glasslog_trials.testnet import new_testnet
+from support.command_line import run_cli
 from support.hub_server import Hub, serve_hub
 from support.published_models import (
     DATA,
@@ -45,6 +50,7 @@ from support.published_models import (
     train,
     withdraw,
 )
+from support.running_testnet import wait_until_idle
 from support.s3_server import S3Server, serve_s3
 from support.weights_files import Given, make_safetensors
 
@@ -570,3 +576,89 @@ def test_model_in_a_bucket(s3: S3Server) -> None:
     assert glasslog.verify(url, publisher=LAB).path == url
     s3.write(f"{url}/chat_template.jinja", b"{{ massages }}")
     assert refusal(url) == [("file-changed", "chat_template.jinja")]
+
+
+# --- terms ---
+
+
+def release_with_terms(network: Network, label: str, action: str, lab: int = 1) -> glasslog.Publication:
+    """Release the folder `served`, under terms that prohibit one action."""
+    options: dict[str, Any] = {"run": False, "fingerprint": False, "node": node_of(network, lab)}
+    released = glasslog.publish(save_model(Path("served"), label), name=f"{label}-served@1", license="MIT", **options)
+    weights = {TENSORS: bytes.fromhex(released.content_root or "")}
+    terms = Rights(
+        kind="offer",
+        assigner=Organisation(name="Owner"),
+        target=(Resource(digest=weights),),
+        permissions=(Rule(action="evaluate"),),
+        prohibitions=(Rule(action=action),),
+    )
+    submit(network, terms.statement(Subject("served", weights)), lab=lab)
+    return released
+
+
+def train_with_served(label: str, role: ModelRole = ModelRole.UNSTATED) -> Path:
+    return train(label, RunInputs(models=(OtherModel(str(Path("served").absolute()), role=role),)))
+
+
+def list_warning_codes(model: Path, **options: Any) -> list[str]:
+    published = glasslog.publish(model, name=f"{model.name}@1", license="MIT", fingerprint=False, **options)
+    return [warning.code for warning in published.warnings]
+
+
+def test_publish_asks_for_the_role_of_a_model_that_may_not_be_distilled(network: Network, test_label: str) -> None:
+    release_with_terms(network, test_label, "distil")
+    student, before = train_with_served(test_label), count_entries(network)
+    assert list_warning_codes(student, dry_run=True) == ["role-not-stated"]
+    assert list_warning_codes(student, dry_run=True, evaluator="served") == []
+    with pytest.raises(glasslog.OperatingError, match=r"PUBLISH-04.*distil"):
+        list_warning_codes(student, teacher="served")
+    with pytest.raises(glasslog.OperatingError, match="PUBLISH-09") as stopped:
+        list_warning_codes(student, confirm=lambda _question, _check: "")
+    assert "evaluator" in stopped.value.next_step
+    assert count_entries(network) == before
+    assert list_warning_codes(student, confirm=lambda _question, _check: "y") == ["role-not-stated"]
+
+
+def test_a_lab_may_distil_its_own_model(network: Network, test_label: str) -> None:
+    release_with_terms(network, test_label, "distil", lab=0)
+    assert list_warning_codes(train_with_served(test_label), dry_run=True, teacher="served") == []
+
+
+def test_a_part_that_may_not_be_fine_tuned_is_cited_with_a_warning(network: Network, test_label: str) -> None:
+    release_with_terms(network, test_label, "finetune")
+    model = train_with_served(test_label, ModelRole.PART)
+    assert list_warning_codes(model, dry_run=True) == ["other-model-conflict"]
+
+
+def test_a_loaded_model_that_was_withdrawn_since_is_cited_with_a_warning(network: Network, test_label: str) -> None:
+    released = release_with_terms(network, test_label, "train")
+    model = train_with_served(test_label)
+    withdraw(network, TENSORS, released.content_root, "safety", lab=1)
+    assert "source-withdrawn" in list_warning_codes(model, dry_run=True)
+
+
+def test_a_generators_terms_are_told_whether_or_not_the_run_is_logged(network: Network, test_label: str) -> None:
+    generator = str(release_with_terms(network, test_label, "distil").attestations[0].log_index)
+    options: dict[str, Any] = {"source": "synthetic", "license": "MIT", "node": node_of(network), "wait": True}
+    data = glasslog.attest_dataset("train.jsonl", generated_by=generator, **options)
+    student = train(test_label, RunInputs(models=()), bytes.fromhex(data.records_root))
+    with pytest.raises(glasslog.OperatingError, match=r"PUBLISH-04.*distil"):
+        list_warning_codes(student)
+
+    attested = run_cli("attest", "run", "glasslog-records", "--json").json["statements"]
+    submit(network, *(from_json(json.dumps(each["statement"])) for each in attested))
+    assert list_warning_codes(student, dry_run=True) == ["prohibited-use"]
+
+
+def test_a_copy_of_a_datasets_attestation_does_not_hide_its_withdrawal(network: Network, test_label: str) -> None:
+    data = glasslog.attest_dataset("train.jsonl", source="other", license="MIT", node=node_of(network, 1), wait=True)
+    root = bytes.fromhex(data.records_root)
+    cited = Resource(digest={RECORDS: root, STATEMENT: statement_id(data.raw_statement)})
+    model = train(test_label, RunInputs(cited_datasets=(cited,)), root)
+    with Client(str(network.validators[0].config_path)) as client:
+        client.submit([data.raw_statement], wait=True)
+    wait_until_idle(network)
+    assert list_warning_codes(model) == []
+    withdraw(network, STATEMENT, statement_id(data.raw_statement).hex(), "rights", lab=1)
+    assert list_warning_codes(model, dry_run=True) == ["source-withdrawn"]

@@ -18,6 +18,7 @@ from glasslog.predicates.field_types import Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_lab.client import Client
 from glasslog_lab.recorder import Memory, Recorder
+from glasslog_lab.recorder._artifact_locations import RunInputs
 from glasslog_reader._log_view import open_lookup
 from glasslog_reader._searching.query import Query
 from glasslog_trials.testnet import Testnet as Network
@@ -61,10 +62,11 @@ def write_files(folder: Path, files: Mapping[str, str | bytes]) -> None:
         (folder / name).write_bytes(content.encode() if isinstance(content, str) else content)
 
 
-def train(seed: str) -> Path:
+def train(seed: str, inputs: RunInputs | None = None, dataset: bytes | None = None) -> Path:
     """Record a run of three steps, and save its weights."""
     weights = array("f", random.Random(seed).choices(range(1000), k=4))
-    recorder = Recorder("glasslog-records", seed).begin([Memory("w", "F32", (4,), weights)])
+    recorder = Recorder("glasslog-records", seed, dataset=dataset).begin([Memory("w", "F32", (4,), weights)])
+    recorder.add_inputs(inputs or RunInputs())
     for _ in range(3):
         weights[0] += 1
         recorder.step([Memory("w", "F32", (4,), weights)])

@@ -7,15 +7,18 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.verdict.objections import NOTES_OF_WITHDRAWALS, Code, Level
 from glasslog.claims.verdict.release_status import release_status
 from glasslog.encoding.statement import Statement
 from glasslog.gate.submission_check import GATE
+from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import HEAD, TENSORS, Resource
 from glasslog.predicates.model import EXPORT_FORMATS, Model, read_pin
-from glasslog.predicates.training import TrainingSegment
+from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog_api.arguments import (
+    Ask,
     NoteCollector,
     OnProgress,
 )
@@ -41,6 +44,7 @@ from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.plan import EvaluationResult, ReleasePlan
 from glasslog_api.publish.provenance import OtherModels, Provenance, RecordedRun
 from glasslog_api.publish.submission import PlannedAttestation, compare_with_log
+from glasslog_api.publish.terms_check import list_terms_warnings, list_unasked_conflicts
 from glasslog_api.verify.files.model_files import cite_main
 from glasslog_api.verify.result import Reason
 from glasslog_artifacts.files.locations import Location
@@ -89,6 +93,7 @@ class PublishRequest:
     waivers: frozenset[str]
     on_progress: OnProgress
     on_note: NoteCollector
+    confirm: Ask | None
     fingerprinter: Fingerprinter | None = None  # set while the release is measured
 
     @property
@@ -214,7 +219,7 @@ def _assemble_with_proved_base(
         held.insert(0, f"{describe_citation(provenance, proved)} The proof file beside its weights names that release.")
     for line in held:
         request.on_note(line)
-    return _add_warnings(assembled, request, *assembled.warnings)
+    return _add_warnings(assembled, request)
 
 
 def _cite_used_commit(plan: ReleasePlan, provenance: Provenance) -> Provenance:
@@ -307,29 +312,41 @@ def _assemble(
         plan.statements[-1:-1] = restate_bases(plan.statements, own.lookup, own.author, plan.on_note)
     planned = compare_with_log(plan.statements, own)
     plan.check_is_corrected(any(item.logged is None and not item.retracted for item in planned[:-1]))
-    problems = _check([item for item in planned if item.logged is None], own, request, tolerated)
+    problems, unasked = _check([item for item in planned if item.logged is None], own, request, tolerated)
     gaps = dict.fromkeys(f"{each.rule}: {each.fact}" for each in problems if not each.is_contradiction)
-    warnings = dict.fromkeys(_warn_of_licence(each) for each in problems if each.is_contradiction)
+    of_base = [each for each in problems if each.is_contradiction and each not in unasked]
+    warnings = dict.fromkeys([*map(_warn_of_licence, of_base), *map(_warn_of_other_model, unasked)])
     return Assembled(plan, planned, tuple(gaps), tuple(warnings))
 
 
 def _add_warnings(assembled: Assembled, request: PublishRequest, *known: Reason) -> Assembled:
     """Tell the user, before anything is sent, what ``verify`` will say against the release's lineage."""
+    known = (*assembled.warnings, *known)
+    own, root = assembled.plan.own, assembled.plan.measured.content_root
+    about_terms = list[Reason]()
     try:
-        warnings = [*known, *_list_warnings(assembled)]
+        warnings = list(known)
+        if own.lookup is not None:
+            claims, release = _foresee_release(assembled.planned, own)
+            warnings += _list_warnings(claims, release)
+            if root is not None:
+                about_terms += dict.fromkeys(list_terms_warnings(claims, root, own))
     except OperatingError as error:
-        fact = f"the log could not be searched for withdrawn sources: {error.fact}"
+        fact = f"the log could not be searched for withdrawn sources and terms: {error.fact}"
         warnings = [*known, Reason(Code.INCOMPLETE_SEARCH.value, fact, error.next_step)]
     for warning in warnings:
         request.on_note(f"Warning: {warning.fact}.")
-    return replace(assembled, warnings=tuple(warnings))
+    for warning in about_terms:
+        request.on_note(f"Warning: {warning.fact}. Next: {warning.next_step}.")
+    return replace(assembled, warnings=(*warnings, *about_terms))
 
 
-def _list_warnings(assembled: Assembled) -> Iterator[Reason]:
-    own = assembled.plan.own
-    if own.lookup is None:
-        return
-    items = [item for item in assembled.planned if item.statement["predicateType"] != TrainingSegment.type_uri()]
+def _foresee_release(planned: Sequence[PlannedAttestation], own: OwnEntries) -> tuple[Claims, Claim[Predicate]]:
+    """Return the author's view of the log as it would be after the publication, and the release in it."""
+    assert own.lookup is not None, "the caller has checked that there is a log"
+    # A run may have thousands of segments, which matter here only if they link it to a later stage.
+    has_stages = sum(item.statement["predicateType"] == TrainingRun.type_uri() for item in planned) > 1
+    items = [item for item in planned if has_stages or not item.is_segment]
     unsent = iter(
         make_pending_entries([item.statement for item in items if item.logged is None], own.author, own.lookup)
     )
@@ -337,6 +354,10 @@ def _list_warnings(assembled: Assembled) -> Iterator[Reason]:
     claims = VerdictStore(own.lookup, works, own.key).claims.by(own.author)
     release = claims.at(works[-1].index)
     assert release is not None, "a plan ends with its release"
+    return claims, release
+
+
+def _list_warnings(claims: Claims, release: Claim[Predicate]) -> Iterator[Reason]:
     for objection in release_status(claims, release).objections:
         if objection.code in NOTES_OF_WITHDRAWALS:  # users get only a note, but the author can still reconsider
             yield Reason(objection.code.value, objection.fact, "check whether the reason applies to your model")
@@ -388,13 +409,18 @@ def _take_fingerprint(request: PublishRequest, measured: ModelMeasurement) -> St
 
 def _check(
     pending: Sequence[PlannedAttestation], own: OwnEntries, request: PublishRequest, tolerated: Sequence[str]
-) -> list[Problem]:
-    """Check the planned attestations for secrets, typos and contradictions; return the problems that stop nothing."""
+) -> tuple[list[Problem], list[Problem]]:
+    """Check the planned attestations for secrets, typos and contradictions.
+
+    Return the problems that stop nothing, and those of them that come from models which the recorder found.
+    """
     if not request.as_is:
         GATE.check([item.encoded for item in pending], request.waivers)
-    problems = precheck([item.statement for item in pending], own.author, own.lookup)
-    refuse_contradictions([problem for problem in problems if problem.rule not in tolerated])
-    return problems
+    statements = [item.statement for item in pending]
+    problems = precheck(statements, own.author, own.lookup)
+    unasked = list_unasked_conflicts(statements, problems, own)
+    refuse_contradictions([each for each in problems if each.rule not in tolerated and each not in unasked])
+    return problems, unasked
 
 
 def _warn_of_licence(problem: Problem) -> Reason:
@@ -403,3 +429,9 @@ def _warn_of_licence(problem: Problem) -> Reason:
     )
     step = "get permission from the base's author, or withdraw the release as an error and correct its licence"
     return Reason("base-license-conflict", fact, step)
+
+
+def _warn_of_other_model(problem: Problem) -> Reason:
+    conflict = "this release conflicts with what is logged about a model that its run loaded"
+    fact = f"{conflict}, and assessments will say so. {problem.rule}: {problem.fact}"
+    return Reason("other-model-conflict", fact, "check with that model's author that you may use it")

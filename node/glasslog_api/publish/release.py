@@ -51,6 +51,7 @@ from glasslog_api.publish.submission import (
     adapting_next_steps,
     open_session,
 )
+from glasslog_api.publish.terms_check import confirm_terms
 from glasslog_api.publish.unintended_files import UnintendedFile
 from glasslog_api.verify.result import Reason
 from glasslog_api.verify.start.facts import describe_evaluation
@@ -194,7 +195,7 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
         policy, log: A trust policy that the proof must satisfy; where to read the log. Default: context; the node.
         dry_run, timeout: Send and write nothing, and return what would become public; seconds to wait for the log.
         as_is, waive: Skip the pre-submission check for secrets and typos; ignore its findings with these IDs.
-        ask, confirm: Prompts for a dataset's missing source or licence, and for files that look unintended.
+        ask, confirm: Prompts for a dataset's missing source or licence, for files that look unintended, and for terms.
         on_progress, on_note: Called with a stage, the units done and the total; with each of the result's ``notes``.
         base_publisher: Whose attestation of the base to cite: a name or ID. Default: as the base's proof file says.
         operation: A step after the run that cannot be checked, as in ``attest_model``; the link is then self-reported.
@@ -237,6 +238,7 @@ def publish(  # noqa: D417, PLR0913  one keyword for each option; related ones a
             waivers=waivers,
             on_progress=on_progress or ignore_progress,
             on_note=notes,
+            confirm=confirm,
             files=select_files(location, options, notes),
             operation=operation,
             run=_list_runs(run),
@@ -308,6 +310,8 @@ def _release(
     pending = [item for item in planned if item.logged is None]
     copied = None if destination is None else name_copy(destination.text, copy)
     if session is not None and not dry_run:
+        if pending and request.confirm is not None:
+            confirm_terms(assembled.warnings, request.confirm)
         if destination is not None:
             destination.prepare()
         session.send(pending, as_is=request.as_is, waivers=request.waivers)

@@ -116,7 +116,10 @@ _FollowOption = Annotated[
     bool, typer.Option("--follow-links", help="Read a link to a file outside the folder as that file.")
 ]
 _YesOption = Annotated[
-    bool, typer.Option("--yes", help="Do not ask about files that look unintended. Without --to, they are released.")
+    bool,
+    typer.Option(
+        "--yes", help="Do not ask about terms, or about files that look unintended. Without --to, those are released."
+    ),
 ]
 _LogOption = Annotated[str | None, typer.Option(metavar="PATH|URL", help="Where to read the log. Default: your node.")]
 _DryRunOption = Annotated[
