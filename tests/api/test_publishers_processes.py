@@ -203,7 +203,7 @@ def test_reruns_log_nothing_and_versions_conflict_until_withdrawn(network, publi
     Path("own/README.md").write_text("A model card.")
     assert lab.publish("own", *options, status=2)["code"] == "PUBLISH-05"
     withdrawal = ("attest", "withdrawal", "--reason", "error", "--since", "2026-01-01", "--target")
-    foreign = other.attest(*withdrawal, first.release["log_index"])
+    foreign = other.attest(*withdrawal, first.release["log_index"], "--as-is")
     assert f"has no effect: its target was attested by {lab.name}" in foreign.stderr
     assert lab.publish("own", *options, status=2)["code"] == "PUBLISH-05"
     own = lab.attest(*withdrawal, envelope_of(network, first.release))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Generator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -20,7 +20,6 @@ from glasslog.predicates.model import Model, pin_base
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
-from glasslog.predicates.withdrawal import Withdrawal, list_targets
 from glasslog.publishers.statements import RESTATED_FORMAT, sponsor_of
 from glasslog.search_index.search_keys import Role
 from glasslog_api.arguments import OnNote
@@ -185,20 +184,6 @@ def _find_hidden(wanted: set[bytes], lookup: Lookup, author: str, node: str) -> 
                 if client.state(digest.hex(), 0) is None:  # else the user's own copy is about to be published
                     return entries
     return []
-
-
-def warn_of_foreign_withdrawals(statements: Sequence[Statement], lookup: Lookup, author: str) -> Iterator[str]:
-    """Yield a warning for each withdrawal that names only attestations of other authors (Q14)."""
-    pending = {statement_id(statement) for statement in statements}
-    for statement in statements:
-        if statement["predicateType"] == Withdrawal.type_uri():
-            targets = {digest for _, digest in list_targets(Withdrawal.read(statement), list_subjects(statement))}
-            found = [] if targets & pending else lookup.find(targets, subjects_only=True)
-            others = [entry for entry in found if entry.type != Withdrawal.type_uri()]
-            own = lookup.find(targets, author=author, subjects_only=True) if others else []
-            if others and all(entry.type == Withdrawal.type_uri() for entry in own):
-                fact = f"its target was attested by {list_places(others)}, not by {author}"
-                yield f"warning: this withdrawal has no effect: {fact}. Only its author can withdraw an attestation"
 
 
 def restate_bases(statements: Sequence[Statement], lookup: Lookup, author: str, on_note: OnNote) -> list[Statement]:

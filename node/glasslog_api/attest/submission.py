@@ -96,10 +96,11 @@ def _check_against_log(
 
     if resolve_node(node) is None:
         return None, None
-    from glasslog_api.attest.publisher_references import open_own_log, warn_of_foreign_withdrawals
+    from glasslog_api.attest.publisher_references import open_own_log
+    from glasslog_api.attest.withdrawal_targets import list_unmatched
 
     with open_own_log(node) as (lookup, author):
-        lines += warn_of_foreign_withdrawals(statements, lookup, author)
+        lines += (f"warning: {fault.fact}" for fault in list_unmatched(statements, lookup, author, node))
         return precheck(statements, author, lookup), lookup.size
 
 

@@ -75,6 +75,8 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     body, media_type = _read(file)
     if key is None and Path(file).name.startswith(f"{(digest := sha256(body).hexdigest())}."):
         key = digest  # a spool's file, of which the node may already have logged a part
+    if not as_is:
+        _check_withdrawals(body, media_type, config or url, waivers)
     if url is not None and token_file is None and resolve_publisher(url) is not None:
         _submit_as_publisher(url, _pack(body, media_type, key, waivers, as_is=as_is), wait=wait, json=json)
         return
@@ -184,6 +186,21 @@ def _check_unless_known(
     except RequestError:
         if not is_known():
             raise
+
+
+def _check_withdrawals(body: bytes, media_type: str, node: Path | str | None, waivers: frozenset[str]) -> None:
+    """Refuse a withdrawal that names nothing of its author's, which may have been written without a log (V16)."""
+    if node is None or b"withdrawal" not in body:
+        return
+    from glasslog.encoding.statement import decode_statement
+    from glasslog.errors import ProtocolError
+    from glasslog_api.attest.withdrawal_targets import check_targets
+
+    try:
+        statements = [decode_statement(item, NEWEST) for item in list_items(body, media_type, NEWEST)]
+    except (RequestError, ProtocolError):
+        return  # the pre-submission check or the node says what is malformed
+    check_targets(statements, str(node), waivers, None)
 
 
 def _is_known(node: NodeClient, key: str) -> bool:

@@ -151,6 +151,10 @@ def emit(
     except ProtocolError as error:
         raise OperatingError(error.code, error.fact, "correct the attestation's inputs") from error
     check_items(items, to)
+    if to.node is not None and not to.as_is:
+        from glasslog_api.attest.withdrawal_targets import check_targets
+
+        check_targets(statements, to.node, _read_waivers(to), to.spool)
     restated = _encode(check_citations(statements, to.node, print_error), to)
     if to.show_public:
         _show([*items, *restated], to, beside or {})

@@ -118,6 +118,10 @@ def make_command(predicate: type[Predicate]) -> Callable[..., None]:
             return
         references = References(to.find_sources(log, policy))
         own = {} if facts is None else read_facts(facts)
+        if predicate is Withdrawal and members["member_target"]:
+            from glasslog_api.attest.withdrawal_targets import add_algorithm  # lazy: it loads the log's readers
+
+            members["member_target"] = add_algorithm(members["member_target"], references.places)
         for field, member in options.items():
             if (given := members[f"member_{field}"]) not in (None, []):
                 own[member.name] = _parse_option(member, given)
