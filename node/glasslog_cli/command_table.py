@@ -29,7 +29,7 @@ COMMANDS: Words = {
     "record": ("Record a training run.", ".publish.record:record"),
     "publish": ("Publish a model with its lineage.", ".publish.model_release:command"),
     "pin": ("Log the files of somebody else's model.", ".publish.pin:command"),
-    "withdraw": ("Withdraw one of your releases or pins.", ".publish.withdraw:command"),
+    "withdraw": ("Withdraw one of your releases, pins or datasets.", ".publish.withdraw:command"),
     "attest": (
         "Create single attestations; import and export.",
         {

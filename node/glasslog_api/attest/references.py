@@ -267,7 +267,7 @@ def _resolve_resource(word: str, accepted: ReferenceTarget, field: str, places: 
             f"{format_command('attest', 'dataset', path, output='dataset.json')}"
         )
         raise OperatingError("ATTEST-02", f"{word} is a folder, which has no digest", step)
-    if path.is_file() and Dataset in accepted.kinds and (root := _read_index(path)) is not None:
+    if path.is_file() and Dataset in accepted.kinds and (root := read_index_root(path)) is not None:
         return Resource(name=path.name.removesuffix(".records"), digest={RECORDS: root})
     if path.is_file() and not {Model, Dataset} & set(accepted.kinds):
         fact = f"{word} is not an attestation, and {field} takes one{' of type ' + kinds if kinds else ''}"
@@ -314,7 +314,7 @@ def _is_weights_file(path: Path) -> bool:
     return path.is_file() and is_weights(path.name)
 
 
-def _read_index(path: Path) -> bytes | None:
+def read_index_root(path: Path) -> bytes | None:
     """Return the records root of a dataset index, or None if the file is not one."""
     with path.open("rb") as file:
         if file.read(len(_INDEX)) != _INDEX:

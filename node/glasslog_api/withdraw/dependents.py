@@ -1,4 +1,4 @@
-"""Find the logged models whose lineage includes some weights, by searching downward from them."""
+"""Find the logged models whose lineage includes some weights or datasets, by searching downward from them."""
 
 from __future__ import annotations
 
@@ -14,9 +14,10 @@ from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.withdrawals import Contents, identify_weights, list_withdrawals, stands
 from glasslog.claims.lineage.lineage_parts import group_cited, list_parts
 from glasslog.claims.lineage.pinned_sources import digest_base, digest_names
+from glasslog.claims.lineage.work_inputs import list_inputs
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.field_types import GIT_COMMIT, HEAD, TENSORS, Resource
+from glasslog.predicates.field_types import GIT_COMMIT, HEAD, RECORDS, TENSORS, Resource
 from glasslog.predicates.model import Model, list_with_ancestors, read_card
 from glasslog.predicates.pin import Pin, is_on_hub
 from glasslog.predicates.release import Release
@@ -35,7 +36,9 @@ _QUOTING = (Pin, Model, TrainingRun)
 
 @dataclass(frozen=True, slots=True)
 class Dependent:
-    """A logged model that was made from withdrawn weights, directly or through other models and datasets.
+    """A logged model that was made from withdrawn weights or data, directly or through other models and datasets.
+
+    A student counts as made from its teachers, and generated data from its generators.
 
     Attributes:
         author: The member or publisher who attested it.
@@ -77,13 +80,42 @@ def find_dependents(
         if is_pinned and (root := digest_of(reference, TENSORS)) is not None:
             ancestors.add(root)
 
-    start = filter(None, (search.lookup.entry(work.index) for work in (*trusted, *known_children)))
+    own_sources = {(model.weights, model.author) for model in cited}
+    return _list_dependents(search, [*trusted, *known_children], same, ancestors, own_sources, children)
+
+
+def find_dataset_users(search: AuthorSearch, datasets: Sequence[Claim[Dataset]]) -> list[Dependent]:
+    """Return the models that were trained on the author's datasets or on data derived from them, and their pins."""
+    roots = {root for dataset in datasets for root in dataset.digests(RECORDS)}
+    own_sources = {(root, search.own.author) for root in roots}
+    return _list_dependents(search, datasets, set(), roots, own_sources, ())
+
+
+def _list_dependents(
+    search: AuthorSearch,
+    works: Sequence[Claim[Predicate]],
+    same: set[bytes],
+    ancestors: set[bytes],
+    own_sources: Collection[tuple[bytes | None, str]],
+    children: Sequence[Claim[Pin]],
+) -> list[Dependent]:
+    """Return the models below some attestations, with the pins of their releases and the pins ``children``.
+
+    Args:
+        search: The log.
+        works: The attestations at which the search starts.
+        same: The digests of the withdrawn weights, which do not depend on themselves.
+        ancestors: The digests of which a dependent's lineage has one.
+        own_sources: Each withdrawn digest with its author; none for a withdrawn pin or a veto.
+        children: The pins whose model cards lead to the withdrawn weights.
+    """
+    start = filter(None, (search.lookup.entry(work.index) for work in works))
     claims = make_claims(_search_downward(search, [*start, *search.find(ancestors, *_TYPES)])).effective()
-    author, own_weights = search.own.author, {(model.weights, model.author) for model in cited}
+    author = search.own.author
     found: dict[tuple[str, str, str | None], Dependent] = {}
     derived = list(_list_derived(claims, same, ancestors))
     for model, sources in derived:
-        cites = not own_weights.isdisjoint(sources) if cited else model.author == author
+        cites = any(each in sources for each in own_sources) if own_sources else model.author == author
         identity = (model.author, model.predicate.name, model.predicate.version)
         found.setdefault(identity, Dependent(*identity, model.index, cites))
     released = [model for model, _ in derived if search.is_known(model.author) and list_releases_of(claims, model)]
@@ -114,12 +146,8 @@ def _find_pins_of(search: AuthorSearch, models: Sequence[Claim[Model]]) -> list[
 
 def _list_model_references(predicate: Predicate | None) -> Iterator[Resource]:
     """Yield an attestation's references to the models that its subject was made from."""
-    if isinstance(predicate, Model):
-        yield from predicate.base_model
-    elif isinstance(predicate, TrainingRun) and predicate.parent is not None:
-        yield predicate.parent
-    elif isinstance(predicate, Dataset):
-        yield from predicate.generated_by
+    if isinstance(predicate, Model | TrainingRun | Dataset):
+        yield from (reference for _, kind, reference in list_inputs(predicate) if kind is Model)
 
 
 def _list_digests(work: Contents) -> set[bytes]:
@@ -200,16 +228,23 @@ def _search_downward(search: AuthorSearch, start: Sequence[Entry]) -> list[Entry
 
 
 def _find_continuations(search: AuthorSearch, author: str) -> dict[bytes | None, list[Entry]]:
-    """Return, for each run's head, the author's runs that start from its weights, and the linking segments."""
+    """Return, for each run's head, the author's models of its weights and runs from them, and the linking segments."""
     starting = defaultdict[bytes, list[Entry]](list)
-    for entry, run in select(search.search(Query(types=list_uris(TrainingRun), author=author)), TrainingRun):
+    works = search.search(Query(types=list_uris(TrainingRun, Model), author=author))
+    for entry, run in select(works, TrainingRun):
         if (root := digest_of(run.initial_weights, TENSORS)) is not None:
+            starting[root].append(entry)
+    for entry, _ in select(works, Model):  # a model need not name the run whose segment ends with its weights
+        for root in entry.digests(TENSORS):
             starting[root].append(entry)
     query = Query(frozenset(starting), types=list_uris(TrainingSegment), author=author)
     found = defaultdict[bytes | None, list[Entry]](list)
     for entry, segment in select(search.search(query) if starting else [], TrainingSegment):
         roots = {*entry.digests(TENSORS), digest_of(segment.params_root, TENSORS)}
-        found[digest_of(segment.run, HEAD)] += [entry, *(run for root in filter(None, roots) for run in starting[root])]
+        found[digest_of(segment.run, HEAD)] += [
+            entry,
+            *(each for root in filter(None, roots) for each in starting[root]),
+        ]
     return found
 
 

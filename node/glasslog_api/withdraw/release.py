@@ -1,8 +1,9 @@
-"""``glasslog.withdraw``: withdraw a release, or the pins of a source (specs/guides/labs/upload-a-release.md)."""
+"""``glasslog.withdraw``: withdraw a release, a dataset or pins (specs/guides/labs/upload-a-release.md)."""
 
 from __future__ import annotations
 
 import json
+import os
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import asdict, dataclass, field, replace
@@ -12,12 +13,13 @@ from typing import Any, NoReturn, cast, get_args
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.logged_releases import LoggedRelease, list_releases_of, list_version
 from glasslog.claims.index.typed_attestation import Claim, key_title
-from glasslog.claims.index.withdrawals import list_withdrawals
+from glasslog.claims.index.withdrawals import is_for_cause, list_withdrawals
 from glasslog.encoding.statement import Statement, encode_statement, to_json
 from glasslog.gate.rejections_and_waivers import Waive, make_waiver, read_waivers
 from glasslog.gate.submission_check import GATE
 from glasslog.predicates.base import Predicate, Subject, statement_id
-from glasslog.predicates.field_types import STATEMENT, Resource
+from glasslog.predicates.dataset import Dataset
+from glasslog.predicates.field_types import RECORDS, STATEMENT, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.withdrawal import NOT_FOR_CAUSE, Withdrawal, WithdrawalReason
@@ -36,7 +38,8 @@ from glasslog_api.publish.submission import (
     open_session,
 )
 from glasslog_api.verify.rules.requirements import split_name
-from glasslog_api.withdraw.dependents import Dependent, find_dependents
+from glasslog_api.withdraw.datasets import NamedDatasets, OwnDatasets, describe_dataset, offer_roots, root_of
+from glasslog_api.withdraw.dependents import Dependent, find_dataset_users, find_dependents
 from glasslog_api.withdraw.pins import (
     NamedPins,
     find_pins,
@@ -64,15 +67,15 @@ class WithdrawResult:
     """A withdrawal, or what a withdrawal would do.
 
     Attributes:
-        name: The model's name, or the source of the pins.
-        version: The release's version. For pins, their commit if one was named, and otherwise empty.
+        name: The model's or dataset's name, or the source of the pins.
+        version: The release's or dataset's version, or the commit of the pins if one was named; otherwise empty.
         publisher: The member or publisher who withdraws it.
         reason: The reason.
         releases: Each ``NAME@VERSION`` of that publisher that ``verify --log`` refuses because of this withdrawal, and
             each ``AUTHOR/NAME@VERSION`` of another author that it stops for readers who accept that publisher.
         still_valid: Its other releases of the same weights, or other pins of these or of the source, which stay valid.
             For cause, also other authors' releases with the same name and version, which have other weights.
-        dependents: The logged models that were made from these weights.
+        dependents: The logged models that were made from these weights or data, including their students.
         has_all_dependents: False if a search limit was reached, so that there may be more of these, and of
             other authors' releases and pins.
         is_new: False if the log already had such a withdrawal, so that nothing is sent.
@@ -80,6 +83,9 @@ class WithdrawResult:
         checked_with_policy: Whether that log satisfied a trust policy. Without one, the node's own copy is trusted.
         statement: The in-toto statement as JSON values: exactly what is public.
         pins: Each ``SOURCE[@COMMIT]`` whose pin is withdrawn or, if it is another author's, stopped in the same way.
+        datasets: Each withdrawn dataset attestation: its ``name``, ``version``, ``records_root`` and ``log_index``.
+        possible_copies: In the same form, that publisher's other datasets of the same size, which stay valid although
+            they may have the same files under another secret. Comparing two datasets needs both their indexes.
     """
 
     name: str
@@ -95,6 +101,8 @@ class WithdrawResult:
     checked_with_policy: bool
     statement: dict[str, Any] = field(repr=False)
     pins: tuple[str, ...] = ()
+    datasets: tuple[dict[str, Any], ...] = ()
+    possible_copies: tuple[dict[str, Any], ...] = ()
 
     def to_dict(self) -> dict[str, Any]:
         """Return the result as JSON values, as ``glasslog withdraw --json`` prints it."""
@@ -134,17 +142,21 @@ class _Request:
 
 @dataclass(frozen=True, slots=True)
 class _Plan:
-    """A withdrawal, its effect, and the copies to log after it. ``sources`` are those of the pins that it names."""
+    """A withdrawal, its effect, and the copies to log after it.
+
+    ``sources`` are those of the pins that it names, and ``records_root`` is that of a dataset that it names.
+    """
 
     statement: Statement
     result: WithdrawResult
     copies: Sequence[PinCopy] = ()
     sources: Sequence[str] = ()
+    records_root: bytes | None = None
 
 
 @python_interface()
 def withdraw(  # noqa: PLR0913  keyword arguments, one for each option of the command
-    release: str,
+    release: StrPath,
     *,
     reason: str,
     description: str | None = None,
@@ -159,19 +171,22 @@ def withdraw(  # noqa: PLR0913  keyword arguments, one for each option of the co
     timeout: float = TIMEOUT_SECONDS,
     confirm: Callable[[WithdrawResult], bool] | None = None,
 ) -> WithdrawResult:
-    """Withdraw your release or pins, so that ``verify`` with a log refuses them. A withdrawal is public and final.
+    """Withdraw your release, pins or dataset. A withdrawal is public and final.
+
+    ``verify`` with a log refuses a withdrawn release or pin, and warns of a model whose source is withdrawn for cause.
 
     For cause, it also vetoes other authors' pins of the source, or another author's release: it withdraws copies of
     them, and then logs the copies.
 
     Args:
         release: The release, as ``NAME@VERSION``; or a pinned source, such as ``hf://ORG/NAME[@COMMIT]``.
-            ``AUTHOR/`` before either says whose it is.
+            ``AUTHOR/`` before either says whose it is. Or your dataset: its local files, its index, its attestation's
+            file, id or log index, its records root, or ``NAME[@VERSION]``.
         reason: ``error`` or ``superseded``; or, to object to the files themselves, ``safety``, ``rights``,
             ``consent-revoked``, ``order``, ``contamination`` or ``other``.
         description: An explanation for the model's users.
         weights: Withdraw its weights under every name, also from future releases.
-        superseded_by: Your release or pin that replaces it, written in the same way.
+        superseded_by: Your release, pin or dataset that replaces it, written in the same way.
         node: Your node: its address or configuration file. Default: ``GLASSLOG_NODE``, then the context's.
         token_file: The node's token, if ``node`` is an address.
         policy: The trust policy that the log must satisfy. Default: ``GLASSLOG_POLICY``, then the context's.
@@ -194,15 +209,11 @@ def withdraw(  # noqa: PLR0913  keyword arguments, one for each option of the co
     with adapting_next_steps(), translate_errors(), as_operating(), ExitStack() as stack:
         checked, waivers = _check_reason(reason, weights=weights), read_waivers(waive)
         request = _Request(reason=checked, description=description or None, weights=weights, successor=superseded_by)
-        if not is_source(split_author(release)[1]):
-            _split_title(release)  # before a node is started
-            if superseded_by is not None and not is_source(superseded_by):
-                _split_title(superseded_by)
         if (target := resolve_node(node)) is None:
             refuse("CLIENT-03", "no node is given", "add --node with your node's config.toml, or add a context")
         session = open_session(stack, target, token_file, log, policy, timeout)
         session.open()
-        plan = _plan(AuthorSearch(session.own), release, request)
+        plan = _plan(AuthorSearch(session.own), os.fspath(release), request)
         result = plan.result
         if not result.is_new:
             return _repeat(session, result, dry_run=dry_run)
@@ -231,7 +242,7 @@ def _split_title(text: str) -> tuple[str, str]:
         refuse(
             "WITHDRAW-01",
             f"{quote(text)} is not NAME@VERSION",
-            "give the name and version that you published, or a pinned source",
+            "give the name and version that you published, a pinned source, or one of your datasets",
         )
     return name, version
 
@@ -243,27 +254,47 @@ def _is_released(own: OwnEntries, text: str) -> bool:
 
 
 def _plan(search: AuthorSearch, text: str, request: _Request) -> _Plan:
-    """Return the withdrawal of what an argument means: the author's release, or else pins, or another's release."""
+    """Return the withdrawal of what an argument means: the author's release or dataset, pins, or another's release."""
+    if not is_text(text):
+        _split_title(text)  # refuses it
     own, (author, rest) = search.own, split_author(text)
     if author is not None and search.lookup.identify(author) == own.key and not _is_released(own, text):
         author, text = None, rest
     if _is_released(own, text):
         return _plan_release(search, *_split_title(text), request)
-    if not is_source(rest):
-        releases = choose_releases(search, text)
-        return _plan_veto(search, releases, request) if releases else _refuse_unknown(own, *_split_title(text))
+    if not is_source(rest) or text.startswith(f"{RECORDS}:"):
+        return _plan_dataset_or_veto(search, text, request)
     try:
         found = find_pins(search, rest, is_veto=request.is_for_cause, author=author)
     except OperatingError as error:
         # A name such as llama:8b looks like a source.
-        if error.code != "WITHDRAW-02" or not (releases := choose_releases(search, text)):
+        if error.code != "WITHDRAW-02":
             raise
-        return _plan_veto(search, releases, request)
+        if not choose_releases(search, text) and not OwnDatasets(search, text).list_titled(text):
+            raise
+        return _plan_dataset_or_veto(search, text, request)
     if request.weights:
         step = "leave it out: with this reason, the withdrawal applies to all your pins of the same weights"
         refuse("WITHDRAW-01", "--weights is for a release, not for a pin", step)
     successor = None if request.successor is None else find_successor(search, request.successor).id
     return _plan_pins(search, found, request, successor, has_commit=bool(split_source(rest)[1]))
+
+
+def _plan_dataset_or_veto(search: AuthorSearch, text: str, request: _Request) -> _Plan:
+    """Return the withdrawal of the author's dataset, or the veto of another author's release."""
+    datasets = OwnDatasets(search, text)
+    if releases := choose_releases(search, text):
+        titled = datasets.list_titled(text)
+        if not titled:
+            return _plan_veto(search, releases, request)
+        if request.is_for_cause:  # another author's choice of a name must not decide what is withdrawn
+            fact = f"{quote(text)} can mean your dataset or the release by {releases[-1].author}"
+            step = f"name the release as {name_release(releases[-1])}, or the dataset by {offer_roots(titled)}"
+            refuse("WITHDRAW-01", fact, step)
+    found = datasets.find(is_for_cause=request.is_for_cause)
+    if found is None:
+        _refuse_unknown(search.own, *_split_title(text))
+    return _plan_datasets(search, found, request)
 
 
 def _plan_veto(search: AuthorSearch, releases: Sequence[LoggedRelease], request: _Request) -> _Plan:
@@ -362,6 +393,57 @@ def _plan_release(search: AuthorSearch, name: str, version: str, request: _Reque
     return _Plan(statement, result)
 
 
+def _plan_datasets(search: AuthorSearch, found: NamedDatasets, request: _Request) -> _Plan:
+    """Return the withdrawal of the author's dataset, with the models that used it."""
+    own, targets = search.own, found.targets
+    if request.weights:
+        refuse("WITHDRAW-01", "--weights is for a release, not for a dataset", "leave it out")
+    successor = None if request.successor is None else _find_later_dataset(search, request.successor, targets)
+    # A root also names the attestations that the author makes of it later, which only a cause justifies.
+    digests = dict.fromkeys(
+        (RECORDS, root_of(each)) if request.is_for_cause else (STATEMENT, each.id) for each in targets
+    )
+    dataset = targets[-1].predicate
+    subjects = [Subject(dataset.name, {algorithm: digest}) for algorithm, digest in digests]
+    wanted = replace(request.make_withdrawal(b"", successor), target=Resource(digest=subjects[-1].digest))
+    logged = _find_logged(own.claims, targets, wanted)
+    statement = wanted.statement(*subjects) if logged is None else own.claims.statement(logged)
+    dependents = find_dataset_users(search, targets)
+    possible_copies = [
+        each for each in found.possible_copies if not any(map(is_for_cause, own.claims.withdrawing(each)))
+    ]
+    result = WithdrawResult(
+        name=dataset.name,
+        version=dataset.version or "",
+        publisher=own.author,
+        reason=request.reason,
+        releases=(),
+        still_valid=(),
+        dependents=tuple(dependents),
+        has_all_dependents=search.is_complete,
+        is_new=logged is None,
+        log_index=None if logged is None else logged.index,
+        checked_with_policy=search.lookup.trusted is not None,
+        statement=json.loads(to_json(statement)),
+        datasets=tuple(map(describe_dataset, targets)),
+        possible_copies=tuple(map(describe_dataset, possible_copies)),
+    )
+    return _Plan(statement, result, records_root=root_of(targets[-1]))
+
+
+def _find_later_dataset(search: AuthorSearch, text: str, targets: Sequence[Claim[Dataset]]) -> bytes:
+    """Return the id of the author's dataset attestation that replaces the withdrawn ones."""
+    found = OwnDatasets(search, text).find(is_for_cause=False)
+    if found is None:
+        fact = f"the successor {quote(text)} is not a dataset of {search.own.author}"
+        refuse("WITHDRAW-02", fact, "attest the dataset first, or name no successor")
+    successor = found.targets[-1]
+    if successor in targets or search.own.claims.withdrawing(successor):
+        fact = f"the successor {quote(text)} is withdrawn, or this withdrawal would also apply to it"
+        refuse("WITHDRAW-01", fact, "name a dataset with other files, or no successor")
+    return successor.id
+
+
 def _list_spared(own: Claims, models: Sequence[Claim[Model]]) -> list[str]:
     """Return the author's releases of the same weights that stay valid."""
     weights = {model.weights for model in models}
@@ -450,14 +532,17 @@ def _repeat(session: LogSession, logged: WithdrawResult, *, dry_run: bool) -> Wi
 
 def _refuse_missing(session: LogSession, plan: _Plan) -> NoReturn:
     what = "pin" if plan.result.name in plan.sources else "release"
-    fact = f"the node reports the withdrawal as published, but the log does not show it, so the {what} still verifies"
+    effect = "the dataset is not withdrawn" if plan.result.datasets else f"the {what} still verifies"
+    fact = f"the node reports the withdrawal as published, but the log does not show it, so {effect}"
     refuse(
         "WITHDRAW-04", fact, f"see why with `{session.status_command}`, then run the same command again{_AFTER_RESTORE}"
     )
 
 
 def _find_withdrawn(own: OwnEntries, plan: _Plan) -> tuple[Claims, Sequence[Claim[Predicate]]]:
-    """Search the log again for the pins or the release that a withdrawal names."""
+    """Search the log again for the pins, the dataset or the release that a withdrawal names."""
+    if plan.records_root is not None:
+        return own.claims, own.claims.of(Dataset, RECORDS, plan.records_root)
     if plan.sources:
         history = PinHistory.read(own, *plan.sources)
         return history.claims, history.pins

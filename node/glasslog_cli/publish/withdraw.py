@@ -1,12 +1,12 @@
-"""``glasslog withdraw``: withdraw a release, or the pins of a source (specs/guides/labs/upload-a-release.md)."""
+"""``glasslog withdraw``: withdraw a release, a dataset or pins (specs/guides/labs/upload-a-release.md)."""
 
 from __future__ import annotations
 
 import re
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
@@ -14,6 +14,7 @@ from glasslog.text.quoting import quote_source, quote_title
 from glasslog_cli.options import JsonFlag, TokenOption, Waivers, with_headings
 from glasslog_cli.output import format_row, print_error, print_json, print_lines, print_prompt
 from glasslog_cli.publish.model_release import NodeOption, reporting_errors
+from glasslog_host.shell_commands import format_command
 
 if TYPE_CHECKING:
     from glasslog_api.withdraw.release import WithdrawResult
@@ -36,7 +37,8 @@ def command(  # noqa: PLR0913  one parameter for each option
         str,
         typer.Argument(
             metavar="NAME@VERSION",
-            help="A release, or a pinned source such as hf://ORG/NAME[@COMMIT]. A prefix AUTHOR/ says whose it is.",
+            help="A release, or a pinned source such as hf://ORG/NAME[@COMMIT]. A prefix AUTHOR/ says whose it is. "
+            "Or your dataset: its local files, index, attestation, records root or name.",
         ),
     ],
     *,
@@ -46,7 +48,7 @@ def command(  # noqa: PLR0913  one parameter for each option
         bool, typer.Option("--weights", help="Withdraw its weights under every name, also from future releases.")
     ] = False,
     superseded_by: Annotated[
-        str | None, typer.Option(metavar="NAME@VERSION", help="Your release or pin that replaces it.")
+        str | None, typer.Option(metavar="NAME@VERSION", help="Your release, pin or dataset that replaces it.")
     ] = None,
     node: NodeOption = None,
     token_file: TokenOption = None,
@@ -64,13 +66,15 @@ def command(  # noqa: PLR0913  one parameter for each option
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask on a terminal.")] = False,
     json: JsonFlag = False,
 ) -> None:
-    """Withdraw one of your releases or pins, so that `glasslog verify --log` refuses it.
+    """Withdraw one of your releases, pins or datasets.
 
-    This lists the releases and pins that the withdrawal applies to, and the logged models that were made from them.
+    `glasslog verify --log` refuses a withdrawn release or pin.
+    This lists what the withdrawal applies to, and the logged models that were made from it or learned from it.
     On a terminal it asks before it sends anything. It succeeds only once the log shows the withdrawal.
 
     With a reason that objects to the files, it also vetoes other authors' pins of the source, at every pinned commit
     unless you name one, or another author's release. `glasslog pin --again` lifts a veto.
+    For a dataset, such a reason also withdraws your other attestations of the same files, if their indexes are here.
 
     A withdrawal is public and final, and deletes nothing. Running the command again logs nothing twice.
     """
@@ -125,6 +129,8 @@ def _is_of_pins(result: WithdrawResult) -> bool:
 
 
 def _name(result: WithdrawResult) -> str:
+    if result.datasets:
+        return f"the dataset {quote_title(result.name, result.version or None)}"
     if (vetoed := _find_vetoed(result)) is not None:
         return _join_titles([vetoed])
     if not _is_of_pins(result):
@@ -162,10 +168,23 @@ def _row(label: str, text: str) -> str:
     return format_row(label, text, len("applies to"))
 
 
+def _describe_dataset(dataset: Mapping[str, Any]) -> str:
+    title = quote_title(dataset["name"], dataset["version"])
+    return f"{title}, records root {dataset['records_root'][:16]} (log index {dataset['log_index']})"
+
+
 def _describe_effect(result: WithdrawResult) -> Iterator[str]:
     from glasslog.predicates.withdrawal import NOT_FOR_CAUSE  # lazy, for start-up
     from glasslog_api.withdraw.release import VetoResult
 
+    for dataset in result.datasets:
+        yield _row("applies to", _describe_dataset(dataset))
+    for dataset in result.possible_copies:
+        text = (
+            f"{_describe_dataset(dataset)}, which has the same size; its files cannot be compared without both indexes"
+        )
+        step = format_command("withdraw", dataset["records_root"], reason=result.reason)
+        yield _row("but not to", f"{text}. If they are the same: {step}")
     for affected in filter(None, (_join_pins(result.pins), _join_titles(result.releases))):
         yield _row("applies to", affected)
     for copy in result.copies if isinstance(result, VetoResult) else ():
@@ -204,7 +223,7 @@ def _describe_dependents(result: WithdrawResult, *, is_own_release: bool) -> Ite
     if not result.has_all_dependents:
         yield _row("used by", "possibly others: the search reached its limit")
     elif not result.dependents:
-        yield _row("used by", "no other model in the log")
+        yield _row("used by", "no model in the log" if result.datasets else "no other model in the log")
 
 
 def _advise(result: WithdrawResult) -> Iterator[str]:
@@ -216,6 +235,10 @@ def _advise(result: WithdrawResult) -> Iterator[str]:
         yield "The withdrawal is logged, under a checkpoint that satisfies your trust policy."
     else:
         yield "The withdrawal is in your node's copy of the log. No trust policy was given to verify that copy."
+    if result.datasets:
+        if result.reason not in NOT_FOR_CAUSE:
+            yield "`glasslog verify` with a log warns of the models that cite it, and refuses them with --strict."
+        return
     if _find_vetoed(result) is not None:
         yield f"Allowlist rules that name {result.publisher} refuse these weights, whoever released them."
         yield "Copies that are already loaded keep running."
