@@ -145,7 +145,7 @@ def _sign_statement(
 def _write_statements(
     form: str, statements: list[Statement], version: str, supplier: str | None, created: str | None, builder: str
 ) -> bytes:
-    from glasslog_lab._formats.bom import check_bom, collect_bom, name_dataset, require_outputs
+    from glasslog_lab._formats.bom import check_bom, collect_bom, list_generators, name_dataset, require_outputs
     from glasslog_lab._formats.croissant import write_croissant
     from glasslog_lab._formats.cyclonedx import write_bom
     from glasslog_lab._formats.huggingface import write_card
@@ -171,7 +171,9 @@ def _write_statements(
         return write_croissant(*bill.datasets[0])
     if form == "slsa" and len(bill.runs) == 1:
         outputs = require_outputs(bill, bill.runs[0])
-        return (to_json(write_provenance(*bill.runs[0], builder=builder, outputs=outputs)) + "\n").encode()
+        generators = list_generators(bill, bill.runs[0][1])
+        provenance = write_provenance(*bill.runs[0], builder=builder, outputs=outputs, generators=generators)
+        return (to_json(provenance) + "\n").encode()
     step = f"choose {_FORMATS}, and give one run or dataset"
     raise OperatingError("EXPORT-01", f"these attestations cannot be exported as one {form} document", step)
 

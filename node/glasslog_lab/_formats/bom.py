@@ -10,7 +10,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import NAMESPACE_URL, uuid5
 
 from glasslog.encoding.statement import Statement
@@ -22,8 +22,10 @@ from glasslog.predicates.field_types import HEAD, STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model, RecordedState
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.release import Release
-from glasslog.predicates.training import TrainingRun, TrainingSegment
+from glasslog.predicates.training import TrainingRun, TrainingSegment, read_role
 from glasslog_host.errors import OperatingError
+
+GENERATOR = "generator"  # the role of a model that generated a dataset
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,6 +133,50 @@ def list_tested_on(bom: Bom) -> set[int]:
     return {number for number in found if number is not None}
 
 
+class UsedModel(NamedTuple):
+    """One of a run's other models, or the generator of the dataset with the index ``dataset``."""
+
+    model: Resource
+    role: str
+    dataset: int | None = None
+
+
+def list_used_models(bom: Bom) -> list[UsedModel]:
+    """Return the runs' other models, each once for each of its roles, and then the datasets' generators."""
+    used = list[UsedModel]()
+    for _, run in bom.runs:
+        for model in run.other_models:
+            if (other := UsedModel(model, read_role(model).value)) not in used:
+                used.append(other)
+    for number, (_, dataset) in enumerate(bom.datasets):
+        used += (UsedModel(model, GENERATOR, number) for model in dataset.generated_by)
+    return used
+
+
+def count_unnamed_models(bom: Bom) -> int:
+    """Return the sum of the runs' counts of the models that they loaded and do not name."""
+    return sum(run.unnamed_models or 0 for _, run in bom.runs)
+
+
+def list_generators(bom: Bom, run: TrainingRun) -> list[tuple[Resource, str]]:
+    """Return the generators of a run's datasets and of their sources, each with the name of what it generated."""
+    found = (find_dataset(bom, dataset) for dataset in run.datasets)
+    reached = _add_sources(bom, {number for number in found if number is not None})
+    datasets = (bom.datasets[number][1] for number in sorted(reached))
+    return [(model, dataset.name) for dataset in datasets for model in dataset.generated_by]
+
+
+def _add_sources(bom: Bom, datasets: set[int]) -> set[int]:
+    """Return the indexes of some datasets, and of all that they are derived from."""
+    reached, waiting = set(datasets), list(datasets)
+    while waiting:
+        for source in bom.datasets[waiting.pop()][1].derived_from:
+            if (number := find_dataset(bom, source)) is not None and number not in reached:
+                reached.add(number)
+                waiting.append(number)
+    return reached
+
+
 def check_bom(bom: Bom) -> list[str]:
     """Check that all runs, evaluations and releases belong to the model; return warnings about unused datasets.
 
@@ -204,13 +250,7 @@ def _warn_unused(bom: Bom, model: Model) -> Iterator[str]:
     Raises:
         OperatingError: EXPORT-06 if there is such a dataset and a run lists other datasets.
     """
-    reached = list_trained_on(bom) | list_tested_on(bom)
-    waiting = list(reached)
-    while waiting:
-        for source in bom.datasets[waiting.pop()][1].derived_from:
-            if (number := find_dataset(bom, source)) is not None and number not in reached:
-                reached.add(number)
-                waiting.append(number)
+    reached = _add_sources(bom, list_trained_on(bom) | list_tested_on(bom))
     unused = [dataset.name for number, (_, dataset) in enumerate(bom.datasets) if number not in reached]
     run = next((run for _, run in bom.runs if run.datasets), None)
     if unused and run is not None:

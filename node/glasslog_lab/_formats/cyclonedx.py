@@ -14,8 +14,21 @@ from glasslog.predicates.base import Subject
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.field_types import ORDER, RECORDS, TENSORS, File, Resource
 from glasslog.predicates.model import Model
+from glasslog.predicates.training import ModelRole
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.bom import Bom, drop_empty, hex_digests, list_tested_on, list_trained_on, name_dataset, slug
+from glasslog_lab._formats.bom import (
+    GENERATOR,
+    Bom,
+    UsedModel,
+    count_unnamed_models,
+    drop_empty,
+    hex_digests,
+    list_tested_on,
+    list_trained_on,
+    list_used_models,
+    name_dataset,
+    slug,
+)
 from glasslog_lab._formats.dsse import dump_json
 from glasslog_lab._formats.import_result import (
     DatasetFacts,
@@ -53,6 +66,13 @@ _MEDIA_TYPE = "application/vnd.cyclonedx+json"
 CONVERT_CYCLONEDX = "convert it with CycloneDX's tool: cyclonedx convert --input-file FILE --output-file bom.json"
 _IMPORTED_TYPES = ("machine-learning-model", "data")
 _COMPONENTS_MAX = 100_000
+# Whether a model with this role is needed to run the exported one. That is unknown if its role is not stated.
+_SCOPES: dict[str, str] = {
+    ModelRole.PART: "required",
+    ModelRole.TEACHER: "excluded",
+    ModelRole.EVALUATOR: "excluded",
+    GENERATOR: "excluded",
+}
 
 
 def write_bom(bom: Bom, version: Version = "1.6") -> bytes:
@@ -67,6 +87,16 @@ def write_bom(bom: Bom, version: Version = "1.6") -> bytes:
     names = [f"data-{number + 1}-{slug(dataset.name)}" for number, (_, dataset) in enumerate(bom.datasets)]
     data = [_data(name, subjects, dataset) for name, (subjects, dataset) in zip(names, bom.datasets, strict=True)]
     component = _model(bom, subjects, model, names)
+    others = list[dict[str, object]]()
+    depends_on = {"model": _used(bom, names), **{name: list[str]() for name in names}}
+    for number, used in enumerate(list_used_models(bom), 1):
+        reference = f"other-model-{number}"
+        others.append(_other_model(reference, used))
+        if used.role != ModelRole.EVALUATOR:
+            depends_on["model" if used.dataset is None else names[used.dataset]].append(reference)
+    dependencies = [
+        {"ref": name, "dependsOn": depends_on[name]} if depends_on[name] else {"ref": name} for name in names
+    ]
     return dump_json(
         {
             "$schema": f"http://cyclonedx.org/schema/bom-{version}.schema.json",
@@ -75,8 +105,8 @@ def write_bom(bom: Bom, version: Version = "1.6") -> bytes:
             "serialNumber": f"urn:uuid:{bom.uuid()}",
             "version": 1,
             "metadata": {"component": component},
-            "components": data,
-            "dependencies": [{"ref": "model", "dependsOn": _used(bom, names)}, *({"ref": name} for name in names)],
+            "components": [*data, *others],
+            "dependencies": [{"ref": "model", "dependsOn": depends_on["model"]}, *dependencies],
         }
     )
 
@@ -91,7 +121,10 @@ def _model(bom: Bom, subjects: tuple[Subject, ...], model: Model, names: list[st
         {"type": result.metric, "value": result.value, "slice": name_dataset(bom, result.dataset)}
         for _, result in bom.evaluations
     ]
-    relation = model.base_model_relation or "base"
+    relation = {"base_model_relation": model.base_model_relation or "base"}
+    own = _own_digests(subjects)
+    if unnamed := count_unnamed_models(bom):
+        own["unnamedModels"] = str(unnamed)
     card = {
         "modelParameters": {
             "datasets": [{"ref": name} for name in _used(bom, names)],
@@ -104,9 +137,11 @@ def _model(bom: Bom, subjects: tuple[Subject, ...], model: Model, names: list[st
         "model",
         model,
         purl=bom.releases[0][1].purl if bom.releases else None,
-        pedigree={"ancestors": [_ancestor(base, relation) for base in model.base_model]} if model.base_model else None,
+        pedigree={"ancestors": [_cited_model(base, relation) for base in model.base_model]}
+        if model.base_model
+        else None,
         modelCard=card,
-        properties=_properties(_own_digests(subjects)),
+        properties=_properties(own),
     )
 
 
@@ -126,17 +161,22 @@ def _properties(values: Digests) -> list[dict[str, str]]:
     return [{"name": PROPERTY_PREFIX + name, "value": value} for name, value in values.items()]
 
 
-def _ancestor(base: Resource, relation: str) -> dict[str, object]:
-    digests, uri = hex_digests(base.digest), base.uri
+def _other_model(reference: str, used: UsedModel) -> dict[str, object]:
+    fields = drop_empty({"bom-ref": reference, "scope": _SCOPES.get(used.role)})
+    return _cited_model(used.model, {"role": used.role}) | fields
+
+
+def _cited_model(model: Resource, properties: dict[str, str]) -> dict[str, object]:
+    digests, uri = hex_digests(model.digest), model.uri
     own = {name: value for name, value in digests.items() if name not in ALGORITHMS}
     is_package = uri is not None and uri.startswith("pkg:")
     fields = {
         "hashes": _hashes(digests),
         "purl": uri if is_package else None,
         "externalReferences": [{"type": "distribution", "url": uri}] if uri is not None and not is_package else None,
-        "properties": _properties({**own, "base_model_relation": relation}),
+        "properties": _properties({**own, **properties}),
     }
-    return {"type": "machine-learning-model", "name": base.name or uri or "unnamed", **drop_empty(fields)}
+    return {"type": "machine-learning-model", "name": model.name or uri or "unnamed", **drop_empty(fields)}
 
 
 def _data(reference: str, subjects: tuple[Subject, ...], dataset: Dataset) -> dict[str, object]:
@@ -189,6 +229,8 @@ def import_bom(data: bytes, where: str) -> Imported:
     _check_ancestors(top, components)
     models, datasets, evaluations = list[ModelFacts](), list[DatasetFacts](), list[EvaluationFacts]()
     unknown, lost = list[str](), Omissions()
+    # An export cites a run's other models. Importing them would make the user their author.
+    components = lost.select(components, _is_described, "components", "a model that was only used, such as a teacher")
     for component in components:
         kind = component.need("type").text()
         if kind == "machine-learning-model":
@@ -208,6 +250,10 @@ def import_bom(data: bytes, where: str) -> Imported:
         unchecked=("what it declares", "a signature inside the BOM"),
         notes=(*note_unknown(unknown, "licenses"), *lost.list_notes()),
     )
+
+
+def _is_described(component: Cursor) -> bool:
+    return component.text_of("type") != "machine-learning-model" or _property(component, "role") is None
 
 
 def _walk(roots: list[Cursor]) -> list[Cursor]:

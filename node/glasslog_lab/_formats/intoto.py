@@ -14,11 +14,11 @@ from typing import cast
 from glasslog.encoding.statement import STATEMENT_TYPE, Statement, encode_statement, from_json
 from glasslog.errors import DecodeError
 from glasslog.predicates.base import Subject
-from glasslog.predicates.field_types import DigestSet
-from glasslog.predicates.training import TrainingRun
+from glasslog.predicates.field_types import DigestSet, Resource
+from glasslog.predicates.training import TrainingRun, read_role
 from glasslog.rule_versions import FIRST, Rules
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.bom import drop_empty, hex_digests
+from glasslog_lab._formats.bom import GENERATOR, drop_empty, hex_digests
 from glasslog_lab._formats.dsse import (
     ENVELOPE_MEDIA_TYPE,
     INTOTO_PAYLOAD,
@@ -247,12 +247,18 @@ def _read_list(cursor: Cursor, name: str) -> list[Cursor]:
 
 
 def write_provenance(
-    subjects: Sequence[Subject], run: TrainingRun, *, builder: str, outputs: Sequence[Subject]
+    subjects: Sequence[Subject],
+    run: TrainingRun,
+    *,
+    builder: str,
+    outputs: Sequence[Subject],
+    generators: Sequence[tuple[Resource, str]] = (),
 ) -> Statement:
     """Export a training run as SLSA provenance v1, with glasslog's training build type.
 
-    Code, data and initial weights become dependencies, and hyperparameters become external parameters. ``subjects`` are
-    those of the run's attestation, ``builder`` is the URI of its operator, and ``outputs`` are its models.
+    Code, data, models and initial weights become dependencies, and hyperparameters become external parameters.
+    ``subjects`` are those of the run's attestation, ``builder`` is the URI of its operator, and ``outputs`` are its
+    models. ``generators`` are those of its data, each with the name of the dataset that it generated.
 
     Raises:
         OperatingError: EXPORT-03 if the builder is not a URI, there is no output, or the statement exceeds a limit.
@@ -265,6 +271,11 @@ def write_provenance(
     definition = run.build_definition
     named = [*definition.resolved_dependencies, *run.datasets, *([run.parent] if run.parent else [])]
     dependencies = [_describe(item.name, item.uri or item.download_location, item.digest) for item in named]
+    dependencies += (_describe_model(model, {"role": read_role(model).value}) for model in run.other_models)
+    dependencies += (_describe_model(model, {"role": GENERATOR, "dataset": name}) for model, name in generators)
+    internal = dict[str, object](definition.internal_parameters or {})
+    if run.unnamed_models:
+        internal["unnamedModels"] = run.unnamed_models
     if run.initial_weights is not None:
         dependencies.append(_describe("initial weights", None, run.initial_weights.digest))
     # SLSA requires external parameters, so fall back to the run's size if none were published.
@@ -276,7 +287,7 @@ def write_provenance(
         "buildDefinition": {
             "buildType": definition.build_type,
             "externalParameters": _write_value(definition.external_parameters) or chosen,
-            **drop_empty({"internalParameters": _write_value(definition.internal_parameters)}),
+            **drop_empty({"internalParameters": _write_value(internal)}),
             "resolvedDependencies": dependencies,
         },
         "runDetails": {
@@ -296,6 +307,10 @@ def write_provenance(
 def _describe(name: str | None, uri: str | None, digest: DigestSet | None) -> dict[str, object]:
     """Build an in-toto ResourceDescriptor."""
     return drop_empty({"name": name, "uri": uri, "digest": hex_digests(digest)})
+
+
+def _describe_model(model: Resource, annotations: Mapping[str, str]) -> dict[str, object]:
+    return {**_describe(model.name, model.uri or model.download_location, model.digest), "annotations": annotations}
 
 
 def _write_value(value: object) -> object:

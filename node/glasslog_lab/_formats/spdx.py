@@ -15,11 +15,22 @@ from pathlib import PurePosixPath
 
 from glasslog.predicates.base import Subject
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.field_types import DigestSet, File
+from glasslog.predicates.field_types import DigestSet, File, Resource
 from glasslog.predicates.model import Model
+from glasslog.predicates.training import ModelRole
 from glasslog_artifacts.weights.reading_versions import is_weights
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.bom import Bom, drop_empty, hex_digests, list_tested_on, list_trained_on, name_dataset, slug
+from glasslog_lab._formats.bom import (
+    Bom,
+    count_unnamed_models,
+    drop_empty,
+    hex_digests,
+    list_tested_on,
+    list_trained_on,
+    list_used_models,
+    name_dataset,
+    slug,
+)
 from glasslog_lab._formats.dsse import dump_json
 from glasslog_lab._formats.import_result import (
     DatasetFacts,
@@ -64,6 +75,7 @@ ALGORITHMS = {
 }
 _BESIDE_WEIGHTS = re.compile("tokenizer|vocab|merges|optimizer|scheduler|rng_state|training_args")
 _DATASET_TYPES = {"text": "text", "image": "image", "audio": "audio", "video": "video", "tabular": "structured"}
+_RELATIONSHIPS: dict[str, str] = {ModelRole.PART: "contains", ModelRole.EVALUATOR: "usesTool"}  # by default dependsOn
 _MEDIA_TYPE = "application/spdx+json"
 _ELEMENTS_MAX = 200_000
 
@@ -84,12 +96,20 @@ def write_document(bom: Bom, *, created: str, supplier: str | None = None) -> by
     info = {"type": "CreationInfo", "@id": _CREATION, "specVersion": "3.0.1", "created": created, "createdBy": [maker]}
     target = _write_model(graph, bom, subjects, model, supplier)
     trained, tested = list_trained_on(bom), list_tested_on(bom)
+    datasets = list[str]()
     for number, (names, dataset) in enumerate(bom.datasets):
         reference = _write_dataset(graph, number, names, dataset)
+        datasets.append(reference)
         if number in trained:
             graph.relate(target, "trainedOn", [reference])
         if number in tested:
             graph.relate(target, "testedOn", [reference])
+    for number, used in enumerate(list_used_models(bom), 1):
+        other = _write_cited_model(graph, f"other-model-{number}", used.model, f"role: {used.role}")
+        if used.dataset is None:
+            graph.relate(target, _RELATIONSHIPS.get(used.role, "dependsOn"), [other])
+        else:
+            graph.relate(other, "generates", [datasets[used.dataset]])
     document = {
         "type": "SpdxDocument",
         "spdxId": graph.identifier("document"),
@@ -149,6 +169,7 @@ def _write_model(graph: _SpdxGraph, bom: Bom, subjects: tuple[Subject, ...], mod
     ]
     release = bom.releases[0][1] if bom.releases else None
     provider = release.provider.name if release is not None and release.provider is not None else supplier
+    unnamed = count_unnamed_models(bom)
     target = graph.add(
         "ai_AIPackage",
         "model",
@@ -163,23 +184,28 @@ def _write_model(graph: _SpdxGraph, bom: Bom, subjects: tuple[Subject, ...], mod
         externalIdentifier=_own_identifiers(subjects),
         ai_metric=metrics,
         ai_typeOfModel=[model.architecture] if model.architecture else None,
+        comment=f"unnamed models that its training loaded: {unnamed}" if unnamed else None,
     )
     _write_licence(graph, target, model.license)
     _write_files(graph, target, "model", model.files)
     for number, base in enumerate(model.base_model):
-        # Not an ai_AIPackage: its required fields are unknown for a third party's model.
-        reference = graph.add(
-            "software_Package",
-            f"base-{number + 1}",
-            name=base.name or base.uri or "unnamed",
-            software_primaryPurpose="model",
-            software_downloadLocation=base.uri,
-            verifiedUsing=_hashes(hex_digests(base.digest)),
-            externalIdentifier=_identifiers(base.digest),
-            comment=f"base model ({model.base_model_relation or 'base'})",
-        )
-        graph.relate(target, "descendantOf", [reference])
+        comment = f"base model ({model.base_model_relation or 'base'})"
+        graph.relate(target, "descendantOf", [_write_cited_model(graph, f"base-{number + 1}", base, comment)])
     return target
+
+
+def _write_cited_model(graph: _SpdxGraph, label: str, model: Resource, comment: str) -> str:
+    # Not an ai_AIPackage: its required fields are unknown for a third party's model.
+    return graph.add(
+        "software_Package",
+        label,
+        name=model.name or model.uri or "unnamed",
+        software_primaryPurpose="model",
+        software_downloadLocation=model.uri,
+        verifiedUsing=_hashes(hex_digests(model.digest)),
+        externalIdentifier=_identifiers(model.digest),
+        comment=comment,
+    )
 
 
 def _write_dataset(graph: _SpdxGraph, number: int, subjects: tuple[Subject, ...], dataset: Dataset) -> str:

@@ -10,18 +10,20 @@ from __future__ import annotations
 import json
 import os
 import warnings
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from glasslog.encoding.statement import Statement
+from glasslog.encoding.statement import Statement, to_json
 from glasslog.predicates.base import Subject
 from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
-from glasslog.predicates.field_types import RECORDS, TENSORS, File
+from glasslog.predicates.field_types import RECORDS, TENSORS, File, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.registry import read_statement
+from glasslog.predicates.training import ModelRole, add_role
 from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.bom import Bom, collect_bom
 from glasslog_lab._formats.croissant import import_croissant, read_description, write_croissant
@@ -43,6 +45,7 @@ from lab.formats.world import (
     release_statement,
     run_statement,
 )
+from support.command_line import run_cli
 
 VERSIONS: tuple[Version, ...] = ("1.6", "1.7")
 BARE = Model(name="m", format="files", tensors=0, parameters=0).statement
@@ -58,6 +61,52 @@ def spdx(statements: list[Statement] | None = None) -> bytes:
 
 def bare() -> list[Statement]:
     return [BARE(Subject("m", {TENSORS: ROOT}))]
+
+
+def distilled() -> list[Statement]:
+    """A model whose run has one other model of each role, named after it, and whose data was generated."""
+    others = tuple(add_role(Resource(name=role.value, digest={TENSORS: bytes(32)}), role) for role in ModelRole)
+    data = dataset_statement(generated_by=(Resource(uri="https://api.example/generator"),))
+    return [model_statement(), data, run_statement(other_models=others, unnamed_models=2), release_statement()]
+
+
+def test_exports_show_a_runs_other_models_and_a_datasets_generators(tmp_path: Path) -> None:
+    path = tmp_path / "distilled.jsonl"
+    path.write_text("".join(to_json(statement) + "\n" for statement in distilled()))
+
+    def export(form: str, *options: str) -> Any:
+        outcome = run_cli("attest", "export", form, path, *options)
+        assert outcome.returncode == 0, outcome
+        return json.loads(outcome.stdout)
+
+    bom = export("cyclonedx")
+    roles = {each["bom-ref"]: each["properties"][-1]["value"] for each in bom["components"][1:]}
+    needed = [[roles[name] for name in each["dependsOn"] if name in roles] for each in bom["dependencies"]]
+    assert needed == [["part", "teacher", "not-stated"], ["generator"]]
+    assert "evaluator" in roles.values()
+    assert {"name": "glasslog:unnamedModels", "value": "2"} in bom["metadata"]["component"]["properties"]
+    assert [model.name for model in import_bom(json.dumps(bom).encode(), "b").models] == ["tiny"]
+
+    graph = export("spdx")["@graph"]
+    labels = {each["spdxId"]: each["comment"] for each in graph if each.get("comment", "").startswith("role: ")}
+    relations = [each for each in graph if each["type"] == "Relationship"]
+    found = {
+        labels[end]: each["relationshipType"] for each in relations for end in {each["from"], *each["to"]} & {*labels}
+    }
+    assert found == {
+        "role: part": "contains",
+        "role: teacher": "dependsOn",
+        "role: evaluator": "usesTool",
+        "role: not-stated": "dependsOn",
+        "role: generator": "generates",
+    }
+    (model,) = import_document(spdx(distilled()), "s").models
+    assert [base.name for base in model.base_models] == ["base/model"]
+
+    definition = export("slsa", "--builder", "https://lab.example")["predicate"]["buildDefinition"]
+    annotated = [each["annotations"]["role"] for each in definition["resolvedDependencies"] if "annotations" in each]
+    assert annotated == [*ModelRole, "generator"]
+    assert definition["internalParameters"] == {"threads": 2, "unnamedModels": 2}
 
 
 # --- CycloneDX ------------------------------------------------------------------------------------
@@ -168,13 +217,13 @@ def test_circles_are_found() -> None:
 
 
 @pytest.mark.parametrize("version", VERSIONS)
-@pytest.mark.parametrize("statements", [None, "bare"])
-def test_cyclonedx_keeps_the_official_schema(version: Version, statements: str | None) -> None:
+@pytest.mark.parametrize("statements", [all_statements, bare, distilled])
+def test_cyclonedx_keeps_the_official_schema(version: Version, statements: Callable[[], list[Statement]]) -> None:
     why = "cyclonedx-python-lib[validation] has CycloneDX's schemas"
     schema = pytest.importorskip("cyclonedx.schema", reason=why)
     validation = pytest.importorskip("cyclonedx.validation.json", reason=why)
     validator = validation.JsonStrictValidator(schema.SchemaVersion.from_version(version))
-    data = write_bom(bill(bare() if statements else None), version).decode()
+    data = write_bom(bill(statements()), version).decode()
     assert validator.validate_str(data) is None
     assert validator.validate_str(data.replace('"bomFormat"', '"bomFromat"')) is not None
 
@@ -307,8 +356,8 @@ def test_long_line_of_descent_is_read() -> None:
     assert imported.models[0].base_models == (Reference(name="m"),)
 
 
-@pytest.mark.parametrize("statements", [None, "bare"])
-def test_spdx_keeps_the_bindings_of_its_model(statements: str | None) -> None:
+@pytest.mark.parametrize("statements", [all_statements, bare, distilled])
+def test_spdx_keeps_the_bindings_of_its_model(statements: Callable[[], list[Statement]]) -> None:
     """The bindings are made from SPDX's own SHACL model: types, cardinalities, enumerations, patterns."""
     model = pytest.importorskip("spdx_python_model", reason="spdx-python-model has the bindings of SPDX 3.0.1")
 
@@ -320,7 +369,7 @@ def test_spdx_keeps_the_bindings_of_its_model(statements: str | None) -> None:
         objects.link()
         return objects
 
-    data = spdx(bare() if statements else None)
+    data = spdx(statements())
     objects = load(data)
     assert len(list(objects.foreach_type(model.v3_0_1.ai_AIPackage))) == 1
     for one in objects.foreach():
@@ -329,14 +378,14 @@ def test_spdx_keeps_the_bindings_of_its_model(statements: str | None) -> None:
         load(change(data, "@graph.0.created", "yesterday"))
 
 
-@pytest.mark.parametrize("statements", [None, "bare"])
-def test_spdx_keeps_the_official_schema(statements: str | None) -> None:
+@pytest.mark.parametrize("statements", [all_statements, bare, distilled])
+def test_spdx_keeps_the_official_schema(statements: Callable[[], list[Statement]]) -> None:
     schema = os.environ.get("GLASSLOG_SPDX_SCHEMA")
     if schema is None:
         pytest.skip("GLASSLOG_SPDX_SCHEMA does not name SPDX's JSON schema")
     jsonschema = pytest.importorskip("jsonschema", reason="jsonschema judges SPDX's schema")
     validator = jsonschema.Draft202012Validator(json.loads(Path(schema).read_text()))
-    data = spdx(bare() if statements else None)
+    data = spdx(statements())
     assert [error.message[:300] for error in validator.iter_errors(json.loads(data))] == []
     assert list(validator.iter_errors(json.loads(change(data, "@graph.0.created", "yesterday"))))
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import datetime as dt
 import json
+from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
@@ -95,7 +96,7 @@ def dataset_statement(**changes: Any) -> Statement:
     return Dataset(**members).statement(Subject("digits", {RECORDS: RECORDS_ROOT}))
 
 
-def run_statement() -> Statement:
+def run_statement(**changes: Any) -> Statement:
     run = TrainingRun(
         name="run 7",
         build_definition=BuildDefinition(
@@ -111,7 +112,7 @@ def run_statement() -> Statement:
         world_size=1,
         started="2026-01-01T00:00:00Z",
     )
-    return run.statement(Subject("run 7", {HEAD: HEAD_ROOT}))
+    return replace(run, **changes).statement(Subject("run 7", {HEAD: HEAD_ROOT}))
 
 
 def segment_statement(weights: bytes = ROOT) -> Statement:
