@@ -68,10 +68,10 @@ export interface ApiUsage { agreement: Resource; side: string; counterpart?: Org
 export interface Sketch { method: string; of: string; commitment: Commitment; }
 export interface TrainingRun { name: string; buildDefinition: BuildDefinition; operator?: Organisation;
     level: "L0" | "L2"; commits: ("parameters" | "gradients" | "optimizer")[]; initialWeights?: Commitment;
-    parent?: Resource; datasets: Resource[]; dataOrder?: Commitment; seeds?: Commitment; environment?: Commitment;
-    environmentFacts?: ValueMap; kit?: Commitment; worldSize: number | bigint; plannedSteps?: number | bigint;
-    plannedFlop?: string; segmentSteps?: number | bigint; segmentSeconds?: number | bigint; started: string;
-    evidence: Resource[]; }
+    parent?: Resource; datasets: Resource[]; otherModels: Resource[]; unnamedModels?: number | bigint;
+    dataOrder?: Commitment; seeds?: Commitment; environment?: Commitment; environmentFacts?: ValueMap; kit?: Commitment;
+    worldSize: number | bigint; plannedSteps?: number | bigint; plannedFlop?: string; segmentSteps?: number | bigint;
+    segmentSeconds?: number | bigint; started: string; evidence: Resource[]; }
 export interface BuildDefinition { buildType: string; externalParameters: ValueMap; internalParameters?: ValueMap;
     resolvedDependencies: Resource[]; }
 export interface TrainingSegment { run: Commitment; number: number | bigint; firstStep: number | bigint;
@@ -327,9 +327,10 @@ export const FORMS: Record<string, Record<string, string>> = {
   Sketch: { method: "!$1", of: "!$1", commitment: "!Commitment", },
   TrainingRun: { name: "!$1", buildDefinition: "!BuildDefinition", operator: "?Organisation", level: "!=L0|L2",
     commits: "?*=parameters|gradients|optimizer", initialWeights: "?Commitment", parent: "?Resource",
-    datasets: "?*Resource", dataOrder: "?Commitment", seeds: "?Commitment", environment: "?Commitment",
-    environmentFacts: "?object", kit: "?Commitment", worldSize: "!#0", plannedSteps: "?#0", plannedFlop: "?$13",
-    segmentSteps: "?#0", segmentSeconds: "?#0", started: "!$6", evidence: "?*Resource", },
+    datasets: "?*Resource", otherModels: "?*Resource", unnamedModels: "?#0", dataOrder: "?Commitment",
+    seeds: "?Commitment", environment: "?Commitment", environmentFacts: "?object", kit: "?Commitment", worldSize: "!#0",
+    plannedSteps: "?#0", plannedFlop: "?$13", segmentSteps: "?#0", segmentSeconds: "?#0", started: "!$6",
+    evidence: "?*Resource", },
   BuildDefinition: { buildType: "!$0", externalParameters: "!object", internalParameters: "?object",
     resolvedDependencies: "?*Resource", },
   TrainingSegment: { run: "!Commitment", number: "!#0", firstStep: "!#0", lastStep: "!#0", previousHead: "!Commitment",
