@@ -29,7 +29,7 @@ import {
   withdrawalValues,
 } from "./formatting.ts";
 import { describeCardLicences, describeGrant, describeLicences, describeSource, listRights } from "./licences.ts";
-import { type Edge, type Lineage, listNodes, type Reference } from "./lineage.ts";
+import { type Edge, type Lineage, listNodes, type Reference, readRole } from "./lineage.ts";
 import { listSponsors } from "./publishers.ts";
 import type { WeighedReplay } from "./replay-weighing.ts";
 import { describeSample, explainReplay } from "./result-sentences.ts";
@@ -220,14 +220,34 @@ function describeUngraded({ author, predicate }: Claim<"finding:v1">): Sentence 
 function answerData({ lineage, training, isCut }: ModelFacts): Answer {
   const origins = buildAnswer(say("model.data"), describeOrigins(lineage, training), isCut);
   const answer = training.isListed ? addStages(origins, lineage, training) : origins;
-  const coverage = training.describeCoverage().slice(0, COVERED);
+  const remarks = [
+    ...describeUnlinkedModels(lineage).slice(0, LISTED),
+    ...training.describeCoverage().slice(0, COVERED),
+  ];
   const [first, ...more] = lineage.untrained
     .slice(0, LISTED)
     .map((part) => say("model.data.unstated", { author: authorOf(part) ?? "", name: nameWithVersion(lineage, part) }));
-  if (first === undefined) return { ...answer, more: [...answer.more, ...coverage] };
+  if (first === undefined) return { ...answer, more: [...answer.more, ...remarks] };
   return answer.isAnswered
-    ? { ...answer, more: [...answer.more, first, ...more, ...coverage] }
-    : { ...answer, says: first, more: [...more, ...coverage] };
+    ? { ...answer, more: [...answer.more, first, ...more, ...remarks] }
+    : { ...answer, says: first, more: [...more, ...remarks] };
+}
+
+/** Describe the runs' unnamed models and evaluators, which are no part of the lineage. */
+function describeUnlinkedModels(lineage: Lineage): Sentence[] {
+  const runs = listNodes(lineage).flatMap(({ stated }) => filterKinds(stated ?? [], "training-run:v1").slice(0, 1));
+  const unnamed = runs.flatMap(({ author, predicate: { name, unnamedModels: count } }) =>
+    count ? [say("model.data.unnamed-models", { author, run: truncate(name), count })] : [],
+  );
+  const evaluators = runs.flatMap(({ author, predicate }) =>
+    predicate.otherModels
+      .filter((model) => readRole(model) === "evaluator")
+      .map((model) => {
+        const name = truncate(model.name || model.uri || "") || say("lineage.unnamed");
+        return say("model.data.evaluator", { author, run: truncate(predicate.name), name });
+      }),
+  );
+  return [...unnamed, ...evaluators];
 }
 
 function addStages(origins: Answer, lineage: Lineage, training: TrainingSummary): Answer {
@@ -264,7 +284,7 @@ function describeOrigins(lineage: Lineage, training: TrainingSummary): CitedSent
   );
   const { isListed } = training;
   const references = [...lineage.edges, ...lineage.named].filter(
-    (each) => each.target.kind !== "dataset" && !(isListed && training.includes(each) && findDataset(each)),
+    (each) => each.relation !== "made-from" && !(isListed && training.includes(each) && findDataset(each)),
   );
   const describeSources = (areOfRoot: boolean) =>
     references

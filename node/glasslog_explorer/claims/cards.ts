@@ -20,6 +20,7 @@ import type { Examination } from "./findings.ts";
 import { describeOrigin, resourceName, sentenceKey, truncate } from "./formatting.ts";
 import { listRights } from "./licences.ts";
 import type { Edge, Lineage } from "./lineage.ts";
+import { passesOnContents } from "./lineage.ts";
 import { listHeads, type WeighedReplay } from "./replay-weighing.ts";
 import { listCounted, listDiscounted, type WeighedResults } from "./result-weighing.ts";
 import { findDataset, isEdge, listFirstNames, nameSource, type Source } from "./source-names.ts";
@@ -86,7 +87,9 @@ function listData({ lineage, training }: ModelFacts): [own: Source[], earlier: S
 /** Return the base models that the model declares, or else those that its runs declare. */
 function listBases(lineage: Lineage): Source[] {
   const runs = listOwnRuns(lineage);
-  const sources = [...lineage.edges, ...lineage.named].filter(({ kind }) => kind === "model");
+  const sources = [...lineage.edges, ...lineage.named].filter(
+    (source) => source.kind === "model" && source.relation !== "has-part" && passesOnContents(source),
+  );
   const declared = sources.filter(({ target }) => artifactKey(target) === artifactKey(lineage.root));
   return declared.length ? declared : sources.filter(({ target }) => runs.has(artifactKey(target)));
 }

@@ -5,7 +5,8 @@ import { findAddress } from "./artifact.ts";
 import { type Claim, distinct, isAbout, RECORDS, readHubReference } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import { displayName, truncate } from "./formatting.ts";
-import { followReferences, type Part, type ReferredPart } from "./lineage-parts.ts";
+import { passesOnContents } from "./lineage.ts";
+import { followReferences, type ReferredPart } from "./lineage-parts.ts";
 import { listCommitments, onlyDates } from "./root-commitments.ts";
 
 /** A model or dataset with its display name. */
@@ -77,22 +78,33 @@ export function includesWork(works: readonly HasDigest[], work: HasDigest): bool
   return works.some((other) => isSameRoot(work, other));
 }
 
-/** With `onlyWeights`, a model that only generated training data is no source, because it passes on no weights. */
+/** With `onlyWeights`, nothing behind a dataset is a source. */
 interface SourceScope {
   before?: number;
   stopAt?: readonly LoggedWork[];
   onlyWeights?: boolean;
 }
 
-/** Return the runs, models and datasets from which a work's author says that it descends, nearest first. */
+/**
+ * Return the runs, models and datasets from which a work's author says that it descends, nearest first.
+ * Teachers, generators and their lineage are not among them, or a copier could name its victim as a teacher.
+ */
 export async function listDeclared(
   claims: Claims,
   work: LoggedWork,
   { before = Infinity, stopAt = [], onlyWeights }: SourceScope = {},
 ): Promise<ReferredPart[]> {
   if (!work.entry || !work.author) return [];
-  const follows = (part: Part) => !(onlyWeights && part.kind === "dataset") && !includesWork(stopAt, part);
+  const follows = (part: ReferredPart) =>
+    passesOnContents(part) && !(onlyWeights && part.kind === "dataset") && !includesWork(stopAt, part);
   const start = { kind: onlyWeights ? "model" : work.kind, digest: work.digest };
   const { parts } = await followReferences(claims, work.entry, start, { before, follows });
-  return parts.filter((part) => !isSameRoot(part, work));
+  return parts.filter((part) => passesOnContents(part) && !isSameRoot(part, work));
+}
+
+/** Return the teachers and generators anywhere in the lineage that a work's author had declared before an index. */
+export async function listTeachers(claims: Claims, work: LoggedWork, before: number): Promise<ReferredPart[]> {
+  if (!work.entry || !work.author) return [];
+  const { parts } = await followReferences(claims, work.entry, work, { before });
+  return parts.filter((part) => !passesOnContents(part) && !isSameRoot(part, work));
 }

@@ -89,7 +89,7 @@ function listReleasedFiles(claim: Claim): ArtifactRef[] {
 export function listNamedResources({ kind, predicate }: Claim): (Resource | undefined)[] {
   if (kind === "model:v1") return predicate.baseModel;
   if (kind === "dataset:v1") return [...predicate.derivedFrom, ...predicate.generatedBy];
-  if (kind === "training-run:v1") return [predicate.parent, ...predicate.datasets];
+  if (kind === "training-run:v1") return [predicate.parent, ...predicate.otherModels, ...predicate.datasets];
   if (kind === "evaluation:v1" || kind === "evaluation-bar:v1") return [predicate.dataset];
   if (kind === "finding:v1" || kind === "finding:v2" || kind === "weight-watermark-finding:v1")
     return [predicate.suspect, predicate.reference];

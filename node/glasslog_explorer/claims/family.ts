@@ -207,6 +207,7 @@ function mergeAncestors(model: Relative): void {
   for (const { branches } of model.branches.filter(({ thing }) => thing.kind === "run")) {
     for (const [place, parent] of branches.entries()) {
       if (parent.thing.kind !== "model" || model.thing.kind !== "model") continue;
+      if (parent.links[0]?.relation !== "continued-from") continue; // a teacher or part keeps its role
       const base = model.branches.find((other) => isSame(other, parent) && other.note?.name === parent.note?.name);
       if (!base || base.links[0]?.finding) continue;
       model.branches = model.branches.filter((other) => other !== base);

@@ -15,7 +15,15 @@ import {
   weightsOf,
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
-import { findWork, includesWork, isSameRoot, type LoggedWork, listDeclared, toBase } from "./declared-bases.ts";
+import {
+  findWork,
+  includesWork,
+  isSameRoot,
+  type LoggedWork,
+  listDeclared,
+  listTeachers,
+  toBase,
+} from "./declared-bases.ts";
 import {
   type AnyFinding,
   findCited,
@@ -243,11 +251,16 @@ export async function isSourceOf(claims: Claims, pair: DatedPair, work: LoggedWo
   return firsts.some((first) => first?.kind === "dataset:v1" && first.author === pair.owner?.author);
 }
 
-/** Only a declared base explains similar weights. Any declared source explains a link through data. */
-async function listSources(claims: Claims, { test, deadline }: DatedPair, work: LoggedWork, stopAt: LoggedWork[] = []) {
+/** Only a base explains similar weights. A teacher explains only its text watermark, and no other link. */
+async function listSources(claims: Claims, pair: DatedPair, work: LoggedWork, stopAt: LoggedWork[] = []) {
+  const { test, deadline, key, reference } = pair;
   const onlyWeights = test === "imprint" || test === "weight-watermark";
   const parts = await listDeclared(claims, work, { before: deadline, stopAt, onlyWeights });
   const sources = parts.filter(({ kind }) => (onlyWeights ? kind === "model" : kind !== "run"));
+  if (test === "coins" && !marksRecords(key)) {
+    const teachers = await listTeachers(claims, work, deadline);
+    sources.push(...teachers.filter((teacher) => isSameRoot(teacher, reference)));
+  }
   return distinct(sources, artifactKey).map(toBase);
 }
 

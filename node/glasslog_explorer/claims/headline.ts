@@ -10,6 +10,7 @@ import { nameSide } from "./finding-text.ts";
 import { isAdverse, isLink, type WeighedFinding } from "./finding-weighing.ts";
 import { joinSentences, truncate } from "./formatting.ts";
 import { isClaim, isExplained, PointList, type ReplayedRun } from "./headline-points.ts";
+import { readRole } from "./lineage.ts";
 import { findShortfall, findUnlinked, listGaps, listRecordedRuns, type RecordedRun } from "./replay-coverage.ts";
 import { listHeads, matches, type WeighedReplay } from "./replay-weighing.ts";
 import { explainWeight, joinNames, markFormer, namePair, nameRun, nameWorks } from "./result-sentences.ts";
@@ -192,7 +193,9 @@ class Writer {
     const values = { examiner: weighed.claim.author, count: listHeads(weighed).length, segments: weighed.total };
     if (shortfall || !run.base) return say("headline.reproduced", { ...values, run: nameRun(run.claim) });
     const names = { model: nameSide(this.#model), base: nameSide(run.base), data: nameWorks(run.datasets) };
-    return say("headline.accounted", { ...values, ...names });
+    const count = run.claim.predicate.otherModels.filter((model) => readRole(model) !== "evaluator").length;
+    const accounted = say("headline.accounted", { ...values, ...names });
+    return count ? joinSentences(accounted, say("headline.other-models", { count })) : accounted;
   }
 }
 

@@ -11,7 +11,7 @@ import { resolve } from "./attribution.ts";
 import { ALGORITHMS, type Claim, distinct, filterKinds, flatMapAsync, inLogOrder } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
-import { listReferences } from "./lineage.ts";
+import { listReferences, type Relation } from "./lineage.ts";
 import { findContinuedRun } from "./predecessors.ts";
 import { listRunReferences, resolveRun } from "./runs.ts";
 
@@ -34,8 +34,12 @@ export interface ReferredPart extends Part {
   target: Uint8Array;
   by: Claim;
   what: Resource;
+  relation: Relation;
   /** Binding references (Q6) lead to `by` all the way from the start. */
   isTargetCited: boolean;
+  /** The look-ups with which the reference was resolved, and the log index below which its author counts. */
+  view: Claims;
+  horizon: number;
 }
 
 /** A reference to a base model. `digest` is null if it names no weights. */
@@ -68,6 +72,7 @@ interface Reference {
   kind: Artifact["kind"];
   by: Claim;
   what: Resource;
+  relation: Relation;
 }
 
 /** Return the parts of the claim of `work.author` on a digest, nearest first and without that claim itself. */
@@ -78,7 +83,7 @@ export async function listParts(claims: Claims, work: Claim, of: Pick<Part, "kin
 /** Limits a walk to what was logged `before` an index, and to the references of the parts that it `follows`. */
 export interface Scope {
   before?: number;
-  follows?: (part: Part) => boolean;
+  follows?: (part: ReferredPart) => boolean;
 }
 
 /** Return the parts as `listParts` does, and every reference to a model on the way, whether it resolves or not. */
@@ -97,12 +102,20 @@ export async function followReferences(
     const found = await follow(start, visit, reference);
     const others = found.map(({ part }) => part).filter(isOther);
     const bases = found.length ? others : [{ digest: null, attestations: [] }];
-    const { by, what } = reference;
+    const { by, what, relation } = reference;
     if (reference.kind === "model")
       links.push(
         ...bases.map(({ digest, attestations }) => ({ by, what, digest, attestations, isCited: visit.isCited })),
       );
-    const referred = { target: visit.digest, by, what, isTargetCited: visit.isCited };
+    const referred = {
+      target: visit.digest,
+      by,
+      what,
+      relation,
+      isTargetCited: visit.isCited,
+      view: visit.claims,
+      horizon: visit.before,
+    };
     return found.map((each) => ({ ...each, part: { ...each.part, ...referred } }));
   };
   let waiting = [start];
@@ -152,14 +165,16 @@ async function listReferencesOf(
   const references = await flatMapAsync(stated, async (by): Promise<Reference[]> => {
     const named = listReferences(by).map((found) => ({ ...found, by }));
     const earlier = by.kind === "training-run:v1" && (await findContinuedRun(claims, by, before));
-    return earlier ? [...named, { kind: "run", by, what: earlier.segment.predicate.run }] : named;
+    return earlier
+      ? [...named, { kind: "run", by, relation: "continued-from", what: earlier.segment.predicate.run }]
+      : named;
   });
   if (kind === "model") {
     const runs = await listRunReferences(claims, { kind, digest, stated, entry: first, before });
-    references.push(...runs.map((found) => ({ ...found, kind: "run" as const })));
+    references.push(...runs.map((found): Reference => ({ ...found, kind: "run", relation: "trained-by" })));
     // An author who attests no model of its own releases another author's.
     const releases = isStart && !stated.length ? filterKinds(await listCounted("release:v1"), "release:v1") : [];
-    references.push(...releases.map((by) => ({ kind, by, what: by.predicate.model })));
+    references.push(...releases.map((by): Reference => ({ kind, by, relation: "base", what: by.predicate.model })));
   }
   return claims.bound(references, REFERENCES_MAX, (reference) => reference.kind !== "dataset");
 }

@@ -20,7 +20,23 @@ const CANDIDATES_MAX = 4;
 
 export type Relation =
   | NonNullable<Model["baseModelRelation"]>
-  | ("base" | "trained-by" | "continued-from" | "trained-on" | "made-from" | "generated-by");
+  | ("base" | "trained-by" | "continued-from" | "trained-on" | "made-from" | "generated-by")
+  | ("has-part" | "has-teacher" | "loaded");
+
+/** The relations to a model whose outputs were used, or may have been. It passes on neither weights nor data. */
+const TEACHER_RELATIONS: readonly string[] = ["generated-by", "has-teacher", "loaded"] satisfies Relation[];
+
+/** Return whether a source's weights or records went into the target, and not only its outputs. */
+export function passesOnContents({ relation }: { relation: string }): boolean {
+  return !TEACHER_RELATIONS.includes(relation);
+}
+
+/** Return what one of a run's other models was to it (Q24). A role that a later release adds counts as not stated. */
+export function readRole({ annotations = {} }: Resource): "has-part" | "has-teacher" | "loaded" | "evaluator" {
+  const { role } = annotations;
+  if (role === "part" || role === "teacher") return `has-${role}`;
+  return role === "evaluator" ? role : "loaded";
+}
 
 /** A reference in the attestation `by`. `called` is that author's name for the source of `target`. */
 export interface Reference {
@@ -282,7 +298,7 @@ class LineageWalk {
   }
 }
 
-/** Return the models and datasets that an attestation names as its sources. */
+/** Return the models and datasets that an attestation names as its sources. An evaluator is none. */
 export function listReferences({ kind, predicate }: NonNullable<Artifact["stated"]>[number]) {
   const referencesTo = (of: "model" | "dataset", relation: Relation, named: readonly Resource[]) =>
     named.map((what) => ({ kind: of, relation, what }));
@@ -294,6 +310,10 @@ export function listReferences({ kind, predicate }: NonNullable<Artifact["stated
       ]
     : [
         ...referencesTo("model", "continued-from", predicate.parent ? [predicate.parent] : []),
+        ...predicate.otherModels.flatMap((model) => {
+          const role = readRole(model);
+          return role === "evaluator" ? [] : referencesTo("model", role, [model]);
+        }),
         ...referencesTo("dataset", "trained-on", predicate.datasets),
       ];
 }

@@ -37,7 +37,9 @@ export async function listRecordedRuns(claims: Claims, model: LoggedWork, isExam
   const weights = await listConcerningWeights(claims, model.entry, model);
   return flatMapAsync(runs, async ({ digest, attestations: [claim] }) => {
     if (claim?.kind !== "training-run:v1") return [];
-    const parent = sources.find(({ kind, by }) => kind === "model" && by.index === claim.index);
+    const parent = sources.find(
+      ({ kind, relation, by }) => kind === "model" && relation === "continued-from" && by.index === claim.index,
+    );
     const most = isExamined ? EXAMINED_SEGMENTS_MAX : SEGMENTS_MAX;
     const [stage, logged] = await Promise.all([
       findStage(claims, claim, weights, most),
@@ -86,6 +88,7 @@ export async function findShortfall(
   if (!(await startsAtBase(claims, run))) return "start";
   if (!listOutputs(run).includes(artifactKey(model)) && !(await isConvertedOutput(claims, model, run))) return "end";
   if (!replay.batches || !used.length || !used.every((root) => declared.includes(root))) return "data";
+  if (run.claim.predicate.unnamedModels) return "data";
   return undefined;
 }
 

@@ -76,8 +76,10 @@ export async function listRunReferences(claims: Claims, model: Artifact): Promis
       (kind): Promise<Claim[]> => findAttestationsAbout(claims, model, kind),
     ),
   );
+  const releases = filterKinds(own, "release:v1");
   // A run that saves its initial weights before it trains did not produce them.
   const trained = await flatMapAsync(filterKinds(own, "training-segment:v1"), async (segment) => {
+    if (isOfLaterRun(segment, releases)) return [];
     const [run] = await listOwn(
       await claims.of("training-run:v1", HEAD, digestOf(segment.predicate.run, HEAD), author),
     );
@@ -85,7 +87,7 @@ export async function listRunReferences(claims: Claims, model: Artifact): Promis
   });
   const named: { by: Claim; what: Resource }[] = [
     ...trained.map((by) => ({ by, what: by.predicate.run })),
-    ...filterKinds(own, "release:v1").flatMap((by) => by.predicate.runs.map((what) => ({ by, what }))),
+    ...releases.flatMap((by) => by.predicate.runs.map((what) => ({ by, what }))),
   ];
   const recorded = filterKinds(model.stated ?? [], "model:v1").flatMap((by) =>
     by.predicate.recorded.map((state) => ({ by, state })),
@@ -101,6 +103,13 @@ export async function listRunReferences(claims: Claims, model: Artifact): Promis
   const all = [...named, ...reached];
   const runs = claims.bound([...new Set(all.map(({ what }) => `${keyOf(what)}`))], RUNS_MAX);
   return all.filter(({ what }) => runs.includes(`${keyOf(what)}`));
+}
+
+/** Return whether a segment reached some weights only after a release had said that other runs made them. */
+function isOfLaterRun(segment: Segment, releases: readonly Claim<"release:v1">[]): boolean {
+  const naming = releases.filter(({ predicate }) => predicate.runs.length);
+  const heads = naming.flatMap(({ predicate }) => predicate.runs.map((run) => hexOf(run, HEAD)));
+  return naming.some(({ index }) => index < segment.index) && !heads.includes(hexOf(segment.predicate.run, HEAD));
 }
 
 /** Resolve a reference to a run (Q6); null if it is ambiguous or unknown. Only a release can name another author's run. */

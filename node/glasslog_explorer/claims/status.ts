@@ -24,6 +24,7 @@ import { sentenceKey } from "./formatting.ts";
 import { type Lineage, trace } from "./lineage.ts";
 import { type LoggedPin, listPinsOfWeights } from "./logged-pins.ts";
 import { flagOtherWithdrawal, toFlags, toNotes } from "./objection-text.ts";
+import { flagProhibitedUses } from "./prohibitions.ts";
 import { toAuthor, toTrustedAs } from "./publishers.ts";
 import { listObjections, releaseStatus, weighPin } from "./release-status.ts";
 import { describeOtherLinks, flagResults } from "./result-flags.ts";
@@ -130,7 +131,9 @@ export async function describeObjections(
   trustedAs?: string,
 ): Promise<Pick<Status, "warnings" | "notes">> {
   const { root } = lineage;
-  const [objections, results] = await Promise.all([
+  const entry = asShown(root).stated?.[0] ?? root.entry;
+  const [prohibited, objections, results] = await Promise.all([
+    entry && root.kind === "model" ? flagProhibitedUses(claims, entry, root.digest) : [],
     listOwn(claims, root).then((own) => listObjections(claims, log, own, trustedAs)),
     findShownWork(claims, root).then((work) => weighResults(claims, work)),
   ]);
@@ -141,7 +144,7 @@ export async function describeObjections(
     listContaminated(claims, lineage),
     flatMapAsync(objections, (objection) => toNotes(claims, objection)),
   ]);
-  return selectShown([...flags, ...tested, ...contaminated], [...notes, ...links]);
+  return selectShown([...flags, ...tested, ...prohibited, ...contaminated], [...notes, ...links]);
 }
 
 function selectShown(all: readonly Warning[], notes: readonly Remark[]): Pick<Status, "warnings" | "notes"> {

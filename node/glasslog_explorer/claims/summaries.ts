@@ -16,6 +16,7 @@ import {
   withdrawalValues,
 } from "./formatting.ts";
 import { type GRADED, gradeLogged } from "./grading.ts";
+import { readRole } from "./lineage.ts";
 import type { Kind } from "./predicate-parser.ts";
 
 /** The most list items inside a sentence. The entry's page shows all of them. */
@@ -59,11 +60,15 @@ const SAYINGS: { [K in Kind]: (claim: Claim<K>) => Sentence } = {
       side,
       volumes: listNames(volumes.map((quantity) => `${quantity.amount} ${quantity.unit}`)),
     }),
-  "training-run:v1": ({ predicate: { name, parent, datasets } }) =>
+  "training-run:v1": ({ predicate: { name, parent, datasets, otherModels, unnamedModels } }) =>
     joinSentences(
       say("site.claims.said.run", { name }),
       parent && say("site.claims.said.continues", { name: resourceName(parent) }),
       datasets.length > 0 && say("site.claims.said.on", { names: listResourceNames(datasets) }),
+      ...[...Map.groupBy(otherModels, readRole)].map(([role, models]) =>
+        say(`site.claims.said.models.${role}`, { names: listResourceNames(models) }),
+      ),
+      !!unnamedModels && say("site.claims.said.models.unnamed", { count: unnamedModels }),
     ),
   "training-segment:v1": (claim) => {
     const { firstStep: first, lastStep: step, number, coverage } = claim.predicate;

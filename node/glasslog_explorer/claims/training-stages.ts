@@ -4,6 +4,7 @@ import { toHex } from "../verifier/bytes.ts";
 import { artifactKey } from "./artifact.ts";
 import { type Claim, flatMapAsync } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
+import { passesOnContents } from "./lineage.ts";
 import { followReferences, type Part, type ReferredPart } from "./lineage-parts.ts";
 import { findPredecessor } from "./predecessors.ts";
 import type { Run } from "./runs.ts";
@@ -41,15 +42,16 @@ export function listConcerningWeights(claims: Claims, entry: Claim, work: Work):
 
 /**
  * Return the runs that led to a model, each after all that it builds on.
- * A model that only generated training data passes on no weights, so its runs are not among them.
+ * A teacher or generator passes on no weights, so its runs are not among them.
  */
 export async function orderRuns(claims: Claims, entry: Claim, model: Work): Promise<Run[]> {
-  const { parts } = await followReferences(claims, entry, model, { follows: ({ kind }) => kind !== "dataset" });
+  const passesOnWeights = (part: ReferredPart) => part.kind !== "dataset" && passesOnContents(part);
+  const { parts } = await followReferences(claims, entry, model, { follows: passesOnWeights });
   // Base models come before runs, because a run need not name the base that its model declares.
   const rank = ({ kind }: ReferredPart) => Number(kind === "run");
   const indexOf = ({ attestations }: ReferredPart) => attestations[0]?.index ?? 0;
   const sources = parts
-    .filter(({ kind, attestations }) => kind !== "dataset" && attestations.length)
+    .filter((part) => passesOnWeights(part) && part.attestations.length)
     .sort((one, other) => rank(one) - rank(other) || indexOf(one) - indexOf(other));
   const inputs = Map.groupBy(sources, ({ target }) => toHex(target));
   const [visited, runs] = [new Set([artifactKey(model)]), [] as Run[]];

@@ -24,6 +24,7 @@ export const FLAGS = [
   "evidence",
   "lead",
   "diverged",
+  "prohibited",
   "contaminated",
 ] as const;
 

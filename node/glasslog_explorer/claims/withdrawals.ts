@@ -6,7 +6,18 @@
  */
 
 import { equal } from "../verifier/bytes.ts";
-import { type Claim, digestOf, filterKinds, flatMapAsync, inLogOrder, isDisowned, STATEMENT } from "./claim.ts";
+import {
+  type Claim,
+  digestOf,
+  filterKinds,
+  flatMapAsync,
+  identitiesOf,
+  inLogOrder,
+  isAbout,
+  isDisowned,
+  RECORDS,
+  STATEMENT,
+} from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import { type LoggedRelease, listReleasesOf, type Model, mayHaveSameFiles, pairRelease } from "./logged-releases.ts";
 import { accepts, type Contents, identifyWeights, type Weights } from "./weights-identity.ts";
@@ -86,10 +97,20 @@ export async function listWithdrawals(claims: Claims, work: Claim): Promise<With
   const found = await Promise.all([
     claims.withdrawing(work),
     work.kind === "model:v1" || work.kind === "pin:v1" ? listForWeights(claims, work) : [],
+    work.kind === "dataset:v1" ? listForRecords(claims, work) : [],
     released ? listWithdrawals(claims, released.model) : [],
     released ? listForFiles(claims, released) : [],
   ]);
   return inLogOrder(found.flat());
+}
+
+/** Return the author's withdrawals for cause of any of its attestations of a dataset's records root. */
+function listForRecords(claims: Claims, work: Claim): Promise<Withdrawal[]> {
+  return flatMapAsync(identitiesOf(work, RECORDS), async (root) => {
+    const own = await claims.byAuthor("dataset:v1", work.author, root, ["subject"]);
+    const same = own.filter((dataset) => isAbout(dataset, RECORDS, root) && !isDisowned(dataset));
+    return (await flatMapAsync(same, (dataset) => claims.withdrawing(dataset))).filter(isForCause);
+  });
 }
 
 /** Return the withdrawals that reach a pin or a model attestation from others of the same weights. */

@@ -17,6 +17,8 @@ const TERMS = [
   ["site.pin.title", "site.pin.meaning"],
   ["site.status.withdrawn", "site.about.means.withdrawn"],
   ["site.status.contested", "site.about.means.contested"],
+  ["site.status.prohibited", "site.about.means.prohibited"],
+  ["site.about.term.teacher", "site.about.means.teacher"],
   ["site.claims.kind.finding", "site.about.means.finding"],
 ] as const;
 
