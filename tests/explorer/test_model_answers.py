@@ -354,7 +354,7 @@ def test_what_strangers_add_stays_in_their_own_claims(told: dict[str, Both]) -> 
     assert theirs.isdisjoint(index for *_, index in list_edges(page["up"]))
     own, strangers = page["competing"]["claims"]
     assert list_said(own["origins"]) == ["produced by its own run “tune-run”", "fine-tuned from “base”"]
-    assert list_said(strangers["origins"]) == ["produced by its own run “false-run”", "made from “aside”"]
+    assert list_said(strangers["origins"]) == ["made from “aside”"], "its earlier release names another run"
     assert len(page["competing"]["contested"]) == 2
 
 

@@ -15,7 +15,7 @@ import { buildAncestorTree, describeFamily, listIndices } from "./family.ts";
 import type { Relative } from "./family-tree.ts";
 import { formatDate, joinSentences, resourceName } from "./formatting.ts";
 import { describeGrant, describeLicences, describeSource, listRights } from "./licences.ts";
-import { trace } from "./lineage.ts";
+import { passesOnContents, trace } from "./lineage.ts";
 import { toAuthor, toTrustedAs } from "./publishers.ts";
 import { describeObjections } from "./status.ts";
 import { listNames, summarizeClaim } from "./summaries.ts";
@@ -87,9 +87,9 @@ export async function listTrained(finder: Finder, dataset: ArtifactRef) {
     if (place >= FOLLOWED_MAX) break;
     const generation = await parent.descend?.();
     isCut ||= generation?.isCut ?? false;
-    // A finding is no attestation of training, and other publishers' models are listed apart.
+    // A finding is no attestation of training, a teacher passes on no data, and other publishers are listed apart.
     const declared =
-      generation?.relatives.filter(({ links, isUnweighed }) => !isUnweighed && links.some(({ finding }) => !finding)) ??
+      generation?.relatives.filter(({ links, isUnweighed }) => !isUnweighed && links.some((link) => !link.finding && passesOnContents(link))) ??
       [];
     const isRun = parent.thing.kind === "run";
     if (isRun && !declared.length) fruitless.add(parent);
