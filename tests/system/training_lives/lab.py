@@ -101,6 +101,12 @@ def add(values, update):
     return tuple(value + change for value, change in zip(values, update, strict=True))
 
 
+def save_weights(folder, values):
+    folder.mkdir(parents=True)
+    tensor = Given("F32", (SIZE,), array("f", values).tobytes())
+    (folder / "model.safetensors").write_bytes(make_safetensors({"w": tensor}))
+
+
 class Lab:
     def __init__(self, folder, roots, random):
         self.checkpoints = []
@@ -189,8 +195,6 @@ class Lab:
 
     def _save(self, weights, records, **facts):
         folder = self._folder / "checkpoints" / str(len(self.checkpoints))
-        folder.mkdir(parents=True)
-        tensor = Given("F32", (SIZE,), array("f", weights.values).tobytes())
-        (folder / "model.safetensors").write_bytes(make_safetensors({"w": tensor}))
+        save_weights(folder, weights.values)
         self.checkpoints.append(Checkpoint(folder, weights, records, **facts))
         return self.checkpoints[-1]
