@@ -75,9 +75,9 @@ def _list_named(claims: Claims, lineage: Lineage) -> list[_Named]:
     ]
     authors = {model.author for model in models if _find(model.predicate.base_model, lineage.root)}
     for run in claims.mentioning(TrainingRun, TENSORS, lineage.root):
-        for relation, kind, reference in list_inputs(run.predicate):
+        for relation, source_type, reference in list_inputs(run.predicate):
             is_shown_as_model = relation == "continued-from" and run.author in authors
-            if kind is Model and not is_shown_as_model:
+            if source_type is Model and not is_shown_as_model:
                 naming.append((run, PartKind.RUN, relation, [reference]))
     for dataset in claims.mentioning(Dataset, TENSORS, lineage.root):
         naming.append((dataset, PartKind.DATASET, "generated-by", dataset.predicate.generated_by))
