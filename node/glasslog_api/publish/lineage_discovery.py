@@ -266,7 +266,7 @@ class ProvenanceFinder:
             except OperatingError:
                 # A later job often names the first job's base, although it starts from a checkpoint.
                 earlier = self._stages.list_earlier(run)
-                if not self._assign_base(base, earlier) and (given or not earlier):
+                if not self._assign_base(base, earlier) and (given or not (earlier or inputs.is_base_optional)):
                     raise
         return _Match(link, [run], base if given else None, output)
 
@@ -280,7 +280,7 @@ class ProvenanceFinder:
                 fact = f"the base model {base.location} changed after the run in {run.path} was recorded"
                 refuse("PUBLISH-07", fact, "name the base as it was during training with --base")
         except OperatingError:
-            if not self._stages.list_earlier(run):
+            if not (self._stages.list_earlier(run) or inputs.is_base_optional):
                 raise
             return None
         return base

@@ -45,7 +45,7 @@ def read_run_models(journal: Path, start: RunStart, inputs: RunInputs, base: Pat
     files = _list_kit_weights(journal, start) if unhashed else {}
     recorded = list[RecordedModel]()
     for model in inputs.models:
-        is_changed = model in unhashed and _has_changed(model.location, files)
+        is_changed = model in unhashed and (model.has_changed() or _has_changed(model.location, files))
         recorded.append(RecordedModel(model.location, model.root, model.role, model.cited, is_changed))
     roots = (start.initial_params, None if inputs.base is None else inputs.base.root)
     return RunModels(name=start.name, recorded=tuple(recorded), start_roots=frozenset(filter(None, roots)))

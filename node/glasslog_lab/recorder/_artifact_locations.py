@@ -103,6 +103,11 @@ class RunInputs:
     models: tuple[OtherModel, ...] | None = None
     cited_datasets: tuple[Resource, ...] = ()
 
+    @property
+    def is_base_optional(self) -> bool:
+        """Whether the script read the base's files itself, and may have rearranged them beyond any derivation."""
+        return self.base is not None and self.base.root is None and self.base.location == self.loaded_from
+
     def to_value(self, folder: Path) -> dict[str, Any]:
         """Return the JSON value. Indexes and secrets are relative to the records ``folder``, so that it can move."""
         base = self.base
