@@ -25,9 +25,11 @@ from glasslog_api.arguments import ignore_note, ignore_progress
 from glasslog_api.attest.run_input_hashing import measure_inputs
 from glasslog_cli.publish import run_submission
 from glasslog_lab.recorder import Memory, Recorder, _journal
-from glasslog_lab.recorder._artifact_locations import OtherModel, RunInputs
+from glasslog_lab.recorder._artifact_locations import BaseInput, OtherModel, RunInputs
 from glasslog_lab.recorder._digests import content_root
+from glasslog_lab.recorder._environment import KIT
 from glasslog_lab.recorder._journal import read_journal, read_start
+from glasslog_lab.recorder._kit import Kit, hash_bytes, write_kit
 from glasslog_reader._log_view import open_lookup
 from support.budgeted_runs import make_saved, make_steps, root_after, save_after, write_run
 from support.command_line import invoke, run_cli
@@ -659,3 +661,41 @@ def test_a_run_cites_the_dataset_attestations_that_it_was_recorded_with(lab):
     assert find_run(lab.publish("out", "--dry-run"))["datasets"] == expected
     assert preview_run(lab)["datasets"] == expected
     assert preview_run(lab, "--dataset", f"{RECORDS_ROOT}:{'00' * 32}")["datasets"] == expected
+
+
+def record_with_kit(lab, **noted):
+    """Record a run from the folder `base`, whose kit says that it also read the weights in `teacher`."""
+    weights = lab.weights_after(0)
+    save("base", weights)
+    files = [Path(folder, "model.safetensors").absolute() for folder in ("base", "teacher")]
+    inputs = {str(file): hash_bytes(file.read_bytes()) for file in files}
+    kit = Kit("00", ("train",), str(Path.cwd()), "/python", (), {}, inputs, {}, {}, (1, 1))
+    with Recorder(RECORDS, environment={KIT: kit.digest}, strict=True).begin(list_tensors(weights)) as recorder:
+        recorder.add_inputs(RunInputs(base=BaseInput(str(files[0].parent)), **noted))
+        weights[1:] += 1
+        recorder.step(list_tensors(weights))
+    write_kit(kit, recorder.path)
+    save("out", weights)
+
+
+def test_a_journal_without_a_list_of_models_keeps_its_attestation_and_gets_a_note(lab):
+    _, teacher_root = make_other(lab, "teacher")
+    lab.publish("teacher", "--no-run")
+    record_with_kit(lab)
+    published = lab.publish("out", "--dry-run")
+    assert not {"otherModels", "unnamedModels"} & find_run(published).keys()
+    (note,) = (note for note in published["notes"] if "leaves out" in note)
+    assert ("teacher/model.safetensors" in note, "base/model.safetensors" in note) == (True, False)
+    named = lab.publish("out", "--dry-run", "--teacher", "teacher")
+    assert list_roles(find_run(named)) == {teacher_root: "teacher"}
+    assert not any("leaves out" in note for note in named["notes"])
+
+
+def test_weights_that_replaced_a_loaded_model_are_not_cited(lab):
+    teacher, _ = make_other(lab, "teacher")
+    record_with_kit(lab, models=(teacher,))
+    save("teacher", lab.weights_after(77))
+    lab.publish("teacher", "--no-run")
+    published = lab.publish("out", "--dry-run", "--teacher", "teacher")
+    assert (list_roles(find_run(published)), find_run(published)["unnamedModels"]) == ({}, 1)
+    assert any("have changed since the run read them" in note for note in published["notes"])

@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from glasslog.claims.index.typed_attestation import Claim, digest_of
-from glasslog.encoding.statement import decode_statement
+from glasslog.encoding.statement import Statement, decode_statement
 from glasslog.errors import ProtocolError
 from glasslog.ledger.entry import StatementEntry, decode_leaf
 from glasslog.predicates.base import list_subjects, statement_id
@@ -18,6 +18,7 @@ from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model, pin_base
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source
 from glasslog.predicates.release import Release
+from glasslog.predicates.training import TrainingSegment
 from glasslog.publishers.statements import unwrap
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.attest.attestation_lookup import LookupSources, is_envelope, is_id, read_file
@@ -249,9 +250,11 @@ def _read_claimed_id(location: Location, root: bytes) -> bytes | None:
         proof = read_proof(location, None)
         if proof is None:
             return None
-        leaves = (decode_leaf(bundle.entry) for bundle in proof.bundles if b"training-segment" not in bundle.entry)
+        segment_type = TrainingSegment.type_uri().encode()  # a proof may have thousands of these
+        leaves = (decode_leaf(bundle.entry) for bundle in proof.bundles if segment_type not in bundle.entry)
         logged = [decode_statement(leaf.statement) for leaf in leaves if isinstance(leaf, StatementEntry)]
-        outer_ids, statements = dict[bytes | None, bytes](), {}
+        statements = dict[bytes | None, Statement]()
+        outer_ids = dict[bytes | None, bytes]()  # of a publisher's attestation, the id of its envelope
         for each in logged:
             statement = unwrap(each) if is_envelope(each) else each
             statements[statement_id(statement)] = statement
