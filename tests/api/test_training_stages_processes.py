@@ -557,7 +557,7 @@ def test_a_follower_without_a_log_cites_the_release_in_a_proof_file(lab, monkeyp
     model_id = lab.publish("released", "--no-run")["attestations"][0]["id"]
     stale, _ = make_other(lab, "stale")
     shutil.copy("released/glasslog.proof", "stale")
-    lab.job("out", models=(released, stale))
+    lab.job("out", models=(replace(released, location=f"{released.location}/model.safetensors"), stale))
     monkeypatch.setenv("XDG_CONFIG_HOME", str(Path("elsewhere").absolute()))
     sent = []
     monkeypatch.setattr(run_submission, "emit", lambda statements, *_, **__: sent.extend(statements))
@@ -693,9 +693,10 @@ def test_a_journal_without_a_list_of_models_keeps_its_attestation_and_gets_a_not
 
 def test_weights_that_replaced_a_loaded_model_are_not_cited(lab):
     teacher, _ = make_other(lab, "teacher")
-    record_with_kit(lab, models=(teacher,))
+    record_with_kit(lab, models=(replace(teacher, written=1),))  # the same bytes were downloaded again
+    assert len(list_roles(find_run(lab.publish("out", "--dry-run", "--teacher", "teacher")))) == 1
     save("teacher", lab.weights_after(77))
     lab.publish("teacher", "--no-run")
     published = lab.publish("out", "--dry-run", "--teacher", "teacher")
     assert (list_roles(find_run(published)), find_run(published)["unnamedModels"]) == ({}, 1)
-    assert any("have changed since the run read them" in note for note in published["notes"])
+    assert any("were rewritten after the run read them" in note for note in published["notes"])

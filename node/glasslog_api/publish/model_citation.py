@@ -30,7 +30,14 @@ from glasslog_api.publish.base_citation import choose_id, find_logged_model, is_
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.verify.search.proof_file import proof_name, read_proof
 from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
-from glasslog_artifacts.files.locations import Location, find_snapshot_pin, is_url, mask_credentials, resolve
+from glasslog_artifacts.files.locations import (
+    Location,
+    as_location,
+    find_snapshot_pin,
+    is_url,
+    mask_credentials,
+    resolve,
+)
 from glasslog_artifacts.hub.hub_addresses import HubPin, find_hub_repository, parse_hub_url
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_host.errors import OperatingError, refuse
@@ -163,7 +170,7 @@ class ModelCiter:
         by_root = Resource(digest={TENSORS: root})
         by_commit = by_root if commit is None else _cite_commit(root, location, commit)
         logged = self._find_logged(root)
-        claimed = None if location is None else _read_claimed_id(location, root)
+        released, claimed = _find_proof(location, root)
 
         # The name of a private repository stays private, also if the weights in it are public.
         public: Resource | None = None
@@ -177,7 +184,7 @@ class ModelCiter:
         if claimed is not None and self.own.lookup is None:
             remark = "Its proof file names the cited attestation, which was not compared with a log."
             return Citation(label, add_id(by_commit, claimed), add_id(public, claimed), remark)
-        proved = None if location is None or claimed is None else self._find_proved(location)
+        proved = None if released is None else self._find_proved(released)
         if proved is None:
             return Citation(label, by_commit, public, self._describe_uncited(logged))
         named = self._add_attestation(by_commit, proved)
@@ -242,6 +249,19 @@ def _cite_commit(root: bytes, location: Location | None, commit: HubPin) -> Reso
 def _is_pinned(commit: HubPin, logged: list[Entry]) -> bool:
     source = digest_source(HUB_PREFIX + commit.repository)
     return any(pin.commit == commit.commit and digest_source(pin.source) == source for _, pin in select(logged, Pin))
+
+
+def _find_proof(location: Location | None, root: bytes) -> tuple[Location | None, bytes | None]:
+    """Return the location whose proof file is for these weights, and the id that it gives them, if there is one."""
+    if location is None:
+        return None, None
+    places = [location]
+    if location.path is not None and not location.is_folder:  # a script may load one file of a released folder
+        places.append(as_location(location.path.parent))
+    for place in places:
+        if (claimed := _read_claimed_id(place, root)) is not None:
+            return place, claimed
+    return None, None
 
 
 def _read_claimed_id(location: Location, root: bytes) -> bytes | None:

@@ -231,7 +231,7 @@ def _cite_recorded(model: RecordedModel, citer: ModelCiter) -> Citation:
         reference = add_first_author(model.cited, citer.own.lookup)
         return Citation(model.location, reference, reference)
     if model.is_changed:
-        return Citation(model.location, None, None, "Its files have changed since the run read them.")
+        return Citation(model.location, None, None, "Its files were rewritten after the run read them.")
     if model.root is not None or Path(model.location).is_dir():
         return citer.cite_loaded(model.location, model.root)
     if model.role in _NAMED_ROLES:  # it may be an attestation file or a name
@@ -307,7 +307,8 @@ def _describe(run: str, reference: Resource) -> str:
 def _describe_unnamed(run: str, citation: Citation) -> str:
     counted = f"Run {quote(run)} used the model {citation.label}, which its attestation only counts"
     if citation.named is None:
-        return f"Warning: {counted}. {citation.remark} To name it, restore its files as they were."
+        advice = "To name it, give its attestation or its name to --teacher or --evaluator."
+        return f"Warning: {counted}. {citation.remark} {advice}"
     return (
         f"{counted}, because it is not known to be public. A replay then cannot confirm the run's data. "
         "To name it, give its location to --teacher or --evaluator, or first log it with `glasslog attest model`."

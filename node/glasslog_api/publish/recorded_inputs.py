@@ -15,7 +15,7 @@ from glasslog_api.publish.provenance import RecordedModel, RunModels
 from glasslog_artifacts.hub.hub_addresses import find_hub_repository, parse_hub_url
 from glasslog_artifacts.weights.reading_versions import is_weights
 from glasslog_host.errors import OperatingError
-from glasslog_lab.recorder._artifact_locations import RunInputs
+from glasslog_lab.recorder._artifact_locations import OtherModel, RunInputs
 from glasslog_lab.recorder._attestations import run_statement
 from glasslog_lab.recorder._checkpoint_files import FileDigest, hash_file
 from glasslog_lab.recorder._kit import kit_path, read_kit
@@ -45,7 +45,7 @@ def read_run_models(journal: Path, start: RunStart, inputs: RunInputs, base: Pat
     files = _list_kit_weights(journal, start) if unhashed else {}
     recorded = list[RecordedModel]()
     for model in inputs.models:
-        is_changed = model in unhashed and (model.has_changed() or _has_changed(model.location, files))
+        is_changed = model in unhashed and _has_changed(model, files)
         recorded.append(RecordedModel(model.location, model.root, model.role, model.cited, is_changed))
     roots = (start.initial_params, None if inputs.base is None else inputs.base.root)
     return RunModels(name=start.name, recorded=tuple(recorded), start_roots=frozenset(filter(None, roots)))
@@ -75,16 +75,15 @@ def _is_in(file: str, location: str) -> bool:
     return (folder / Path(file).name).is_relative_to(os.path.realpath(location)) or file == location
 
 
-def _has_changed(location: str, files: dict[str, FileDigest]) -> bool:
-    """Return whether the kit shows that a local model has other weights now, whose root the run must not cite."""
-    if not Path(location).is_absolute():
+def _has_changed(model: OtherModel, files: dict[str, FileDigest]) -> bool:
+    """Return whether a local model may have other weights now, whose root the run must not cite."""
+    if not Path(model.location).is_absolute() or not os.path.exists(model.location):  # noqa: PTH110  it raises nothing
         return False
-    for name, recorded in files.items():
-        path = Path(name)
-        if not (_is_in(name, location) and path.is_file()):
-            continue
-        if path.stat().st_size != recorded.size:
-            return True
-        if recorded.digest is not None and hash_file(path) != recorded:
-            return True
-    return False
+    read = {Path(name): file for name, file in files.items() if _is_in(name, model.location)}
+    if not read or any(file.digest is None for file in read.values()):
+        return model.has_changed()
+    # A new download has a later time, so the kit's digests decide wherever it has them.
+    try:
+        return any(hash_file(path) != file for path, file in read.items())
+    except OSError:
+        return True
