@@ -24,6 +24,7 @@ OPTIONAL_KINDS = (
     "own-entry",
     "name",
     "weights",
+    "use",
     "fingerprint",
     "withdrawal",
     "finding",

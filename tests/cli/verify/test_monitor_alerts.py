@@ -5,9 +5,10 @@ from dataclasses import fields, replace
 import pytest
 
 from glasslog.ledger.entry import SealedEntry, encode_leaf
-from glasslog.predicates.base import read_subjects
+from glasslog.predicates.base import read_subjects, statement_id
 from glasslog.predicates.examiner_results import WEIGHT_WATERMARK_TEST, MarkedCopy, WeightWatermarkFinding
-from glasslog.predicates.field_types import RECORDS, TENSORS, Commitment, Resource
+from glasslog.predicates.field_types import RECORDS, STATEMENT, TENSORS, Commitment, Resource
+from glasslog.predicates.training import ModelRole, add_role
 from glasslog.text.sentences import say as say_sentence
 from glasslog_api.monitor.watchlist import fold_name
 from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
@@ -129,6 +130,42 @@ def test_ancestors_and_datasets_count_also_if_they_are_declared_later(log, reaso
     (alert,) = log.monitor(*USES_TUNED).alerts
     assert "withdrew its dataset “corpus”" in alert["text"]
     assert alert["text"].endswith("only the digest is the same.")
+
+
+def train(name, **inputs):
+    """A model, and the run with these inputs that produced it."""
+    run = claims_ledger.run(f"{name}-run", "noise", **{"datasets": (), **inputs})
+    end = claims_ledger.segment(f"{name}-end", f"{name}-run", 1, (1, 2), f"{name}-run", name, closed="finished")
+    return say(run), say(end), model(name)
+
+
+def test_teachers_generators_and_cited_datasets_are_dependencies_but_evaluators_are_not(log):
+    teacher, judge, generator, corpus = model("teacher"), model("judge"), model("generator"), dataset("corpus")
+    log.add(OTHER_LAB, teacher, judge, generator, corpus)
+    outputs = say(claims_ledger.dataset("outputs", generated_by=(cite("generator", generator),)))
+    others = add_role(cite("teacher", teacher), ModelRole.TEACHER), add_role(cite("judge", judge), ModelRole.EVALUATOR)
+    datasets = cite("corpus", corpus, RECORDS), cite("outputs", outputs, RECORDS)
+    log.add(LAB, outputs, *train("tuned", other_models=others, datasets=datasets))
+    log.add(OTHER_LAB, withdraw(judge))
+    assert log.monitor(*USES_TUNED).found == []
+    for source in (teacher, generator, corpus):
+        (at,) = log.add(OTHER_LAB, withdraw(source))
+        (alert,) = log.monitor(*USES_TUNED).alerts
+        assert (alert["index"], alert["details"]["objection"]["code"]) == (at, "source-withdrawn")
+
+
+def test_owner_is_told_who_learned_from_its_model(log):
+    mine = model("mine")
+    teacher = add_role(names(TENSORS, "mine"), ModelRole.TEACHER)
+    early, *_ = log.add(OTHER_LAB, *train("student", other_models=(teacher,)))
+    log.add(LAB, mine, *train("own-student", other_models=(teacher,)))
+    by_id = Resource(digest={STATEMENT: statement_id(mine)})
+    (generated,) = log.add(THIRD_LAB, say(claims_ledger.dataset("outputs", generated_by=(by_id,))))
+    log.add(THIRD_LAB, *train("judged", other_models=(add_role(teacher, ModelRole.EVALUATOR),)))
+    run = log.monitor(*ME)
+    assert run.found == [("use", early), ("use", generated)]
+    assert [alert["details"]["role"] for alert in run.alerts] == ["teacher", "generator"]
+    assert run.alerts[0]["text"].endswith("which names your “mine” as a teacher.")
 
 
 def test_my_own_models_inputs_are_dependencies(log):
