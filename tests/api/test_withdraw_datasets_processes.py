@@ -179,6 +179,16 @@ def test_a_cause_also_withdraws_the_same_files_under_another_secret_or_says_that
     assert first.records_root in labs.refusal(path).next_step
 
 
+def test_a_folder_is_found_with_its_index_inside(labs):
+    folder = Path(labs.label)
+    (folder / "part").mkdir(parents=True)
+    labs.write("one").rename(folder / "one.jsonl")
+    labs.write("two").rename(folder / "part/two.jsonl")
+    data = labs.attest(folder, index=folder / "data.records")
+    assert list_roots(labs.plan(folder).datasets) == [data.records_root]
+    assert labs.refusal(folder / "part").code == "WITHDRAW-02"
+
+
 def test_a_publisher_withdraws_its_dataset(labs, tmp_path):
     acme, path = Machine.admitted(tmp_path / "acme", labs.network, labs.label), labs.write("web")
     sponsor = next(iter(labs.network.relays))

@@ -39,6 +39,7 @@ from glasslog_lab._digest_algorithms import DIGEST_HEX
 
 if TYPE_CHECKING:
     from glasslog.predicates.reference_fields import ReferenceTarget
+    from glasslog_artifacts.datasets.index.index_file import RecordsIndex
 
 Facts: TypeAlias = dict[str, Any]  # a record's fields as JSON values, by their names in a statement
 
@@ -319,10 +320,20 @@ def read_index_root(path: Path) -> bytes | None:
     with path.open("rb") as file:
         if file.read(len(_INDEX)) != _INDEX:
             return None
+    with _open_index(path) as index:
+        return index.exact.roots.records
+
+
+def list_indexed_files(path: Path) -> list[bytes]:
+    """Return the SHA-256 of each file that a dataset index lists."""
+    with _open_index(path) as index:
+        return [file.sha256 for file in index.files()]
+
+
+def _open_index(path: Path) -> RecordsIndex:
     from glasslog_artifacts.datasets.index.index_file import RecordsIndex
 
-    with RecordsIndex(path) as index:
-        return index.exact.roots.records
+    return RecordsIndex(path)
 
 
 def _pick(word: str, found: Sequence[_Cited], accepted: ReferenceTarget, field: str, *, many: bool) -> Sequence[_Cited]:

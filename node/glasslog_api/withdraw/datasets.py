@@ -23,10 +23,9 @@ from glasslog.predicates.model import Model
 from glasslog.publishers.statements import unwrap
 from glasslog.text.quoting import quote_title
 from glasslog_api.attest.attestation_lookup import is_envelope, read_file
-from glasslog_api.attest.references import read_index_root
+from glasslog_api.attest.references import list_indexed_files, read_index_root
 from glasslog_api.publish.author_search import AuthorSearch
-from glasslog_artifacts.datasets.index.index_file import RecordsIndex
-from glasslog_artifacts.datasets.readers.source_files import find_files
+from glasslog_artifacts.files.file_listing import walk
 from glasslog_artifacts.model_layout import RECORDS_FOLDER
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import digest_file
@@ -144,8 +143,7 @@ class OwnDatasets:
         return self._find_by_files()
 
     def _find_by_files(self) -> list[Claim[Dataset]]:
-        listed = find_files(self._path).in_order()
-        places = [Path(place) for name, place in listed if not _INDEX_OR_COMPANION.search(name)]
+        places = _list_data_files(self._path)
         size = sum(place.stat().st_size for place in places)
         # Sizes are public, so a folder that is no dataset is not read.
         same_size = [dataset for dataset in self._attested if dataset.predicate.bytes == size]
@@ -191,17 +189,18 @@ class OwnDatasets:
         if listed := [digest for file in dataset.predicate.files if (digest := digest_of(file, "sha256"))]:
             return tuple(sorted(listed))
         for path in self._indexes.get(root_of(dataset), ()):
-            with suppress(OperatingError), RecordsIndex(path) as index:
-                if files := index.files():
-                    return tuple(sorted(file.sha256 for file in files))
+            with suppress(OperatingError):
+                if listed := list_indexed_files(path):
+                    return tuple(sorted(listed))
         return None
 
     @cached_property
     def _indexes(self) -> dict[bytes, list[Path]]:
         found = defaultdict[bytes, list[Path]](list)
-        for path in dict.fromkeys(self._list_index_paths()):
-            with suppress(OperatingError), RecordsIndex(path) as index:
-                found[index.exact.roots.records].append(path)
+        for path in filter(Path.is_file, dict.fromkeys(self._list_index_paths())):
+            with suppress(OperatingError, OSError):  # an unreadable index leaves its dataset's files unknown
+                if (root := read_index_root(path)) is not None:
+                    found[root].append(path)
         return found
 
     def _list_index_paths(self) -> Iterator[Path]:
@@ -221,6 +220,14 @@ class OwnDatasets:
         fact = f"{self._search.own.author} has logged no dataset with {what}"
         step = "check the context, because only its author can withdraw a dataset; name a release as NAME@VERSION"
         refuse("WITHDRAW-02", fact, step)
+
+
+def _list_data_files(path: Path) -> list[Path]:
+    """Return a file, or the files of a folder without the indexes and secrets that were written into it."""
+    if not path.is_dir():
+        return [path]
+    listing = walk(str(path.resolve()), lambda _name, place: place if place.is_file() else None, within=None)
+    return [Path(place) for name, place in listing.in_order() if not _INDEX_OR_COMPANION.search(name)]
 
 
 def _exists(path: Path) -> bool:

@@ -156,7 +156,7 @@ class _Plan:
 
 @python_interface()
 def withdraw(  # noqa: PLR0913  keyword arguments, one for each option of the command
-    release: StrPath,
+    release: str | os.PathLike[str],
     *,
     reason: str,
     description: str | None = None,
@@ -242,7 +242,7 @@ def _split_title(text: str) -> tuple[str, str]:
         refuse(
             "WITHDRAW-01",
             f"{quote(text)} is not NAME@VERSION",
-            "give the name and version that you published, a pinned source, or one of your datasets",
+            "give the name and version that you published, or a pinned source",
         )
     return name, version
 
@@ -293,6 +293,9 @@ def _plan_dataset_or_veto(search: AuthorSearch, text: str, request: _Request) ->
             refuse("WITHDRAW-01", fact, step)
     found = datasets.find(is_for_cause=request.is_for_cause)
     if found is None:
+        if split_name(text)[1] is None:
+            fact = f"{quote(text)} is not NAME@VERSION, a file, or the name of a dataset of {search.own.author}"
+            refuse("WITHDRAW-01", fact, "give the name and version that you published, or a dataset's files or index")
         _refuse_unknown(search.own, *_split_title(text))
     return _plan_datasets(search, found, request)
 
