@@ -198,7 +198,7 @@ def list_uses(claims: Claims, by: Claim[_Work]) -> list[Use]:
 
 def _identify(use: Use) -> tuple[object, ...]:
     authors = tuple(candidate.author for candidate in use.source.candidates)
-    return use.kind, use.digest, authors, "distil" in use.actions
+    return use.kind, use.digest, authors, use.source.binds, "distil" in use.actions
 
 
 def _list_direct_uses(claims: Claims, by: Claim[_Work]) -> Iterator[Use]:
