@@ -29,7 +29,7 @@ import {
   withdrawalValues,
 } from "./formatting.ts";
 import { describeCardLicences, describeGrant, describeLicences, describeSource, listRights } from "./licences.ts";
-import { type Edge, type Lineage, listNodes, type Reference, readRole } from "./lineage.ts";
+import { type Edge, type Lineage, listContents, listNodes, type Reference, readRole } from "./lineage.ts";
 import { listSponsors } from "./publishers.ts";
 import type { WeighedReplay } from "./replay-weighing.ts";
 import { describeSample, explainReplay } from "./result-sentences.ts";
@@ -196,9 +196,11 @@ function describeResult(claim: Claim<"evaluation:v1">, bar?: Claim<"evaluation-b
 }
 
 /** Return whether a result was measured on a dataset that the model's lineage cites (the rule `contamination`). */
-export function isTrainedOn({ parts, edges, cited }: Lineage, { predicate }: Claim<"evaluation:v1">): boolean {
+export function isTrainedOn(lineage: Lineage, { predicate }: Claim<"evaluation:v1">): boolean {
+  const { parts, edges, cited } = lineage;
+  const contents = listContents(lineage);
   const isSource = ({ source, target }: Edge) =>
-    hasDigest(predicate.dataset, RECORDS, source.digest) && cited.has(target);
+    hasDigest(predicate.dataset, RECORDS, source.digest) && cited.has(target) && contents.has(artifactKey(target));
   return parts.some(({ kind }) => kind === "run") && edges.some(isSource);
 }
 

@@ -20,7 +20,7 @@ import type { Examination } from "./findings.ts";
 import { describeOrigin, resourceName, sentenceKey, truncate } from "./formatting.ts";
 import { listRights } from "./licences.ts";
 import type { Edge, Lineage } from "./lineage.ts";
-import { passesOnContents } from "./lineage.ts";
+import { listContents, passesOnContents } from "./lineage.ts";
 import { listHeads, type WeighedReplay } from "./replay-weighing.ts";
 import { listCounted, listDiscounted, type WeighedResults } from "./result-weighing.ts";
 import { findDataset, isEdge, listFirstNames, nameSource, type Source } from "./source-names.ts";
@@ -77,7 +77,10 @@ function gap(detail: Detail[], indices: number[] = []): Content {
  */
 function listData({ lineage, training }: ModelFacts): [own: Source[], earlier: Source[]] {
   const runs = listOwnRuns(lineage);
-  const data = [...lineage.edges, ...lineage.named].filter(({ relation }) => relation === "trained-on");
+  const contents = listContents(lineage);
+  const data = [...lineage.edges, ...lineage.named].filter(
+    ({ relation, target }) => relation === "trained-on" && contents.has(artifactKey(target)),
+  );
   const own = data.filter(({ target }) => runs.has(artifactKey(target)));
   const earlier = data.filter((source) => !own.includes(source) && lineage.cited.has(source.target));
   if (!own.length) return [[], earlier];
@@ -94,9 +97,18 @@ function listBases(lineage: Lineage): Source[] {
   return declared.length ? declared : sources.filter(({ target }) => runs.has(artifactKey(target)));
 }
 
+/** Return the teachers that the model's own runs declare. */
+function listTeachers(lineage: Lineage): Source[] {
+  const runs = listOwnRuns(lineage);
+  return [...lineage.edges, ...lineage.named].filter(
+    ({ relation, target }) => relation === "has-teacher" && runs.has(artifactKey(target)),
+  );
+}
+
 async function summarizeData(claims: Claims, known: ModelFacts): Promise<Content> {
   const { lineage, training, first } = known;
-  const [[own, earlier], bases] = [listData(known), listBases(lineage).slice(0, NAMED)];
+  const [own, earlier] = listData(known);
+  const bases = [...listBases(lineage).slice(0, NAMED), ...listTeachers(lineage).slice(0, NAMED)];
   const nameOf = (source: Source) => nameSource(lineage, source);
   const names = own.map(nameOf);
   const others = earlier.map(nameOf).filter((name) => !names.includes(name));

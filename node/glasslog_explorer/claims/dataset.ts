@@ -89,8 +89,9 @@ export async function listTrained(finder: Finder, dataset: ArtifactRef) {
     isCut ||= generation?.isCut ?? false;
     // A finding is no attestation of training, a teacher passes on no data, and other publishers are listed apart.
     const declared =
-      generation?.relatives.filter(({ links, isUnweighed }) => !isUnweighed && links.some((link) => !link.finding && passesOnContents(link))) ??
-      [];
+      generation?.relatives.filter(
+        ({ links, isUnweighed }) => !isUnweighed && links.some((link) => !link.finding && passesOnContents(link)),
+      ) ?? [];
     const isRun = parent.thing.kind === "run";
     if (isRun && !declared.length) fruitless.add(parent);
     for (const child of declared.filter(({ thing }) => !seen.has(keyOf(thing)))) {

@@ -85,6 +85,17 @@ export function listNodes({ parts }: Lineage): Artifact[] {
   );
 }
 
+/** Return the hexadecimal digests whose weights or records went into the root: all but those behind a teacher (Q24). */
+export function listContents({ root, edges }: Lineage): Set<string> {
+  const inputs = Map.groupBy(edges.filter(passesOnContents), ({ target }) => artifactKey(target));
+  const found = new Set([artifactKey(root)]);
+  // The loop also visits what it adds.
+  for (const key of found) {
+    for (const { source } of inputs.get(key) ?? []) found.add(artifactKey(source));
+  }
+  return found;
+}
+
 /** Traverses a lineage, citations first, so that a match by digest cannot displace a cited artifact. */
 class LineageWalk {
   readonly #claims: Claims;

@@ -9,12 +9,12 @@ from glasslog.claims.index.claim_store import MemoryClaimStore
 from glasslog.claims.index.logged_releases import list_releases
 from glasslog.claims.lineage.declared_bases import find_work, list_sources
 from glasslog.claims.verdict.ancestor_licences import list_ancestors
-from glasslog.predicates.field_types import HEAD, TENSORS, Resource
+from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS, Resource
 from glasslog.predicates.model import RecordedState
 from glasslog.predicates.training import ModelRole
 from support import claims_ledger as told
 from support.audit_ledger import LAB
-from support.claims_ledger import Step, fixes, root, subject
+from support.claims_ledger import Step, fixes, names, root, subject
 from support.teacher_stories import STORIES, Teaching
 
 
@@ -77,6 +77,25 @@ def test_a_students_summary_need_not_cover_its_teachers_compute_and_data(make):
     judgement = assess_student(story).judgement
     assert find_outcome(judgement, "compute-mismatch") is Outcome.PASS
     assert find_outcome(judgement, "summary-mismatch") is Outcome.PASS
+
+
+@pytest.mark.parametrize(("role", "outcome"), [(ModelRole.PART, Outcome.FAIL), (ModelRole.TEACHER, Outcome.UNABLE)])
+def test_a_teachers_data_is_not_the_students_training_data(role, outcome):
+    story = Teaching().change("secrets", license="CC-BY-NC-4.0").load(role)
+    story.add("result", Step(LAB, told.evaluation, about=subject(TENSORS, "student")))
+    assessment = assess_student(story.change("result", dataset=names(RECORDS, "secrets"), bar=None))
+    assert find_outcome(assessment.judgement, "contamination") is outcome
+    is_own_data = role is ModelRole.PART
+    assert ("contaminated" in [notice.kind for notice in assessment.notices]) == is_own_data
+    data, rights, *_ = assessment.cards
+    assert ("non-commercial" in " ".join(rights.detail)) == is_own_data
+    assert ("The model was trained with the teacher “teacher”." in data.detail) != is_own_data
+
+
+def test_an_uncited_reference_to_raw_data_does_not_hide_its_terms():
+    story = Teaching().prohibit("train", "secrets").tokenize("secrets").study("tokens")
+    story.change("student run", datasets=(names(RECORDS, "tokens"), names(RECORDS, "secrets")))
+    assert [notice.kind for notice in assess_student(story).notices] == ["prohibited"]
 
 
 @pytest.mark.parametrize("only_bases", [True, False])

@@ -142,7 +142,8 @@ def _list_data(lineage: Lineage, training: Training) -> tuple[list[Source], list
     If the model's own runs state no data, all data is of the second kind, so that it cannot pass for complete.
     """
     runs, cited = list_own_runs(lineage), {(node.digest, view.author) for node, view in lineage.cited}
-    data = [source for source in _list_sources(lineage) if source.key == "trained-on"]
+    contents = lineage.list_contents()
+    data = [source for source in _list_sources(lineage) if source.key == "trained-on" and source.target in contents]
     own = [source for source in data if source.target in runs]
     earlier = [source for source in data if source.target not in runs and (source.target, source.author) in cited]
     if not own:
@@ -163,8 +164,15 @@ def _list_bases(lineage: Lineage) -> list[Source]:
     return declared or [source for source in sources if source.target in runs]
 
 
+def _list_teachers(lineage: Lineage) -> list[Source]:
+    """Return the teachers that the model's own runs declare."""
+    runs = list_own_runs(lineage)
+    return [source for source in _list_sources(lineage) if source.key == "has-teacher" and source.target in runs]
+
+
 def _summarize_data(claims: Claims, lineage: Lineage, training: Training) -> Card:
-    (own, earlier), bases = _list_data(lineage, training), _list_bases(lineage)[:_NAMED]
+    own, earlier = _list_data(lineage, training)
+    bases = [*_list_bases(lineage)[:_NAMED], *_list_teachers(lineage)[:_NAMED]]
     detail = [say("model.card.data.base", origin=_describe_base(lineage, base)) for base in bases]
     names = dict.fromkeys(name_source(lineage, source) for source in own)
     if others := [name for source in earlier if (name := name_source(lineage, source)) not in names]:
@@ -275,7 +283,8 @@ def _describe_contamination(author: str, result: Evaluation) -> str:
 def _is_trained_on(lineage: Lineage, result: Evaluation) -> bool:
     """Return whether a result was measured on a dataset that the lineage cites, which fails `contamination`."""
     root, cited = digest_of(result.dataset, RECORDS), {(node.digest, view.author) for node, view in lineage.cited}
-    edges = (edge for edge in lineage.edges if edge.source == root)
+    contents = lineage.list_contents()
+    edges = (edge for edge in lineage.edges if edge.source == root and edge.target in contents)
     return bool(lineage.runs) and any((edge.target, edge.author) in cited for edge in edges)
 
 

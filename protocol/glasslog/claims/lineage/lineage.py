@@ -5,7 +5,7 @@ Every edge is backed by an attestation, given by its log index. A source without
 
 from __future__ import annotations
 
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Generic, NamedTuple, TypeAlias, cast
@@ -277,6 +277,19 @@ class Lineage:
             for root, models in self.models.items()
             if models and root not in explained and not any(model.predicate.base_model for model in models)
         ]
+
+    def list_contents(self) -> set[bytes]:
+        """Return the digests whose weights or records went into the model: all but those behind a teacher (Q24)."""
+        sources = defaultdict[bytes, list[bytes]](list)
+        for edge in self.edges:
+            if edge.key not in TEACHER_RELATIONS:
+                sources[edge.target].append(edge.source)
+        found, waiting = set[bytes](), [self.root]
+        while waiting:
+            digest = waiting.pop()
+            found.add(digest)
+            waiting += sources.pop(digest, [])
+        return found
 
     @property
     def evaluators(self) -> list[tuple[Claim[TrainingRun], Resource]]:

@@ -240,10 +240,13 @@ def _check_training(charged: Claim[Predicate], evaluation: Claim[Evaluation], ow
     cited = {(node.digest, view.author) for node, view in lineage.cited}
     at += tuple(sorted(run.index for head, run in lineage.runs.items() if (head, run.author) in cited))
     fact = f"the evaluation dataset {root.hex()[:16]} was used for training"
+    users = {edge.target for edge in lineage.edges if edge.source == root and (edge.target, edge.author) in cited}
     if root not in lineage.datasets:
         yield passed(*at)
-    elif any(edge.source == root and (edge.target, edge.author) in cited for edge in lineage.edges):
+    elif not users.isdisjoint(lineage.list_contents()):
         yield failed(fact, *at)
+    elif users:  # the log cannot show whether the teacher's outputs repeat that data
+        yield undetermined(f"{fact} a teacher or generator of this model", *at)
     else:  # among several authors of one source, any could have written this to harm the model
         is_ambiguous = any(len(views) > 1 for views in lineage.views.values())
         fact += ", according to an attestation that is not cited"
