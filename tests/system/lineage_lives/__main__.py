@@ -12,7 +12,7 @@ from system.lineage_lives.life import run_life
 from system.lineage_lives.parties import make_parties, run_network
 from system.training_lives.campaign import forking_commands, make_parser, report
 
-LIVES_PER_NETWORK = 24  # each assessment audits the whole log, so a longer log costs more than a new network
+LIVES_PER_NETWORK = 12  # each assessment audits the whole log, so a longer log costs more than a new network
 
 
 def run_share(folder, network, seeds):

@@ -38,6 +38,7 @@ class Life:
         self.violations, self.story, self.figures = [], [], Counter()
         self._seed, self._network = seed, network
         self._random = Random(f"lineage life {seed}")
+        self._forms = Random(f"forms {seed}")  # chooses among equivalent commands, which leaves the story the same
         self._parties = {party.name: party for party in parties}
         # The third party trains nothing, because its own terms and withdrawals would apply to its own models.
         self._third_party, *self._labs = self._random.sample([*self._parties], LABS + 1)
@@ -90,8 +91,15 @@ class Life:
         for action, work in model.broken:
             how = "directly" if work in model.list_inputs() else "indirectly"
             self.figures[f"prohibitions of {action} that are broken {how}"] += 1
-        self._record(model)
-        self._release(model)
+        if self._forms.random() < 0.3:
+            teachers, evaluators = ([each.name for each in named] for named in (model.teachers, model.evaluators))
+            self._record(model, teachers=teachers, evaluators=evaluators)
+            self._release(model, [])
+        else:
+            others = [f"--teacher={self._name_model(teacher)}" for teacher in model.teachers]
+            others += [f"--evaluator={self._name_model(evaluator)}" for evaluator in model.evaluators]
+            self._record(model)
+            self._release(model, others)
         self._models.append(model)
 
     def prohibit(self):
@@ -104,7 +112,10 @@ class Life:
         work = self._draw_work()
         if work.is_withdrawn:
             return
-        target = f"{work.name}@1" if isinstance(work, Model) else work.index
+        if isinstance(work, Model):
+            target = f"{work.name}@1"
+        else:
+            target = self._forms.choice([work.name, f"{work.name}.jsonl", f"{work.name}.records", work.root])
         self._succeed(work.owner, "withdraw", target, "--reason", self._random.choice(REASONS), "--yes")
         work.is_withdrawn = True
 
@@ -144,7 +155,7 @@ class Life:
 
     def _name_model(self, model):
         """Name a model by its log index, or by its download, which has its proof."""
-        return self._random.choice([model.index, model.name])
+        return self._forms.choice([model.index, model.name])
 
     def _attest_dataset(self, kind, *words, **inputs):
         dataset = Dataset(self._name(kind), self._random.choice(self._labs), **inputs)
@@ -165,7 +176,7 @@ class Life:
         self.story.append(f"{author} prohibits {action} of {work}")
         self._attest(author, "rights", "--about", work.index, "--facts", "terms.toml")
 
-    def _record(self, model):
+    def _record(self, model, **named):
         random = Random(model.name)
 
         def draw_values():
@@ -173,17 +184,15 @@ class Life:
 
         values = draw_values() if model.base is None else model.base.values
         only_dataset = bytes.fromhex(model.datasets[0].root) if len(model.datasets) == 1 else None
-        with Recorder(f"{model.name}.run", dataset=only_dataset).begin(as_tensors(values)) as recorder:
+        with Recorder(f"{model.name}.run", dataset=only_dataset, **named).begin(as_tensors(values)) as recorder:
             for _ in range(2):
                 values = add(values, draw_values())
                 recorder.step(as_tensors(values))
         model.values, model.root = values, find_root(values).hex()
         save_weights(Path(model.name), values)
 
-    def _release(self, model):
+    def _release(self, model, others):
         """Declare a model's inputs, and publish it. A lab that is stopped for a true reason logs its run anyway."""
-        others = [f"--teacher={self._name_model(teacher)}" for teacher in model.teachers]
-        others += [f"--evaluator={self._name_model(evaluator)}" for evaluator in model.evaluators]
         publish = ["publish", model.name, "--name", f"{model.name}@1", "--license", "MIT", "--no-fingerprint"]
         publish += ["--run", f"{model.name}.run", "--json"]
         base = [] if model.base is None else ["--base", self._name_model(model.base)]
@@ -191,14 +200,12 @@ class Life:
         # The Python recorder knows only a records root, so another author's dataset is cited through `attest run`.
         has_own_data = [dataset.owner for dataset in model.datasets] == [model.owner]
         done = None
-        if has_own_data and self._random.random() < 0.7:
-            if model.broken:
-                self._check_told(model, "publish", self._run(model.owner, *publish, *base, *others, "--dry-run"))
+        if has_own_data and self._forms.random() < 0.7:
             done = self._try(model, "publish", *publish, *base, *others)
         if done is None:
             self._attest_run(model, others)
             done = self._succeed(model.owner, *publish, *([] if model.has_objection() else base))
-            self._check_not_accused(model, "publish", done)
+            self._check_told(model, "publish", done)
         attestations = done.json["attestations"]
         model.index = next(each["log_index"] for each in reversed(attestations) if each["kind"] == "model")
 
@@ -218,6 +225,8 @@ class Life:
         if model.has_objection() and "PUBLISH-04" in done.stderr:
             self.figures[f"runs that {command} refuses"] += 1
             return None
+        if model.broken and done.returncode == 0:
+            self._report(Promise.TOLD, f"{command} sends a prohibited run", f"{model} breaks {set(model.broken)}")
         self.figures[f"runs that {command} sends"] += 1
         return self._require_success(command, done)
 
@@ -244,9 +253,6 @@ class Life:
     def _check_told(self, model, command, done):
         if model.broken and not _ABOUT_TERMS.search(done.stderr):
             self._report(Promise.TOLD, f"{command} is silent", f"{model} breaks {set(model.broken)}: {done.stderr}")
-        self._check_not_accused(model, command, done)
-
-    def _check_not_accused(self, model, command, done):
         if _ABOUT_TERMS.search(done.stderr) and not model.is_flagged():
             self._report(Promise.TOLD, f"{command} accuses an honest lab", f"{model}: {done.stderr}")
 

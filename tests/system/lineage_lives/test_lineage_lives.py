@@ -6,13 +6,13 @@ from system.lineage_lives.life import run_life
 from system.lineage_lives.parties import make_parties, run_network
 
 SEEDS = {
-    "own-model-distilled": 13,
-    "third-party-copy": 14,
-    "generator-prohibits": 24,
-    "teacher-prohibits": 40,
-    "evaluator-withdrawn": 41,
+    "teacher-prohibits": 6,
+    "third-party-copy": 10,
+    "own-model-distilled": 19,
+    "base-prohibits": 22,
+    "generator-prohibits": 27,
     "raw-data-prohibits": 44,
-    "base-prohibits": 51,
+    "evaluator-withdrawn": 55,
 }
 
 
