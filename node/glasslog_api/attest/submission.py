@@ -47,6 +47,8 @@ def refuse_contradictions(problems: Sequence[Problem], next_step: str | None = N
     """Raise the error PUBLISH-04 if pending attestations would certainly fail a custody rule."""
     if contradictions := [problem for problem in problems if problem.is_contradiction]:
         found = "; ".join(f"{problem.rule}: {problem.fact}" for problem in contradictions[:5])
+        if next_step is None and any(problem.rule == "licence-forbids" for problem in contradictions):
+            next_step = "ask the owner of that model or dataset to allow this use, or train without it"
         raise OperatingError("PUBLISH-04", f"{NOT_SENT}a custody rule would fail. {found}", next_step)
 
 
