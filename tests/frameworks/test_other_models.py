@@ -23,7 +23,7 @@ CASES = """
 import copy, gc, sys
 import peft, torch
 from safetensors.torch import load_file
-from transformers import AutoConfig, LlamaForCausalLM, Trainer, TrainingArguments
+from transformers import AutoConfig, AutoModelForCausalLM, LlamaForCausalLM, Trainer, TrainingArguments
 from multiprocessing import get_context
 
 load, tokens = LlamaForCausalLM.from_pretrained, torch.arange(4)[None]
@@ -87,6 +87,16 @@ def adapter(is_resumed=False):
 def foreign():
     fit(peft.PeftModel.from_pretrained(load("base"), "theirs", is_trainable=True))
 
+def auto():
+    model = AutoModelForCausalLM.from_pretrained("theirs")
+    model.lm_head.requires_grad_()
+    fit(model)
+
+def restart(is_resumed=False):
+    model = load("restarted") if is_resumed else LlamaForCausalLM(AutoConfig.from_pretrained("base"))
+    fit(model)
+    model.save_pretrained("restarted")
+
 def checkpoint(is_resumed=False):
     reference, model = load("copy"), load("base")
     if is_resumed:
@@ -117,6 +127,8 @@ EXPECTED = {
     "files": ("base", {"odd.safetensors": "not-stated"}),
     "adapter": ("base", {}),
     "foreign": ("base", {"theirs": "part"}),
+    "auto": ("base", {"theirs": "part"}),
+    "restart": (None, {}),
     "checkpoint": ("base", {}),
 }
 
@@ -155,12 +167,14 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Path:
     base.lm_head.weight.data += 1
     base.save_pretrained(folder / "related")
     settings = peft.LoraConfig(r=2, target_modules=["q_proj"], init_lora_weights=False)
+    base.name_or_path = str(folder / "base")
     peft.get_peft_model(base, settings).save_pretrained(folder / "theirs")
     save_file({"w": torch.randn(4, 4)}, folder / "odd.safetensors")
     torch.save({"features": torch.randn(9, 9)}, folder / "data.pt")
     torch.save({"state": {"lm_head.weight": {"exp_avg": torch.randn(24, 8)}}}, folder / "optimizer.pt")
     (folder / "train.py").write_text(CASES)
-    messages = record(folder, "--", sys.executable, "train.py", *EXPECTED, "adapter+again", "checkpoint+again")
+    resumed = "adapter+again", "restart+again", "checkpoint+again"
+    messages = record(folder, "--", sys.executable, "train.py", *EXPECTED, *resumed)
     (folder / "messages").write_text(messages)
     return folder
 

@@ -13,7 +13,7 @@ from glasslog.errors import ProtocolError
 from glasslog.predicates.training import ModelRole
 from glasslog_host.errors import OperatingError
 from glasslog_host.shell_commands import format_command
-from glasslog_lab.recorder._artifact_locations import OtherModel, read_inputs
+from glasslog_lab.recorder._artifact_locations import OtherModel, RunInputs, read_inputs
 from glasslog_lab.recorder._environment import SAME_RUN
 from glasslog_lab.recorder._journal import MAGIC, RECORD, read_frames, read_start
 
@@ -70,7 +70,7 @@ class RunHistory:
 def read_history(journal_path: Path, *, is_resumed: bool) -> RunHistory:
     """Return the history of a run, from the journals in its records folder. Unreadable ones end the search."""
     chain, periods = [journal_path], list[tuple[float, float]]()
-    own, bases, outputs = None, list[str](), list[Path]()
+    own, bases, outputs = RunInputs(), list[str](), list[Path]()
     with suppress(OSError, OperatingError):
         for path in chain:  # grows during the loop
             start, inputs = read_start(path), read_inputs(path)
@@ -79,14 +79,16 @@ def read_history(journal_path: Path, *, is_resumed: bool) -> RunHistory:
             elif is_resumed:
                 periods.append((start.started, inf))
                 own = inputs
-            bases += filter(None, [inputs.base and inputs.base.location, inputs.loaded_from])
+            if inputs.base is not None:
+                bases.append(inputs.base.location)
+            if inputs.loaded_from:
+                bases.append(inputs.loaded_from)
             outputs += [Path(output).resolve() for output in inputs.outputs]
             others = (other for other in path.parent.glob("*.journal") if other not in chain)
             if start.initial_params is not None and (earlier := find_earlier_run(others, start.initial_params)):
                 chain.append(earlier[0])
-    base = None if own is None or own.base is None else own.base.location
-    models = () if own is None else own.models or ()
-    return RunHistory(base, models, tuple(bases), tuple(outputs), tuple(periods))
+    base = None if own.base is None else own.base.location
+    return RunHistory(base, own.models or (), tuple(bases), tuple(outputs), tuple(periods))
 
 
 def describe_models(models: Sequence[OtherModel], resumed: RunHistory | None) -> Iterator[str]:

@@ -124,6 +124,9 @@ class LoadedWeights:
 
         @wraps(original)
         def from_pretrained(*args: Any, **kwargs: Any) -> Any:
+            adapter = None
+            with suppress(Exception):  # transformers removes it from the options
+                adapter = kwargs["adapter_kwargs"]["_adapter_model_path"]
             was_inside, self._loading.is_inside = getattr(self._loading, "is_inside", False), True
             try:
                 loaded = original(*args, **kwargs)
@@ -131,7 +134,7 @@ class LoadedWeights:
                 self._loading.is_inside = was_inside
             with suppress(Exception):  # the script gets its model whatever happens here
                 given = args[1] if len(args) > 1 else kwargs["pretrained_model_name_or_path"]
-                self._note_pretrained(loaded[0] if isinstance(loaded, tuple) else loaded, given, kwargs)
+                self._note_pretrained(loaded[0] if isinstance(loaded, tuple) else loaded, given, adapter, kwargs)
             return loaded
 
         owner.from_pretrained = classmethod(from_pretrained)
@@ -158,14 +161,17 @@ class LoadedWeights:
 
         owner.load_state_dict = load_state_dict
 
-    def _note_pretrained(self, model: Any, given: object, options: Mapping[str, Any]) -> None:
+    def _note_pretrained(self, model: Any, given: object, adapter: object, options: Mapping[str, Any]) -> None:
+        """Note the model that was loaded from ``given``. An ``Auto`` class passes the location of an adapter apart."""
         if given is None:  # the script passed the tensors itself
             return
         # Given an adapter, transformers also loads its base, and reports that one.
         name = str(getattr(model.config, "name_or_path", None) or given)
+        if name != str(given):
+            adapter = given
         tensors = dict(model.named_parameters())
-        adapter = {key: tensors.pop(key) for key in list(tensors) if "lora_" in key and name != str(given)}
-        for word, values in (name, tensors), (str(given), adapter):
+        adapted = {key: tensors.pop(key) for key in list(tensors) if adapter and "lora_" in key}
+        for word, values in (name, tensors), (str(adapter), adapted):
             place = locate_pretrained(word, options if word == str(given) else {}) if values else None
             if place is not None:
                 source = self._add(*place, sample_matrices(values.values()), is_model=True)

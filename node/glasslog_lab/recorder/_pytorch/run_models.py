@@ -171,7 +171,8 @@ class ModelFinder:
         # 1. The start is the source that has most of the initial weights.
         start = comparison.choose_start()
         base = given.base
-        if base is None and start is not None and start.is_whole and (start.modules or not history.is_continued):
+        is_own_state = is_resumed or (history.is_continued and start is not None and not start.modules)
+        if base is None and start is not None and start.is_whole and not is_own_state:
             base = BaseInput(start.location)
         loaded_from = None
         if (origin := start or next(filter(comparison.is_in_model, sources), None)) and not origin.modules:
