@@ -73,8 +73,9 @@ def make_rich() -> Story:
 
 def make_spoilt() -> Story:
     story = make_unspoilt().add("described", Step(STRANGER, dataset("own data", records=5)))
-    for spoil in SPOILERS.values():
-        spoil(story)
+    # The stranger's run comes first, because a run after its release of the weights would not join its lineage (Q5).
+    for name in sorted(SPOILERS, key=lambda name: name != "says to have trained it"):
+        SPOILERS[name](story)
     return story
 
 
@@ -354,7 +355,7 @@ def test_what_strangers_add_stays_in_their_own_claims(told: dict[str, Both]) -> 
     assert theirs.isdisjoint(index for *_, index in list_edges(page["up"]))
     own, strangers = page["competing"]["claims"]
     assert list_said(own["origins"]) == ["produced by its own run “tune-run”", "fine-tuned from “base”"]
-    assert list_said(strangers["origins"]) == ["made from “aside”"], "its earlier release names another run"
+    assert list_said(strangers["origins"]) == ["produced by its own run “false-run”", "made from “aside”"]
     assert len(page["competing"]["contested"]) == 2
 
 
