@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from glasslog.claims.index.typed_attestation import Claim, digest_of
-from glasslog.encoding.statement import decode_statement
+from glasslog.encoding.statement import Statement, decode_statement
 from glasslog.errors import ProtocolError
 from glasslog.ledger.entry import StatementEntry, decode_leaf
 from glasslog.predicates.base import list_subjects, statement_id
@@ -18,6 +18,7 @@ from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model, pin_base
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source
 from glasslog.predicates.release import Release
+from glasslog.predicates.training import TrainingSegment
 from glasslog.publishers.statements import unwrap
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.attest.attestation_lookup import LookupSources, is_envelope, is_id, read_file
@@ -29,7 +30,14 @@ from glasslog_api.publish.base_citation import choose_id, find_logged_model, is_
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.verify.search.proof_file import proof_name, read_proof
 from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
-from glasslog_artifacts.files.locations import Location, find_snapshot_pin, is_url, mask_credentials, resolve
+from glasslog_artifacts.files.locations import (
+    Location,
+    as_location,
+    find_snapshot_pin,
+    is_url,
+    mask_credentials,
+    resolve,
+)
 from glasslog_artifacts.hub.hub_addresses import HubPin, find_hub_repository, parse_hub_url
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_host.errors import OperatingError, refuse
@@ -162,7 +170,7 @@ class ModelCiter:
         by_root = Resource(digest={TENSORS: root})
         by_commit = by_root if commit is None else _cite_commit(root, location, commit)
         logged = self._find_logged(root)
-        claimed = None if location is None else _read_claimed_id(location, root)
+        released, claimed = _find_proof(location, root)
 
         # The name of a private repository stays private, also if the weights in it are public.
         public: Resource | None = None
@@ -176,7 +184,7 @@ class ModelCiter:
         if claimed is not None and self.own.lookup is None:
             remark = "Its proof file names the cited attestation, which was not compared with a log."
             return Citation(label, add_id(by_commit, claimed), add_id(public, claimed), remark)
-        proved = None if location is None or claimed is None else self._find_proved(location)
+        proved = None if released is None else self._find_proved(released)
         if proved is None:
             return Citation(label, by_commit, public, self._describe_uncited(logged))
         named = self._add_attestation(by_commit, proved)
@@ -243,15 +251,30 @@ def _is_pinned(commit: HubPin, logged: list[Entry]) -> bool:
     return any(pin.commit == commit.commit and digest_source(pin.source) == source for _, pin in select(logged, Pin))
 
 
+def _find_proof(location: Location | None, root: bytes) -> tuple[Location | None, bytes | None]:
+    """Return the location whose proof file is for these weights, and the id that it gives them, if there is one."""
+    if location is None:
+        return None, None
+    places = [location]
+    if location.path is not None and not location.is_folder:  # a script may load one file of a released folder
+        places.append(as_location(location.path.parent))
+    for place in places:
+        if (claimed := _read_claimed_id(place, root)) is not None:
+            return place, claimed
+    return None, None
+
+
 def _read_claimed_id(location: Location, root: bytes) -> bytes | None:
     """Return the id that cites the model of a proof file, without verifying it; None unless it has these weights."""
     with suppress(OperatingError, ProtocolError):
         proof = read_proof(location, None)
         if proof is None:
             return None
-        leaves = (decode_leaf(bundle.entry) for bundle in proof.bundles if b"training-segment" not in bundle.entry)
+        segment_type = TrainingSegment.type_uri().encode()  # a proof may have thousands of these
+        leaves = (decode_leaf(bundle.entry) for bundle in proof.bundles if segment_type not in bundle.entry)
         logged = [decode_statement(leaf.statement) for leaf in leaves if isinstance(leaf, StatementEntry)]
-        outer_ids, statements = dict[bytes | None, bytes](), {}
+        statements = dict[bytes | None, Statement]()
+        outer_ids = dict[bytes | None, bytes]()  # of a publisher's attestation, the id of its envelope
         for each in logged:
             statement = unwrap(each) if is_envelope(each) else each
             statements[statement_id(statement)] = statement
