@@ -485,8 +485,10 @@ def _declare(
         declared.pop("generatedBy", None)
     declared = references.complete(Dataset, declared | given)
     if generators:
+        from glasslog_api.publish.model_citation import add_proved_attestation
+
         declared["generatedBy"] = [
-            to_json_value(dump_record(model))
+            to_json_value(dump_record(add_proved_attestation(model, word, places)))
             for word in generators
             for model in references.refer(Dataset, "generated_by", word, many=True, digits=TENSORS)
         ]

@@ -20,8 +20,9 @@ from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingSegment
 from glasslog.publishers.statements import unwrap
-from glasslog_api.arguments import OnNote, OnProgress
+from glasslog_api.arguments import OnNote, OnProgress, ignore_progress
 from glasslog_api.attest.attestation_lookup import LookupSources, is_envelope, is_id, read_file
+from glasslog_api.attest.base_check import open_citing_log
 from glasslog_api.attest.publisher_references import add_author, add_first_author, add_id
 from glasslog_api.attest.references import References, parse_resource
 from glasslog_api.model_argument_resolution import report_reading
@@ -115,6 +116,19 @@ class ModelCiter:
             return self._cite_remote(word)
         reference = parse_resource(word)
         return Citation(word, reference, reference)
+
+    def cite_release(self, reference: Resource, released: Location, claimed: bytes) -> Resource:
+        """Add the attestation that a proof file names to a reference. Without a log, its id is taken at its word."""
+        if self.own.lookup is None:
+            self.on_note(
+                f"The proof file of {released} names the cited attestation, which was not compared with a log."
+            )
+            return add_id(reference, claimed)
+        proved = self._find_proved(released)
+        if proved is None:
+            return reference
+        self.on_note(f"{released} is cited as attested by {proved.author} at log index {proved.index}.")
+        return self._add_attestation(reference, proved)
 
     def _cite_location(self, word: str) -> Citation:
         location = resolve(word, weights_only=True)
@@ -222,6 +236,29 @@ class ModelCiter:
             f"It matches weights attested by {places}. None of these is cited, so their withdrawals and terms do not "
             "reach your model. To cite its author's, give that log index to --teacher or --evaluator."
         )
+
+
+def add_proved_attestation(reference: Resource, word: str, places: LookupSources) -> Resource:
+    """Return a reference to the weights at ``word``, with the attestation that the proof file beside them names.
+
+    Without that attestation, the terms and withdrawals of the model's author would not count (Q6).
+    """
+    root = digest_of(reference, TENSORS)
+    is_location = os.path.lexists(word) or is_url(word)
+    if root is None or not is_location or digest_of(reference, STATEMENT) is not None:
+        return reference
+    location = None
+    with suppress(OperatingError):  # of a Hub repository, this downloads only the proof file
+        location = resolve(word, choose=lambda _names, _cached: [])
+    released, claimed = _find_proof(location, root)
+    if released is None or claimed is None:
+        return reference
+    try:
+        with open_citing_log(places) as own:
+            return ModelCiter(own, places.on_note, ignore_progress).cite_release(reference, released, claimed)
+    except (OperatingError, ProtocolError):  # attesting must work offline
+        offline = ModelCiter(OwnEntries("publisher", None), places.on_note, ignore_progress)
+        return offline.cite_release(reference, released, claimed)
 
 
 def _name_attestation(model: Claim[Model]) -> str:

@@ -13,6 +13,7 @@ SEEDS = {
     "generator-prohibits": 27,
     "raw-data-prohibits": 44,
     "evaluator-withdrawn": 55,
+    "generator-named-by-its-download": 65,
 }
 
 
