@@ -264,7 +264,8 @@ def name_models(teachers: Iterable[Path | str], evaluators: Iterable[Path | str]
     """Return the models that a lab names from Python. They are read only when the run is attested."""
     models = list[OtherModel]()
     for role, words in (ModelRole.TEACHER, teachers), (ModelRole.EVALUATOR, evaluators):
-        for word in map(os.fspath, [words] if isinstance(words, str | Path) else words):
+        for given in [words] if isinstance(words, str | Path) else words:
+            word = str(given)
             location = os.path.abspath(word) if os.path.lexists(word) else word  # noqa: PTH100  links are kept
             models.append(OtherModel(location, role=role, written=read_last_write(location)))
     return tuple(models)
