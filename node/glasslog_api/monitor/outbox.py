@@ -24,7 +24,6 @@ OPTIONAL_KINDS = (
     "own-entry",
     "name",
     "weights",
-    "use",
     "fingerprint",
     "withdrawal",
     "finding",

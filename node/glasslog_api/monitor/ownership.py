@@ -1,4 +1,4 @@
-"""Find other authors' entries and uses of the user's names and weights, and fingerprints like the user's (MN6, MN7)."""
+"""Find other authors' entries of the user's names and weights, and fingerprints like the user's (MN6, MN7)."""
 
 from __future__ import annotations
 
@@ -10,17 +10,14 @@ from urllib.parse import unquote
 from glasslog.claims import Claims
 from glasslog.claims.index.publisher_names import find_author, find_id
 from glasslog.claims.index.run_segments import is_first_state
-from glasslog.claims.index.typed_attestation import Claim, digest_of
-from glasslog.claims.index.weights_attribution import resolve
+from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.lineage.lineage import follow_contents
-from glasslog.claims.lineage.work_inputs import list_inputs
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.field_types import RECORDS, TENSORS
+from glasslog.predicates.field_types import RECORDS
 from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
-from glasslog.predicates.training import ModelRole, TrainingRun
 from glasslog.text.quoting import truncate
 from glasslog_api.monitor.log_index import LogIndex
 from glasslog_api.monitor.outbox import Alert, name_author
@@ -32,12 +29,6 @@ if TYPE_CHECKING:
 # The index's relations: the user's names and roots with their labels, the log indices of other authors' entries by
 # name and by root, and those of the user's fingerprints by root and together.
 _OWN_NAME, _OWN_ROOT, _NAMED, _ROOTED, _OWN_FINGERPRINT = "own name", "own root", "named", "rooted", "own fingerprint"
-# By a lineage's relation: the model's role, and how an alert says it.
-_USES = {
-    "has-teacher": (ModelRole.TEACHER.value, "as a teacher"),
-    "generated-by": ("generator", "as its generator"),
-    "loaded": (ModelRole.UNSTATED.value, "as a model that it loaded, in a role that is not stated"),
-}
 _UNVERIFIED = (
     "This is an unverified claim: anybody can log any fingerprint, and both models may derive from a third. "
     "To check it, get the weights and run `glasslog model match` on them."
@@ -128,8 +119,6 @@ class Ownership:
                 self._index.link(_NAMED, fold_name(name), claim.index)
             if root is not None:
                 self._index.link(_ROOTED, root, claim.index)
-            for used, _ in self._list_uses(claim):
-                self._index.link(_ROOTED, used, claim.index)
             yield from self._check(claim, root)
             if isinstance(claim.predicate, WeightFingerprint):
                 yield from self._compare(claim, self._fingerprints)
@@ -162,28 +151,12 @@ class Ownership:
             what = "records" if isinstance(claim.predicate, Dataset) else "weights"
             text = f"{entered} with the same {what} as your “{truncate(labels[0])}”."
             yield Alert.about(claim, "weights", (claim.author, root), text, root=root.hex(), yours=labels[0])
-        for used, relation in self._list_uses(claim):
-            if labels := self._index.linked(_OWN_ROOT, used, 1):
-                role, phrase = _USES[relation]
-                text = f"{entered}, which names your “{truncate(labels[0])}” {phrase}."
-                key = (claim.index, used, role)
-                yield Alert.about(claim, "use", key, text, root=used.hex(), yours=labels[0], role=role)
         for name in filter(None, _list_names(claim.predicate)):
             if (own := self.find_likeness(name)) is not None:
                 relation = "is your name" if name == own else "looks like your name"
                 text = f"{entered}, in which “{truncate(name)}” {relation} “{truncate(own)}”."
                 key = (claim.author, fold_name(name), root or b"")
                 yield Alert.about(claim, "name", key, text, name=name, yours=own)
-
-    def _list_uses(self, claim: Claim[Predicate]) -> Iterator[tuple[bytes, str]]:
-        """Yield the roots of the models whose outputs a run or dataset may have used, each with its relation."""
-        if not isinstance(claim.predicate, TrainingRun | Dataset):
-            return
-        for relation, _, reference in list_inputs(claim.predicate):
-            if relation in _USES:
-                root = digest_of(reference, TENSORS) or resolve(self._claims, claim, Model, reference).digest
-                if root is not None:
-                    yield root, relation
 
     @cached_property
     def _fingerprints(self) -> list[_OwnFingerprint]:

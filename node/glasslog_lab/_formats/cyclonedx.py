@@ -7,7 +7,7 @@ validate it against the official schemas.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Literal
 
 from glasslog.predicates.base import Subject
@@ -166,7 +166,7 @@ def _other_model(reference: str, used: UsedModel) -> dict[str, object]:
     return _cited_model(used.model, {"role": used.role}) | fields
 
 
-def _cited_model(model: Resource, properties: dict[str, str]) -> dict[str, object]:
+def _cited_model(model: Resource, properties: Mapping[str, str]) -> dict[str, object]:
     digests, uri = hex_digests(model.digest), model.uri
     own = {name: value for name, value in digests.items() if name not in ALGORITHMS}
     is_package = uri is not None and uri.startswith("pkg:")

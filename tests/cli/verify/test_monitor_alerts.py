@@ -5,9 +5,9 @@ from dataclasses import fields, replace
 import pytest
 
 from glasslog.ledger.entry import SealedEntry, encode_leaf
-from glasslog.predicates.base import read_subjects, statement_id
+from glasslog.predicates.base import read_subjects
 from glasslog.predicates.examiner_results import WEIGHT_WATERMARK_TEST, MarkedCopy, WeightWatermarkFinding
-from glasslog.predicates.field_types import RECORDS, STATEMENT, TENSORS, Commitment, Resource
+from glasslog.predicates.field_types import RECORDS, TENSORS, Commitment, Resource
 from glasslog.predicates.training import ModelRole, add_role
 from glasslog.text.sentences import say as say_sentence
 from glasslog_api.monitor.watchlist import fold_name
@@ -152,20 +152,6 @@ def test_teachers_generators_and_cited_datasets_are_dependencies_but_evaluators_
         (at,) = log.add(OTHER_LAB, withdraw(source))
         (alert,) = log.monitor(*USES_TUNED).alerts
         assert (alert["index"], alert["details"]["objection"]["code"]) == (at, "source-withdrawn")
-
-
-def test_owner_is_told_who_learned_from_its_model(log):
-    mine = model("mine")
-    teacher = add_role(names(TENSORS, "mine"), ModelRole.TEACHER)
-    early, *_ = log.add(OTHER_LAB, *train("student", other_models=(teacher,)))
-    log.add(LAB, mine, *train("own-student", other_models=(teacher,)))
-    by_id = Resource(digest={STATEMENT: statement_id(mine)})
-    (generated,) = log.add(THIRD_LAB, say(claims_ledger.dataset("outputs", generated_by=(by_id,))))
-    log.add(THIRD_LAB, *train("judged", other_models=(add_role(teacher, ModelRole.EVALUATOR),)))
-    run = log.monitor(*ME)
-    assert run.found == [("use", early), ("use", generated)]
-    assert [alert["details"]["role"] for alert in run.alerts] == ["teacher", "generator"]
-    assert run.alerts[0]["text"].endswith("which names your “mine” as a teacher.")
 
 
 def test_my_own_models_inputs_are_dependencies(log):

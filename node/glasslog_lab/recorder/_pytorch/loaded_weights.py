@@ -16,7 +16,6 @@ from dataclasses import dataclass, field
 from functools import wraps
 from importlib import import_module
 from itertools import islice
-from math import prod
 from pathlib import Path
 from types import ModuleType
 from typing import Any, NamedTuple, cast
@@ -260,7 +259,7 @@ def sample_files(path: Path) -> set[Matrix]:
     with suppress(Exception):  # the model is then not recognised
         for stored in find_tensors(path, follow=True).values():
             dtype, shape = stored.placed.dtype, stored.placed.shape
-            if dtype in types and len(shape) > 1 and prod(shape):
+            if dtype in types and len(shape) > 1 and all(shape):
                 data = bytearray(next(stored.read_bytes())[: _ELEMENTS * BITS[dtype] // 8])
                 if (elements := _read_elements(torch.frombuffer(data, dtype=types[dtype]))) is not None:
                     matrices.add(_make_matrix(shape, elements))

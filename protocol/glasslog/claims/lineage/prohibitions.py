@@ -45,7 +45,7 @@ _ACTIONS = {
     "trained-on": _TRAIN,
     "made-from": _DERIVE,
 }
-"""What each relation does with its source. To generate data is no use of a model; to train on that data is one."""
+"""The actions of each relation. Generating data is not among them, but training on that data distils the model."""
 
 
 class Breach(Enum):
