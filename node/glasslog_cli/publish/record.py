@@ -53,15 +53,14 @@ _DatasetOption = Annotated[
 ]
 _TeacherOption = Annotated[
     list[str] | None,
-    typer.Option(
+    location_option(
+        "A model whose outputs affect the updates, such as a reward model: its weights, attestation or name.",
         metavar="MODEL",
-        help="A model whose outputs affect the updates, such as a distillation teacher or a reward model: its weights, "
-        "its attestation, or the name or URL of a model behind an API.",
     ),
 ]
 _EvaluatorOption = Annotated[
     list[str] | None,
-    typer.Option(metavar="MODEL", help="A model that does not affect the updates, in the same forms as --teacher."),
+    location_option("A model that does not affect the updates: its weights, attestation or name.", metavar="MODEL"),
 ]
 _ResumeOption = Annotated[
     str | None,
