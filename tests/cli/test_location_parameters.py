@@ -55,6 +55,7 @@ NOT_LOCATIONS = {
         "answers",
     },
     "a reference to an attestation or a root": {"root", "dataset", "derived_from", "parent", "rights", "between"},
+    "one of the author's logged entries": {"release: withdraw", "superseded_by: withdraw"},
 }
 """Parameters that mention a model or dataset without being one, as ``NAME`` or ``NAME: COMMAND``."""
 
