@@ -271,7 +271,9 @@ def _choose_references(uses: Sequence[_Use]) -> tuple[list[Resource], list[Citat
             unnamed.append(same[0].citation)
             continue
         # The lab's latest word decides between teacher and evaluator. A part stays one, because the tensors show it.
-        roles: list[ModelRole] = [use.role for use in same if use.role is ModelRole.PART][:1]
+        roles: list[ModelRole] = []
+        if any(use.role is ModelRole.PART for use in same):
+            roles.append(ModelRole.PART)
         roles += [use.role for use in same if use.role in _NAMED_ROLES][-1:]
         references += [add_role(_combine(known), role) for role in roles or [ModelRole.UNSTATED]]
     return references, unnamed
