@@ -8,7 +8,8 @@ import pytest
 
 import glasslog
 from glasslog.predicates.field_types import RECORDS, STATEMENT, TENSORS, Resource
-from glasslog.predicates.training import ModelRole, add_role
+from glasslog.predicates.reference_fields import add_role
+from glasslog.predicates.training import ModelRole
 from glasslog_lab.client import Client
 from support import claims_ledger
 from support.command_line import run_cli

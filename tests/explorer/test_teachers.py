@@ -12,7 +12,8 @@ from explorer.sites import write_site
 from glasslog.claims.assessment.model_assessment import assess
 from glasslog.claims.lineage.lineage import trace
 from glasslog.predicates.field_types import RECORDS, TENSORS, Period, Resource
-from glasslog.predicates.training import ModelRole, add_role
+from glasslog.predicates.reference_fields import add_role
+from glasslog.predicates.training import ModelRole
 from glasslog.predicates.usage_terms_and_reports import Constraint, Rule
 from support import claims_ledger, teacher_stories
 from support.audit_ledger import LAB

@@ -1,7 +1,8 @@
 """Stories of a lab whose model learns from another lab's model or data (Q7, Q24)."""
 
 from glasslog.predicates.field_types import RECORDS, STATEMENT, TENSORS, Resource
-from glasslog.predicates.training import ModelRole, add_role
+from glasslog.predicates.reference_fields import add_role
+from glasslog.predicates.training import ModelRole
 from glasslog.predicates.usage_terms_and_reports import Rights, Rule
 from support import claims_ledger as told
 from support.audit_ledger import LAB, OTHER_LAB

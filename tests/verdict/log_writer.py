@@ -17,8 +17,9 @@ from glasslog.predicates.model import CardClaims, RecordedState, add_cards, pin_
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.pin import Pin, refer_to_source
 from glasslog.predicates.publishers import Admission, Quota
+from glasslog.predicates.reference_fields import add_role
 from glasslog.predicates.release import Release
-from glasslog.predicates.training import ModelRole, Seam, add_role
+from glasslog.predicates.training import ModelRole, Seam
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.publishers.statements import make_admission
 from glasslog.search_index.shards import SMALL

@@ -17,7 +17,8 @@ from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import read_pin
-from glasslog.predicates.training import ModelRole, TrainingRun, add_role, read_role
+from glasslog.predicates.reference_fields import add_role
+from glasslog.predicates.training import ModelRole, TrainingRun, read_role
 from glasslog.text.plurals import count_of
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.attest.publisher_references import add_first_author, add_id

@@ -41,10 +41,10 @@ from glasslog_artifacts.files.file_listing import (
     PlainKey,
     list_trusted_devices,
     lstat_all,
-    stat_all_readable,
     stat_readable,
 )
 from glasslog_artifacts.files.locations import Location, Where, as_location
+from glasslog_artifacts.files.readable_files import stat_all_readable
 from glasslog_artifacts.progress_steps import READING_BYTES, Steps, count_steps, ignore_progress
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import read_small, write_atomically

@@ -10,7 +10,7 @@ import gc
 import os
 import re
 import stat
-from collections.abc import Callable, Collection, Container, Generator, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Generator, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from itertools import chain
 from operator import attrgetter, itemgetter
@@ -34,13 +34,10 @@ _MOUNTS = Path("/proc/self/mountinfo")
 _TRUSTED = {b"btrfs", b"ext3", b"ext4", b"f2fs", b"xfs"}  # a write to a clean page updates the change time
 _IMAGE_MAJORS = {7, 43}  # loop and network block devices, whose numbers are reused for the next image
 _LOCAL = str | Path  # built once: a union costs more than the test that uses it
-_ALL_READ = stat.S_IRUSR | stat.S_IRGRP | stat.S_IROTH
 
 Place: TypeAlias = "str | Path | StoredObject"  # a listed file's real path, or an object in a store
 PlainKey: TypeAlias = tuple[int, int, int, int, int]  # equals a `FileKey`, and costs less
-_read_key: Callable[[os.stat_result], PlainKey] = attrgetter(
-    "st_dev", "st_ino", "st_size", "st_mtime_ns", "st_ctime_ns"
-)
+read_key: Callable[[os.stat_result], PlainKey] = attrgetter("st_dev", "st_ino", "st_size", "st_mtime_ns", "st_ctime_ns")
 
 
 @contextmanager
@@ -66,7 +63,7 @@ class FileKey(NamedTuple):
     @classmethod
     def of(cls, status: os.stat_result) -> FileKey:
         """Return the cache key (identity, size and timestamps) of a ``stat`` result."""
-        return cls._make(_read_key(status))
+        return cls._make(read_key(status))
 
 
 class Listing:
@@ -226,34 +223,12 @@ def stat_readable(place: str | Path) -> FileKey | None:
     return FileKey.of(status) if stat.S_ISREG(status.st_mode) else None
 
 
-def stat_all_readable(places: Iterable[str | Path], local: Collection[int]) -> list[PlainKey | None]:
-    """Return ``stat_readable`` for each path, without opening clearly readable files on ``local`` devices."""
-    user, keys = os.geteuid() if local else None, list[PlainKey | None]()
-    is_local = False  # assume the previous file's device, to avoid asking a file server twice
-    for place in places:
-        if is_local:
-            try:
-                status = os.lstat(place)
-            except OSError:
-                keys.append(None)
-                continue
-            mode = status.st_mode
-            may_read = mode & stat.S_IRUSR if status.st_uid == user else mode & _ALL_READ == _ALL_READ
-            if may_read and status.st_dev in local and stat.S_ISREG(mode):
-                keys.append(_read_key(status))
-                continue
-        key = stat_readable(place)
-        keys.append(None if key is None else key[:])
-        is_local = key is not None and key.device in local
-    return keys
-
-
 def lstat_all(places: Iterable[str | Path]) -> list[PlainKey | None]:
     """Return each path's cache key from ``stat_path``, or None if missing. On a network file system it may be stale."""
     keys = list[PlainKey | None]()
     for place in places:
         try:
-            keys.append(_read_key(stat_path(place)))
+            keys.append(read_key(stat_path(place)))
         except OSError:
             keys.append(None)
     return keys
@@ -310,5 +285,5 @@ def read_small_file(place: Place, *, at_place: bool = True) -> tuple[PlainKey, b
             os.close(descriptor)
     except OSError:
         return None
-    key = _read_key(status)
-    return (key, data) if key == _read_key(after) and len(data) == size else None
+    key = read_key(status)
+    return (key, data) if key == read_key(after) and len(data) == size else None

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import read_subjects, statement_id
@@ -14,7 +14,7 @@ from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, R
 from glasslog.predicates.model import Derivation, Model, RecordedState
 from glasslog.predicates.registry import PredicateType, read_statement
 from glasslog.predicates.release import ContentSummary, Release, Source
-from glasslog.predicates.training import BuildDefinition, TrainingRun, TrainingSegment
+from glasslog.predicates.training import ROLE, BuildDefinition, ModelRole, TrainingRun, TrainingSegment
 from glasslog.predicates.usage_terms_and_reports import ApiUsage, Rights
 from glasslog.predicates.withdrawal import Withdrawal
 
@@ -124,3 +124,12 @@ def refer_to(statement: Statement, accepted: ReferenceTarget, envelope: bytes | 
         {STATEMENT: envelope or statement_id(statement)} if accepted.cites or (envelope and algorithm != HEAD) else {}
     )
     return Resource(name=name if isinstance(name, str) else None, digest={algorithm: digest, **cited})
+
+
+def add_role(model: Resource, role: ModelRole) -> Resource:
+    """Return a reference to a model with its role in a run."""
+    annotations = dict(model.annotations or {})
+    annotations.pop(ROLE, None)
+    if role is not ModelRole.UNSTATED:
+        annotations[ROLE] = role.value
+    return replace(model, annotations=annotations or None)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from enum import StrEnum
 from typing import Literal
 
@@ -26,7 +25,7 @@ from glasslog.predicates.schema import member, record
 
 BUILD_TYPE = "urn:glasslog:buildtype:training:v1"
 LOSS_POINTS_MAX = 32  # per segment (C6)
-_ROLE = "role"  # an annotation of a reference
+ROLE = "role"  # an annotation of a reference
 
 
 class ModelRole(StrEnum):
@@ -40,17 +39,8 @@ class ModelRole(StrEnum):
 
 def read_role(model: Resource) -> ModelRole:
     """Return the role of one of a run's other models. A role that a later release adds counts as not stated."""
-    stated = (model.annotations or {}).get(_ROLE)
+    stated = (model.annotations or {}).get(ROLE)
     return next((role for role in ModelRole if role == stated), ModelRole.UNSTATED)
-
-
-def add_role(model: Resource, role: ModelRole) -> Resource:
-    """Return a reference to a model with its role in a run."""
-    annotations = dict(model.annotations or {})
-    annotations.pop(_ROLE, None)
-    if role is not ModelRole.UNSTATED:
-        annotations[_ROLE] = role.value
-    return replace(model, annotations=annotations or None)
 
 
 @record

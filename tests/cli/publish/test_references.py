@@ -29,7 +29,7 @@ from glasslog_artifacts.datasets.dataset_digests import measure_dataset
 from glasslog_cli.command_dispatch import build_app
 from glasslog_cli.command_table import COMMANDS
 from glasslog_cli.publish.generated_attest import make_command
-from glasslog_cli.publish.record import _make_data_options, _resolve_roots
+from glasslog_cli.publish.record import _resolve_datasets
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.spool import Spool, pack
@@ -344,8 +344,8 @@ def test_models_data_sets_and_runs_refer_alike(folder: Path) -> None:
     said = call("run", "records/run.journal", "--dataset", "d.json", "--dataset", "ab" * 32, "--parent", "m.json")
     assert said["datasets"] == [{"digest": CITED_DATA}, {"digest": {RECORDS: "ab" * 32}}]
     assert said["parent"] == {"digest": CITED_MODEL}
-    options = _make_data_options(_resolve_roots(["d.json"]), None)
-    assert options == {"dataset": RECORDS_ROOT.hex()}, "a run commits to its root alone"
+    (recorded,) = _resolve_datasets(["d.json"])
+    assert {name: digest.hex() for name, digest in recorded.digest.items()} == CITED_DATA
     with pytest.raises(OperatingError, match="RECORD-10 'mnist' does not resolve to a 32-byte root"):
         call("run", "records/run.journal", "--dataset", "mnist")
 

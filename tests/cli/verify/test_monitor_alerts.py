@@ -8,7 +8,8 @@ from glasslog.ledger.entry import SealedEntry, encode_leaf
 from glasslog.predicates.base import read_subjects
 from glasslog.predicates.examiner_results import WEIGHT_WATERMARK_TEST, MarkedCopy, WeightWatermarkFinding
 from glasslog.predicates.field_types import RECORDS, TENSORS, Commitment, Resource
-from glasslog.predicates.training import ModelRole, add_role
+from glasslog.predicates.reference_fields import add_role
+from glasslog.predicates.training import ModelRole
 from glasslog.text.sentences import say as say_sentence
 from glasslog_api.monitor.watchlist import fold_name
 from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation

@@ -22,8 +22,9 @@ from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.field_types import RECORDS, TENSORS, File, Resource
 from glasslog.predicates.model import Model
+from glasslog.predicates.reference_fields import add_role
 from glasslog.predicates.registry import read_statement
-from glasslog.predicates.training import ModelRole, add_role
+from glasslog.predicates.training import ModelRole
 from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.bom import Bom, collect_bom
 from glasslog_lab._formats.croissant import import_croissant, read_description, write_croissant
