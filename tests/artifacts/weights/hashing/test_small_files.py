@@ -20,10 +20,9 @@ from blake3 import blake3
 
 from glasslog.predicates.field_types import File
 from glasslog_artifacts.files import digest_cache as cache_module
-from glasslog_artifacts.files import file_listing
+from glasslog_artifacts.files import file_listing, readable_files
 from glasslog_artifacts.files.digest_cache import Cache
 from glasslog_artifacts.files.file_listing import SMALL_BYTES, read_small_file
-from glasslog_artifacts.files.readable_files import stat_all_readable
 from glasslog_artifacts.weights.attestation import check_room, make_model, make_model_attestation
 from glasslog_artifacts.weights.hashing import file_digests
 from glasslog_artifacts.weights.hashing import job as measuring
@@ -197,8 +196,8 @@ def test_only_files_of_a_local_file_system_stay_unopened(
     (model / "6.txt").chmod(0o200)
     places = [model / name for name in ("0.txt", "2.txt", "none", "4.txt", "6.txt", "é", "8.txt", "link")]
     keys = [file_listing.stat_readable(place) for place in places]
-    monkeypatch.setattr(file_listing, "stat_readable", opening := Mock(wraps=file_listing.stat_readable))
-    assert stat_all_readable(places, file_listing.list_trusted_devices()) == keys
+    monkeypatch.setattr(readable_files, "stat_readable", opening := Mock(wraps=file_listing.stat_readable))
+    assert readable_files.stat_all_readable(places, file_listing.list_trusted_devices()) == keys
     opened = {call.args[0] for call in opening.call_args_list}
     assert {place.name for place in places if place not in opened} == (
         {"2.txt", "none", "4.txt"} if is_local else set()
