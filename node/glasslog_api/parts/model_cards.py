@@ -14,10 +14,11 @@ from glasslog.predicates.hub_licence_ids import name_custom_licence
 from glasslog.predicates.model import CardClaims, pin_base, read_pin
 from glasslog.predicates.pin import HUB_PREFIX, is_on_hub, refer_to_source
 from glasslog_artifacts.files.locations import Location
-from glasslog_artifacts.hub.hub_addresses import HubPin, find_repository
+from glasslog_artifacts.hub.hub_addresses import HubPin
 from glasslog_artifacts.hub.hub_errors import GONE, Failure, Foreign, HubError
 from glasslog_artifacts.hub.hub_requests import asking_hub
 from glasslog_artifacts.hub.hub_transfers import read_past_cache
+from glasslog_artifacts.hub.repository_names import find_repository
 from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.huggingface import UNREADABLE_BASE, DeclaredFacts, add_adapter_base, read_declared
 from glasslog_lab._formats.safe_yaml import load_yaml

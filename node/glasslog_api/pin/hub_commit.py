@@ -17,10 +17,11 @@ from glasslog_api.pin.targets import is_selected
 from glasslog_api.publish.file_selection import format_size
 from glasslog_artifacts.file_names import escapes_folder
 from glasslog_artifacts.hub import hub_cache as cache
-from glasslog_artifacts.hub.hub_addresses import HUB_WEBSITE, HubPin, find_repository
+from glasslog_artifacts.hub.hub_addresses import HUB_WEBSITE, HubPin
 from glasslog_artifacts.hub.hub_errors import Failure, Foreign, HubError
 from glasslog_artifacts.hub.hub_requests import asking_hub
 from glasslog_artifacts.hub.hub_transfers import fetch_files, list_files, read_past_cache
+from glasslog_artifacts.hub.repository_names import find_repository
 from glasslog_artifacts.model_layout import is_metadata
 from glasslog_artifacts.weights.model_files import HashedFile
 from glasslog_host.errors import OperatingError, refuse

@@ -26,7 +26,8 @@ from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.verify.rules.references import REFERENCES_MAX
 from glasslog_api.verify.search.pinned_names import QUESTIONS_MAX, compare_names
 from glasslog_api.verify.search.pinned_references import cite_reference, list_pinned_references
-from glasslog_artifacts.hub.hub_addresses import find_hub_repository, find_repository
+from glasslog_artifacts.hub.hub_addresses import find_hub_repository
+from glasslog_artifacts.hub.repository_names import find_repository
 from glasslog_artifacts.weights.loader_references import LoaderReference
 from glasslog_host.errors import OperatingError
 from glasslog_reader._searching.log_entry import select

@@ -11,7 +11,8 @@ from glob import escape
 
 from glasslog.predicates.pin import HUB_PREFIX, is_on_hub
 from glasslog_artifacts.files.locations import is_url, mask_credentials
-from glasslog_artifacts.hub.hub_addresses import find_repository, parse_hub_url
+from glasslog_artifacts.hub.hub_addresses import parse_hub_url
+from glasslog_artifacts.hub.repository_names import find_repository
 from glasslog_artifacts.model_layout import is_metadata
 from glasslog_artifacts.weights.loader_references import format_address
 from glasslog_host.errors import refuse

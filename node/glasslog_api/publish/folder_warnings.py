@@ -16,7 +16,7 @@ from glasslog_api.publish.file_selection import FileSelection
 from glasslog_api.publish.unintended_files import UNFINISHED, find_unintended, list_names
 from glasslog_api.verify.result import Reason
 from glasslog_artifacts.files.locations import Location, as_location, find_snapshot_pin
-from glasslog_artifacts.hub.hub_addresses import find_repository
+from glasslog_artifacts.hub.repository_names import find_repository
 from glasslog_artifacts.model_layout import is_metadata
 from glasslog_artifacts.weights.weight_variants import is_weights_file
 from glasslog_host.errors import OperatingError

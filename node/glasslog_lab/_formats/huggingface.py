@@ -14,7 +14,8 @@ from typing import NamedTuple
 from glasslog.predicates.licences import is_expression
 from glasslog.predicates.model import Model
 from glasslog_artifacts.files.locations import Where
-from glasslog_artifacts.hub.hub_addresses import HUB_WEBSITE, REPOSITORY_NAME, find_repository
+from glasslog_artifacts.hub.hub_addresses import HUB_WEBSITE, REPOSITORY_NAME
+from glasslog_artifacts.hub.repository_names import find_repository
 from glasslog_host.errors import OperatingError
 from glasslog_lab._formats.bom import drop_empty, hex_digests
 from glasslog_lab._formats.file_digests import find_file
