@@ -64,6 +64,7 @@ if TYPE_CHECKING:
     from glasslog_api.parts.fingerprints import Fingerprinter
 
 _LICENCE_RULES = ("licence-forbids", "licence-widened")
+_BASE_RULES = (*_LICENCE_RULES, "withdrawn-used")  # to leave the base uncited would hide these from the model's users
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -111,12 +112,16 @@ class PublishRequest:
 
 @dataclass(frozen=True, slots=True)
 class Assembled:
-    """A plan that passed all checks, its attestations compared with the log, and the gaps in its lineage."""
+    """A plan that passed all checks, its attestations compared with the log, and the gaps in its lineage.
+
+    ``has_conflicts`` says that the checks found contradictions which were tolerated.
+    """
 
     plan: ReleasePlan
     planned: Sequence[PlannedAttestation]
     gaps: tuple[str, ...]
     warnings: tuple[Reason, ...] = ()
+    has_conflicts: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -196,7 +201,7 @@ def _name_base_author(empty: ReleasePlan, provenance: Provenance, base: Claim[Mo
 def _assemble_with_proved_base(
     empty: ReleasePlan, request: PublishRequest, provenance: Provenance, inputs: _Inputs, proved: Claim[Model]
 ) -> Assembled:
-    """Cite the release that the base's proof file names, even if its licence forbids this use.
+    """Cite the release that the base's proof file names, even if it was withdrawn or its licence forbids this use.
 
     The user did not ask for this citation, so it must not stop a publication.
     """
@@ -204,7 +209,7 @@ def _assemble_with_proved_base(
     try:
         cited = cite_base(provenance, proved, empty.measured.content_root, empty.own.author)
         cited = _name_base_author(empty, cited, proved)
-        assembled = _assemble(replace(empty, on_note=held.append), request, cited, inputs, _LICENCE_RULES)
+        assembled = _assemble(replace(empty, on_note=held.append), request, cited, inputs, _BASE_RULES)
     except OperatingError as error:
         assembled = _assemble(empty, request, provenance, inputs)
         if empty.earlier is not None:  # a repeated release keeps its logged lineage, with or without the citation
@@ -213,7 +218,7 @@ def _assemble_with_proved_base(
         fact = f"the base's release by {proved.author} is not cited, because with that citation {cause}"
         warning = Reason("base-not-cited", fact, f"check with {proved.author} that you may build on the base")
         return _add_warnings(assembled, request, warning)
-    if assembled.warnings:  # a conflict that exists without the citation still stops the publication
+    if assembled.has_conflicts:  # a conflict that exists without the citation still stops the publication
         _assemble(replace(empty, on_note=list[str]().append), request, provenance, inputs)
     if empty.earlier is None:
         held.insert(0, f"{describe_citation(provenance, proved)} The proof file beside its weights names that release.")
@@ -294,7 +299,7 @@ def _check_takes_data(runs: Sequence[RecordedRun]) -> None:
 def _assemble(
     empty: ReleasePlan, request: PublishRequest, provenance: Provenance, inputs: _Inputs, tolerated: Sequence[str] = ()
 ) -> Assembled:
-    """Put the attestations in order, and check them against the log. The ``tolerated`` licence rules only warn."""
+    """Put the attestations in order, and check them against the log. The ``tolerated`` rules only warn."""
     plan, own = empty.start_again(), empty.own
     parent = plan.add_stages(provenance, inputs.trained_on, inputs.other_models)
     main = () if request.main is None else (cite_main(plan.measured, request.main),)
@@ -314,9 +319,11 @@ def _assemble(
     plan.check_is_corrected(any(item.logged is None and not item.retracted for item in planned[:-1]))
     problems, unasked = _check([item for item in planned if item.logged is None], own, request, tolerated)
     gaps = dict.fromkeys(f"{each.rule}: {each.fact}" for each in problems if not each.is_contradiction)
-    of_base = [each for each in problems if each.is_contradiction and each not in unasked]
-    warnings = dict.fromkeys([*map(_warn_of_licence, of_base), *map(_warn_of_other_model, unasked)])
-    return Assembled(plan, planned, tuple(gaps), tuple(warnings))
+    conflicts = [each for each in problems if each.is_contradiction]
+    # A withdrawn base gets its warning later, in the words of `verify`.
+    of_licence = [each for each in conflicts if each.rule in _LICENCE_RULES and each not in unasked]
+    warnings = dict.fromkeys([*map(_warn_of_licence, of_licence), *map(_warn_of_other_model, unasked)])
+    return Assembled(plan, planned, tuple(gaps), tuple(warnings), has_conflicts=bool(conflicts))
 
 
 def _add_warnings(assembled: Assembled, request: PublishRequest, *known: Reason) -> Assembled:

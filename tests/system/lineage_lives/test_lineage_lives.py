@@ -12,6 +12,7 @@ SEEDS = {
     "base-prohibits": 22,
     "generator-prohibits": 27,
     "raw-data-prohibits": 44,
+    "base-withdrawn-before-the-run": 52,
     "evaluator-withdrawn": 55,
     "generator-named-by-its-download": 65,
 }
