@@ -165,7 +165,7 @@ async def open_api(
     else:
         transport, base = httpx.AsyncHTTPTransport(verify=NO_TLS), f"http://127.0.0.1:{address[1]}"
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(office.author.run)
+        nursery.start_soon(office.run_author)
         await nursery.start(lambda task_status: serve(app, listener, task_status=task_status))
         async with httpx.AsyncClient(base_url=base, transport=transport, timeout=PATIENCE) as client:
             yield Api(client, office, log, node, metrics, address)

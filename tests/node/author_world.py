@@ -61,6 +61,11 @@ class Office:
         )
         return cls(path, world, store, author, offered, term=term)
 
+    async def run_author(self) -> None:
+        """Run the author, which an earlier event loop may have cancelled while its block was being written."""
+        self.store._submit(lambda _txn: None).result()  # a node, too, commits before it starts another author
+        await self.author.run()
+
     def check(self, held: HeldBlock) -> Block:
         """Check an offered block as every validator would."""
         return verify_block(
