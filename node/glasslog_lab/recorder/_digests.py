@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from hashlib import sha256
@@ -164,6 +164,13 @@ def make_state(form: Form, contents: dict[bytes, bytes], casts: dict[bytes, byte
     """Return the state of tensors whose digests are known."""
     root = merkle.root(b"".join([sha256(form[key] + contents[key]).digest() for key in sorted(form)]))
     return State(root, form, contents, casts)
+
+
+def join_states(states: Collection[State]) -> State:
+    """Return the state of all tensors of several states."""
+    form = {key: prefix for state in states for key, prefix in state.form.items()}
+    contents = {key: content for state in states for key, content in state.contents.items()}
+    return make_state(form, contents, None)
 
 
 def rename_prefix(prefix: bytes, name: str) -> bytes:

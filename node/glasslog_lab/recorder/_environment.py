@@ -56,10 +56,14 @@ DATASETS = "datasets"  # space-separated records roots in hexadecimal, if there 
 BUDGET = run_records.BUDGET  # the percentage of training time that recording may take, or ``none``
 BATCH_FORMAT = "batch-format"  # how batches are committed
 BATCH_LINKS = "batch-links"  # the version of the rules that link a forward pass to a loader's batch
+STEP_RULE = "step-rule"  # the version of the rule that counts steps
+JOINED_CALLS = "2"  # a step is an update. Without the key, it is each call of an optimizer
 KIT = "kit"  # the salted digest of the replay kit, in hexadecimal
 LOSS_CURVE = "loss-curve"  # present if the run's segments publish its loss
 
-KEYS = frozenset({WEIGHTS, TIED, UNWATCHED, SAME_RUN, DATASETS, BUDGET, BATCH_FORMAT, BATCH_LINKS, KIT, LOSS_CURVE})
+KEYS = frozenset(
+    {WEIGHTS, TIED, UNWATCHED, SAME_RUN, DATASETS, BUDGET, BATCH_FORMAT, BATCH_LINKS, STEP_RULE, KIT, LOSS_CURVE}
+)
 EVERY_UPDATE = "every update"  # the first words of the claim of a run that committed to all updates
 
 

@@ -49,7 +49,10 @@ def watch_exit_status() -> None:
     """Wrap ``sys.exit``, ``exit`` and ``quit``, so that ``has_failed`` knows the status in an exit handler."""
     for module, name in ((sys, "exit"), (builtins, "exit"), (builtins, "quit")):
         if hasattr(module, name):
-            setattr(module, name, _watch(getattr(module, name)))
+            watched = _watch(getattr(module, name))
+            watched.__module__ = module.__name__  # pickle looks for it there
+            watched.__qualname__ = name
+            setattr(module, name, watched)
 
 
 class _WatchedExit(SystemExit):
@@ -70,7 +73,7 @@ def _watch(leave: Callable[..., object]) -> Callable[..., None]:
         try:
             leave(*args, **kwargs)
         except SystemExit as error:
-            is_by_signal = _is_in_signal_handler()
+            is_by_signal = is_in_signal_handler()
             if threading.current_thread() is not threading.main_thread() or not (is_by_signal or _is_failure(error)):
                 raise
             failure = _WatchedExit(*error.args)
@@ -86,7 +89,7 @@ def _is_failure(error: BaseException) -> bool:
     return not isinstance(error, StopIteration | GeneratorExit)
 
 
-def _is_in_signal_handler() -> bool:
+def is_in_signal_handler() -> bool:
     """Return whether a signal handler is running. A pre-empted job often saves there, and exits with status 0."""
     handlers = (signal.getsignal(number) for number in signal.valid_signals())
     codes = {getattr(getattr(handler, "func", handler), "__code__", None) for handler in handlers}

@@ -14,9 +14,12 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder._environment import DATASETS, WEIGHTS, is_same_model
 from glasslog_lab.recorder._journal import Journal, JournalFile, read_start
 from glasslog_lab.recorder._journal_cache import JournalCache
+from glasslog_lab.recorder._resume_record import commits_to_saves
 from glasslog_lab.recorder._start_origin import find_earlier_run
 
-_WeightsTest: TypeAlias = Callable[[Chain, bytes | None], bool]
+_WeightsTest: TypeAlias = Callable[[Path, Chain], bool]
+# Given a journal, whether the job loaded weights that are neither a base model nor what that run began with.
+OriginTest: TypeAlias = Callable[[Path], bool]
 # The chains of the journals that were passed over, each with its file's size and time of change.
 # Each run of a sweep inspects all earlier journals.
 _passed_over: dict[Path, tuple[tuple[int, int], Chain]] = {}
@@ -28,23 +31,23 @@ def open_journal(
     first_step: int | None,
     apart_from: Collection[str],
     on_damage: Callable[[OperatingError], None],
+    has_loaded_foreign: OriginTest | None = None,
 ) -> tuple[JournalFile, JournalCache, Chain, Journal | None]:
     """Open the journal to resume, or a new one under the first name that no other process claims.
 
     Returns:
         The file, its cache, its chain, and the journal's earlier state if it is resumed.
     """
-    root, find = start.initial_params, partial(_find, folder, start, apart_from, on_damage)
+    root = start.initial_params
+    find = partial(_find, folder, start, apart_from, on_damage)
     while True:
-        path, cache, resumed = find(_may_have_weights)
-        is_known = resumed and root and resumed.chain.known.find(root)
-        if first_step is not None and first_step > 1 and not is_known:
-            path, cache, resumed = find(None)  # the script says that it resumes, whatever its weights are
-        if resumed and root and resumed.chain.known.find(root) is None:
-            # An unbound resume would leave the run that trained these weights, and its data, out of the lineage.
-            others = (other for other in folder.glob("*.journal") if other != path)
-            if find_earlier_run(others, root, start.rank) is not None:
-                path, cache, resumed = find(_has_weights)
+        path, cache, resumed = find(partial(_has_weights, root))
+        # Resuming would leave the run that trained these weights, and its data, out of the lineage.
+        is_trained_elsewhere = not resumed and root and find_earlier_run(folder.glob("*.journal"), root, start.rank)
+        if not resumed and not is_trained_elsewhere:
+            says_it_resumes = first_step is not None and first_step > 1
+            test = None if says_it_resumes else partial(_may_continue, root, has_loaded_foreign)
+            path, cache, resumed = find(test)
         file = JournalFile(path, resumed.size if resumed else 0)
         chain = resumed.chain if resumed else Chain(replace(start, name=path.stem))
         with suppress(BlockingIOError, FileExistsError):
@@ -70,7 +73,7 @@ def _find(
             return path, JournalCache(path), None
         cache = JournalCache(path)
         try:
-            if _is_same(start, path) and (journal := _load(path, cache, start.initial_params, accepts)) is not None:
+            if _is_same(start, path) and (journal := _load(path, cache, accepts)) is not None:
                 return path, cache, journal
         except OperatingError as error:
             if not _is_locked(path):  # otherwise another process is creating it
@@ -87,32 +90,40 @@ def _is_same(start: RunStart, path: Path) -> bool:
     return not datasets or datasets == _list_datasets(begun)
 
 
-def _load(path: Path, cache: JournalCache, root: bytes | None, accepts: _WeightsTest | None) -> Journal | None:
-    """Return a journal to resume from the parameters ``root``; None if the test fails or another process writes it."""
+def _load(path: Path, cache: JournalCache, accepts: _WeightsTest | None) -> Journal | None:
+    """Return a journal to resume; None if the test fails or another process writes it."""
     if accepts is None:
         return None if _is_locked(path) else cache.load(is_resumed=True)
     found = path.stat()
     version = found.st_size, found.st_mtime_ns
     known_version, chain = _passed_over.get(path, (None, None))
-    if chain is not None and known_version == version and (not accepts(chain, root) or _is_locked(path)):
+    if chain is not None and known_version == version and (not accepts(path, chain) or _is_locked(path)):
         return None
     journal = cache.load(is_resumed=False)
-    if accepts(journal.chain, root) and not _is_locked(path):
+    if accepts(path, journal.chain) and not _is_locked(path):
         return cache.prepare_resuming(journal)
     _passed_over[path] = version, journal.chain
     return None
 
 
-def _has_weights(chain: Chain, root: bytes | None) -> bool:
+def _has_weights(root: bytes | None, _path: Path, chain: Chain) -> bool:
     """Return whether a chain has committed to the parameters ``root``, and may be continued from them."""
     known = None if root is None else chain.known.find(root)
     return bool(known) if _is_finished(chain) else known is not None  # after a finish, step 0 begins a new run
 
 
-def _may_have_weights(chain: Chain, root: bytes | None) -> bool:
-    """Like ``_has_weights``, but also true if an unfinished chain's last parameters cannot be compared with them."""
-    is_undecided = root is None or chain.params is None or chain.step == 0
-    return _has_weights(chain, root) or (is_undecided and not _is_finished(chain))
+def _may_continue(root: bytes | None, has_loaded_foreign: OriginTest | None, path: Path, chain: Chain) -> bool:
+    """Return whether a job whose parameters ``root`` match no commitment belongs to an unfinished chain anyway."""
+    if _is_finished(chain):
+        return False
+    if root is None:
+        return True
+    if not commits_to_saves(chain):
+        return chain.params is None or chain.step == 0  # its last parameters cannot be compared
+    if chain.step == 0:
+        return False
+    # The job then declares a gap. A new run would look like training from scratch.
+    return chain.params is None if has_loaded_foreign is None else has_loaded_foreign(path)
 
 
 def _is_finished(chain: Chain) -> bool:

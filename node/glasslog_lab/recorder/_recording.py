@@ -38,10 +38,10 @@ from glasslog_lab.recorder._environment import (
     read_kit_digest,
 )
 from glasslog_lab.recorder._exit_report import note, print_warning
-from glasslog_lab.recorder._job_failure import has_failed
+from glasslog_lab.recorder._job_failure import has_failed, is_in_signal_handler
 from glasslog_lab.recorder._journal import Journal, JournalFile
 from glasslog_lab.recorder._journal_cache import JournalCache
-from glasslog_lab.recorder._journal_choice import open_journal
+from glasslog_lab.recorder._journal_choice import OriginTest, open_journal
 from glasslog_lab.recorder._journal_writer import Draft, MergeHeads, Values, Writer
 from glasslog_lab.recorder._recorder_options import (
     DEFAULT_EVERY,
@@ -53,7 +53,7 @@ from glasslog_lab.recorder._recorder_options import (
     fit_start,
     list_commits,
 )
-from glasslog_lab.recorder._resume_record import describe_resume
+from glasslog_lab.recorder._resume_record import FOREIGN_WEIGHTS, describe_resume, is_foreign
 from glasslog_lab.recorder._tensor_lists import SavedState, write_state
 
 CLOSE_SECONDS = 10.0
@@ -131,6 +131,7 @@ class Recorder:
         self._strict = strict
         self._named_models = name_models(teachers, evaluators)
         self._is_resumed = False
+        self._has_loaded_foreign: OriginTest | None = None  # set by hooks that see what the script loads
         self._start = RunStart(
             name=name,
             level=level,
@@ -458,7 +459,9 @@ class Recorder:
         self._start = fit_start(replace(self._start, initial_params=root, environment=environment))
         try:
             self._folder.mkdir(parents=True, exist_ok=True)
-            opened = open_journal(self._folder, self._start, first_step, apart_from, self._on_damage)
+            opened = open_journal(
+                self._folder, self._start, first_step, apart_from, self._on_damage, self._has_loaded_foreign
+            )
             file, cache, chain, resumed = opened
         except (OSError, OperatingError) as error:
             if self._strict:
@@ -486,6 +489,10 @@ class Recorder:
             self._last_root = root
         self.save_state()
 
+    def _is_interrupted(self) -> bool:
+        """Return whether the caller runs because of a failure or a signal, which may come in the middle of a step."""
+        return has_failed(self._handled) or is_in_signal_handler()
+
     def _on_damage(self, error: OperatingError) -> None:
         if self._strict and error.code == "FILE-01":
             raise OperatingError("RECORD-01", error.fact) from error  # the code that programs expect
@@ -506,8 +513,17 @@ class Recorder:
 
     def _resume(self, journal: Journal, root: bytes | None, first_step: int | None, kit: bytes | None) -> None:
         event = describe_resume(journal.chain, journal.torn, root, first_step)
+        needs_gap = is_foreign(journal.chain, root)
         self._step = event.step - 1
         self._put(event.kind, event.step, count=event.count, params=event.params, rng=kit, reason=event.reason)
+        if needs_gap:
+            self.declare_gap(FOREIGN_WEIGHTS)
+        if needs_gap and not self._start.rank:
+            print_warning(
+                f"RECORD-21 {FOREIGN_WEIGHTS}, so {self._path} now has a gap. Models that are trained from here will"
+                " not meet `glasslog verify --require run`.\nNext: stop the job, and resume it from a checkpoint that"
+                " this run saved. To begin another run from these weights, use another records folder."
+            )
 
     def _put(self, kind: EventKind, step: int, **fields: Any) -> None:  # noqa: ANN401 - as ``Event`` takes it
         """Build an event and queue it for the writer. Any failure becomes a gap and a warning."""

@@ -18,7 +18,8 @@ from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
-from glasslog_lab.recorder._environment import WEIGHTS, is_same_model
+from glasslog_lab.recorder._digests import State, join_states
+from glasslog_lab.recorder._environment import STEP_RULE, WEIGHTS, is_same_model
 
 if TYPE_CHECKING:
     from glasslog_lab.recorder._pytorch.model_tracker import Training
@@ -32,7 +33,7 @@ class Plan:
     """What the command must do: take ``steps`` steps from ``checkpoint``, or from its start.
 
     ``weights`` and ``rank`` select the run. ``newest`` is the checkpoint that a ``Trainer`` gets if the script asks
-    for its newest one.
+    for its newest one. ``joins_calls`` and ``finds_idle_calls`` are the parts of the rule that counted the job's steps.
     """
 
     folder: str
@@ -41,6 +42,8 @@ class Plan:
     weights: str | None
     rank: int
     newest: str | None = None
+    joins_calls: bool = True
+    finds_idle_calls: bool = True
 
 
 def install_replay(
@@ -69,31 +72,41 @@ class _Stopper:
     def __init__(self, plan: Plan, attached: Attached) -> None:
         self._plan, self._attached = plan, attached
         self._training: Training | None = None
-        self._restored: bytes | None = None
-        self._step = self._taken = 0
-        attached.step_hooks.before.append(self._before)
-        attached.step_hooks.after.append(self._after)
+        self._restored = dict[int, State]()  # by optimizer: its state before its first call
+        self._before_free = dict["Training", State]()  # the same, for the gradient-free call in progress
+        self._taken = 0
+        attached.step_hooks.finds_idle_calls = plan.finds_idle_calls
+        if not plan.joins_calls:
+            attached.before_begin.append(lambda: {STEP_RULE: "1"})
+        attached.step_hooks.before_gradient_free.append(self._before_gradient_free)
+        attached.step_hooks.idle.append(lambda _: self._before_free.clear())
+        attached.step_hooks.before.append(self._before_call)
+        attached._after_step.append(self._after_step)  # noqa: SLF001  no part of the public interface
 
-    def _before(self, *_: object) -> None:
+    def _before_gradient_free(self, optimizer: Any) -> None:  # noqa: ANN401  torch's own type
+        self._before_free = {training: training.read_optimizer(optimizer) for training in self._attached.trainings}
+
+    def _before_call(self, optimizer: Any) -> None:  # noqa: ANN401  torch's own type
         for training in self._attached.trainings if self._training is None else ():
             if training.recorder and is_same_model(
                 self._plan.weights, training.recorder.start.environment.get(WEIGHTS)
             ):
-                self._training, self._restored = training, training.hash_optimizers()
+                self._training = training
                 break
-        if self._training is not None and self._training.recorder is not None:
-            self._step = self._training.recorder.steps
+        earlier, self._before_free = self._before_free, {}
+        if self._training is not None and id(optimizer) not in self._restored and self._training.has_called(optimizer):
+            self._restored[id(optimizer)] = earlier.get(self._training) or self._training.read_optimizer(optimizer)
 
-    def _after(self, *_: object) -> None:
-        training = self._training
-        if training is None or (recorder := training.recorder) is None or recorder.steps == self._step:
+    def _after_step(self, training: Training) -> None:
+        if training is not self._training:
             return
-        self._step, self._taken = recorder.steps, self._taken + 1
+        recorder = training.get_recorder()
+        self._taken += 1
         _hashed = recorder.state  # waits for the hashing, which would otherwise skip a step of sharded weights
-        if self._taken < self._plan.steps:
+        if self._taken != self._plan.steps:
             return
         folder, is_wanted = Path(self._plan.folder), recorder.start.rank == self._plan.rank
-        optimizer = [root and root.hex() for root in (self._restored, training.hash_optimizers())]
+        optimizer = [join_states(self._restored.values()).root.hex(), training.hash_optimizers().hex()]
         tensors = _write_tensors(training, folder / TENSORS if is_wanted else Path(os.devnull))
         self._attached.close()
         if is_wanted:

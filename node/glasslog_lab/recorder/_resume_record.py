@@ -3,6 +3,20 @@
 from __future__ import annotations
 
 from glasslog.custody import Chain, Event, EventKind, Level
+from glasslog_lab.recorder._environment import STEP_RULE
+
+FOREIGN_WEIGHTS = "the job resumed from weights that the run never committed to"
+_UNKNOWN = "its parameters are none of those recorded"
+
+
+def commits_to_saves(chain: Chain) -> bool:
+    """Return whether a run's recorder saw its saves, so that an honest resume matches one of its commitments."""
+    return STEP_RULE in chain.start.environment
+
+
+def is_foreign(chain: Chain, root: bytes | None) -> bool:
+    """Return whether resuming a chain from the parameters ``root`` needs a gap."""
+    return root is not None and chain.known.find(root) is None and commits_to_saves(chain)
 
 
 def describe_resume(chain: Chain, torn: int, root: bytes | None, first_step: int | None) -> Event:
@@ -19,11 +33,13 @@ def describe_resume(chain: Chain, torn: int, root: bytes | None, first_step: int
         reason += "the process before it was aborted"
     else:
         reason += "after a close" if chain.closed else "the process before it ended without closing"
+    if is_foreign(chain, root):  # no step is discarded, so that the right checkpoint can still resume the run
+        return Event(kind=EventKind.RESUME, step=chain.step + 1, reason=f"{reason}; {_UNKNOWN}")
     found = None if root is None else chain.known.find(root)
     if first_step is None or (found and chain.known[first_step - 1] != root):  # a script may also count its skips
         first_step = (chain.step if found is None else found) + 1
         if found is None and root is not None:
-            reason += "; its parameters are none of those recorded"
+            reason += f"; {_UNKNOWN}"
     elif root is not None and chain.known[first_step - 1] not in (None, root):
         reason, root = f"{reason}; its parameters differ from those of step {first_step - 1}", None
     if first_step == chain.step + 1 and chain.known[chain.step] not in (None, root):

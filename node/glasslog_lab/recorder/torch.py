@@ -12,7 +12,7 @@ import warnings
 import weakref
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
-from functools import partial, wraps
+from functools import partial
 from importlib import import_module
 from pathlib import Path
 from typing import Any
@@ -38,7 +38,7 @@ from glasslog_lab.recorder._pytorch.module_inspection import (
 from glasslog_lab.recorder._pytorch.optimizers import StepHooks
 from glasslog_lab.recorder._pytorch.run_models import ModelFinder
 from glasslog_lab.recorder._pytorch.saved_forms import SavedForms
-from glasslog_lab.recorder._pytorch.step_hooks import HOOKS
+from glasslog_lab.recorder._pytorch.step_hooks import HOOKS, patch
 from glasslog_lab.recorder._pytorch.unrecorded_training import warn_of_loose_tensors, warn_of_sharding
 from glasslog_lab.recorder._recording import Recorder, warn
 from glasslog_lab.recorder._run_summary import ClosedRun, describe_closed
@@ -111,9 +111,12 @@ class Attached:
         self._forward: ForwardHooks
         self.step_hooks = StepHooks()
         self.step_hooks.before.append(self._guard(self._do_before))
+        self.step_hooks.before_gradient_free.append(self._guard(self._before_gradient_free))
+        self.step_hooks.idle.append(self._guard(self._after_idle))
         self.step_hooks.before_partition.append(self._guard(self._before_partition))
-        self.step_hooks.after.append(self._guard(self._do_after))
+        self.step_hooks.after.append(self._guard(partial(self._do_after, is_skipped=False)))
         self.step_hooks.skipped.append(self._guard(self._skip))
+        self._after_step = list[Callable[[Training], None]]()
         self._running = threading.local()  # what this thread is doing for the recorder
         self._line, self._warned = "", False
         self.forms = SavedForms(self._guarded, lambda: self.trainings)
@@ -130,6 +133,7 @@ class Attached:
         self._names = set[str]()
         self._ended = list[ClosedRun]()
         self._elsewhere = 0
+        self._open = list[Training]()  # those whose step may get further optimizer calls
 
     def hook(self) -> None:
         """Install the global optimizer and module hooks."""
@@ -142,9 +146,10 @@ class Attached:
         self._undo.append(self._forward.close)
         self._undo.append(watch_training(before, after, self._only and self._only.model))
         self._undo.append(watch_graph_replays(lambda optimizers: self._guarded(partial(self._miss_steps, optimizers))))
-        if self._only is None or self._options.get("budget") is not None:
-            for method in ("_apply", "state_dict"):  # ``to``, ``half`` and ``bfloat16`` go through the first
-                self._watch_method(torch, method)
+        for method in ("_apply", "state_dict", "load_state_dict"):  # ``to`` and ``half`` go through the first
+            self._undo.append(patch(torch.nn.Module, method, partial(self._wrap_method, method)))
+        HOOKS.after_backward.append(self._after_backward)
+        self._undo.append(partial(HOOKS.after_backward.remove, self._after_backward))
         self._undo.append(self.forms.hook())
         warnings.filterwarnings("ignore", r"Using `torch\.compile\(module\)` when there are global hooks")  # our hooks
 
@@ -185,12 +190,15 @@ class Attached:
     def checkpoint(self) -> None:
         """Record that a checkpoint of the current state was saved."""
         self.begin()
+        self._end_steps(self.trainings)
         for training in self.trainings:
             if training.recorder is not None and training.alive:
                 training.checkpoint()
 
     def close(self) -> str:
         """Remove the hooks, close all runs and return a summary of what was recorded."""
+        if os.getpid() == self._pid:
+            self._guarded(lambda: self._end_steps(self.trainings))
         for undo in reversed(self._undo):
             undo()
         self._undo.clear()
@@ -211,24 +219,47 @@ class Attached:
         return lambda optimizer: self._guarded(partial(act, optimizer))
 
     def _do_before(self, optimizer: Any) -> None:
-        self._forward.resume()
-        trainings = self._running.trainings = self._find_trainings(optimizer)
+        trainings = self._running.trainings = self._begin_call(optimizer)
         for place, training in enumerate(trainings):
-            training.saves.settle()
-            training.weights.before_update()
-            if training.recorder is None:
-                self._begin(training)
-            elif self._starts_over(training, optimizer):
-                trainings[place] = self._start_over(training)
+            is_first_call = not training.is_updating
+            if is_first_call:
+                training.saves.settle()
+                training.weights.before_update()
+                if training.recorder is None:
+                    self._begin(training)
+                elif self._starts_over(training, optimizer):
+                    trainings[place] = self._start_over(training)
             with trainings[place].measure():
-                trainings[place].before_step(optimizer)
-                self.forms.before_step(trainings[place])
-                self._model_finder.note_late(trainings[place])
+                trainings[place].before_call(optimizer)
+                if is_first_call:
+                    self.forms.before_step(trainings[place])
+                    self._model_finder.note_late(trainings[place])
+
+    def _begin_call(self, optimizer: Any) -> list[Training]:
+        """Return the trainings that an optimizer updates, after recording their steps to which its call is no part."""
+        self._forward.resume()
+        trainings = self._find_trainings(optimizer)
+        for training in trainings:
+            if training.open_step is not None and not training.open_step.takes(optimizer):
+                self._record_step(training)
+        return trainings
+
+    def _before_gradient_free(self, optimizer: Any) -> None:
+        for training in self._begin_call(optimizer):
+            with training.measure():
+                training.before_gradient_free_call()
+
+    def _after_idle(self, optimizer: Any) -> None:
+        for training in self._find_trainings(optimizer):
+            training.after_idle_call()
 
     def _starts_over(self, training: Training, optimizer: Any) -> bool:
         """Declare a change of the weights since the last step, unless it begins a new run; return whether it does."""
         with training.measure():
-            if changed := training.list_changed():
+            changed = training.changed_before
+            if changed is None:
+                changed = training.list_changed()
+            if changed:
                 if self._only is None and training.starts_over(optimizer):
                     return True
                 training.declare_change(changed)
@@ -239,21 +270,71 @@ class Attached:
             with training.measure():
                 training.before_partition(optimizer)
 
-    def _do_after(self, optimizer: Any) -> None:
+    def _do_after(self, optimizer: Any, *, is_skipped: bool) -> None:
         _, trainings = self._owned.get(optimizer, (None, []))
-        self._elsewhere += not trainings
-        values = self._take_values()
+        self._elsewhere += not (trainings or is_skipped)
+        values, self.values = self.values, {}
         for training in trainings:
             with training.measure():
                 training.weights.budget.charge(HOOKS.seconds)
                 HOOKS.seconds = 0.0
-                training.after_step(optimizer, values, tokens=self.tokens, flop=self.flop, epoch=self.epoch)
-                self.forms.after_step(training)
-            self.tokens = self.flop = 0  # counted once, even if several models were updated
+                step = training.add_call(optimizer, values, is_skipped=is_skipped)
+                step.epoch = self.epoch
+                if not is_skipped:
+                    step.tokens += self.tokens
+                    step.flop += self.flop
+                    self.tokens = self.flop = 0  # counted once, even if several models were updated
+                self._record_if_complete(training)
+
+    def _skip(self, optimizer: Any) -> None:
+        for training in self._begin_call(optimizer):
+            if training.recorder is None:
+                self._begin(training)
+        self._do_after(optimizer, is_skipped=True)
+
+    def _after_backward(self) -> None:
+        """Record the steps whose optimizers were all called during the backward pass."""
+        for training in list(self._open):
+            if training.open_step is not None and training.open_step.last_pass == HOOKS.last_pass:
+                self._guarded(partial(self._record_if_complete, training))
+
+    def _record_if_complete(self, training: Training) -> None:
+        if training.open_step is not None and not training.keep_step_open(self.step_hooks):
+            self._record_step(training)
+        elif training not in self._open:
+            self._open.append(training)
+
+    def _end_steps(self, trainings: Collection[Training]) -> None:
+        """Record the open steps of these trainings, because the script has gone on without the other optimizers."""
+        for training in [training for training in self._open if training in trainings]:
+            if training.get_recorder()._is_interrupted():  # noqa: SLF001  no part of the public interface
+                self._open.remove(training)
+                training.abandon_step()
+            else:
+                self._record_step(training)
+
+    def _end_steps_of(self, module: Any) -> None:
+        """End the open step of the model that ``module`` belongs to."""
+        if HOOKS.is_in_backward:  # activation checkpointing repeats forward passes
+            return
+        ids = set(map(id, module.parameters()))
+        self._end_steps([training for training in self._open if not ids.isdisjoint(training.list_ids())])
+
+    def _record_step(self, training: Training) -> None:
+        if training in self._open:
+            self._open.remove(training)
+        with training.measure():
+            if not training.record_step():
+                return
+            self.forms.after_step(training)
+        for notify in self._after_step:
+            notify(training)
 
     def _before_call(self, module: Any, _: Any) -> None:
         if not (self.enabled and module.training):
             return
+        if self._open:  # the forward pass may change the buffers
+            self._guarded(partial(self._end_steps_of, module))
         if self._only is None and module not in self._known:
             self._guarded(lambda: self._do_before_call(module))
         if module in self._called:
@@ -272,7 +353,7 @@ class Attached:
                 inputs.feed(args, kwargs, output)
                 for training in self.trainings:
                     if training.inputs is inputs:
-                        training.after_call()
+                        training.after_forward()
             HOOKS.seconds += time.perf_counter() - began
 
     def _do_before_call(self, module: Any) -> None:
@@ -283,15 +364,19 @@ class Attached:
         model = next(iter(find_models(values)), unwrap(module))
         self._known.update(module.modules())
         self._known.update(model.modules())
-        if all(known.model is not model for known in self.trainings):
-            training = self._new_training(model)
-            with suppress(Exception):  # a model on the meta device is not training; the first step reports other errors
-                training.look()
-                self._called[module] = training.inputs
+        known = next((training for training in self.trainings if training.model is model), None)
+        if known is not None and known.recorder is not None:
+            return
+        training = known or self._new_training(model)  # an idle call may have come first
+        with suppress(Exception):  # a model on the meta device is not training; the first step reports other errors
+            training.look()
+            self._called[module] = training.inputs
+            if known is None:
                 self._add(training)
 
     def _do_saved(self, model: Any, folder: Path | str | None, *, checkpoint: bool) -> None:
         self.forms.before_save_pretrained(folder)
+        self._end_steps([one for one in self.trainings if checkpoint or not one.is_gathered_or_local])
         outputs = RunInputs(outputs=() if folder is None else (str(Path(folder).absolute()),))
         ids = {id(value) for value in model.parameters()}
         for training in self.trainings:
@@ -307,43 +392,36 @@ class Attached:
                 recorder.save_state()
             recorder.flush()
 
-    def _watch_method(self, torch: Any, method: str) -> None:
-        """Patch a ``torch.nn.Module`` method to notify the model trackers before each call."""
-        original = getattr(torch.nn.Module, method)
+    def _wrap_method(self, method: str, original: Callable[..., Any]) -> Callable[..., Any]:
+        """Wrap a ``torch.nn.Module`` method to notify the model trackers before each call."""
+        is_compiling = import_module("torch").compiler.is_compiling
 
-        @wraps(original)
         def watched(module: Any, *args: Any, **kwargs: Any) -> Any:
-            if torch.compiler.is_compiling() or getattr(self._running, "inside", False):
+            if is_compiling() or getattr(self._running, "inside", False):
                 return original(module, *args, **kwargs)
             self._running.inside = True  # the method calls itself for each child, and the recorder calls it too
             try:
                 if self.enabled and os.getpid() == self._pid and not is_capturing():
-                    with self._lock, suppress(Exception):  # a failure loses only the bfloat16 list
-                        for training in self.trainings:
-                            training.before_call(method, module)
+                    with self._lock, suppress(Exception):  # a resume from such a save then declares a gap
+                        self._before_method(method, module)
                 return original(module, *args, **kwargs)
             finally:
                 self._running.inside = False
 
-        setattr(torch.nn.Module, method, watched)
+        return watched
 
-        def restore() -> None:
-            if getattr(torch.nn.Module, method) is watched:
-                setattr(torch.nn.Module, method, original)
-
-        self._undo.append(restore)
-
-    def _skip(self, optimizer: Any) -> None:
-        values = self._take_values()
-        for training in self._find_trainings(optimizer):
-            if training.recorder is None:
-                self._begin(training)
-            with training.measure():
-                training.skip(values, self.epoch)
+    def _before_method(self, method: str, module: Any) -> None:
+        # With `--gather`, recording a step is a collective call, and only this rank may be here.
+        if self._open and not self._gather:
+            self._end_steps_of(module)
+        for training in self.trainings:
+            if method != "load_state_dict" and training.open_step is None:
+                training.before_method(method, module)
 
     def _miss_steps(self, optimizers: list[Any]) -> None:
         for optimizer in optimizers:
             for training in self._find_trainings(optimizer):
+                self._end_steps([training])
                 if training.recorder is None:
                     self._begin(training)
                 training.miss_step(optimizer, GRAPH_STEP)
@@ -369,10 +447,6 @@ class Attached:
                 warn(f"{type(error).__name__}: {error}")
         finally:
             self._running.inside = inside
-
-    def _take_values(self) -> dict[str, float]:
-        values, self.values = self.values, {}
-        return values
 
     def _find_trainings(self, optimizer: Any) -> list[Training]:
         """Return the trackers of the models that an optimizer updates, creating new ones for unseen parameters."""
@@ -447,6 +521,7 @@ class Attached:
         if training.unwatched and not recorder.start.rank:
             warn_of_sharding(training.model, training.unwatched)
         is_numbered = self._only is not None or not recorder.level  # otherwise the weights identify the step
+        recorder._has_loaded_foreign = self._model_finder.make_origin_test(training, self.inputs)  # noqa: SLF001  not public
         training.begin(recorder, self.first_step if is_numbered else None, self._names, self.forms.loaded)
         with recorder.budget.measure(mandatory=True):
             self._model_finder.begin(training, self.inputs)
@@ -469,6 +544,7 @@ class Attached:
         return following
 
     def _end(self, training: Training) -> None:
+        self._guarded(partial(self._end_steps, [training]))
         self.trainings.remove(training)
         recorder = training.recorder
         if recorder is not None and recorder.began:

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 from glasslog.custody.run_records import LOSS, ROWS, SHUFFLED
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder._data_order import FORMAT, MicroBatch, OrderFile, commit_batch
-from glasslog_lab.recorder._environment import BATCH_FORMAT, BATCH_LINKS
+from glasslog_lab.recorder._environment import BATCH_FORMAT, BATCH_LINKS, JOINED_CALLS, STEP_RULE
 from glasslog_lab.recorder._pytorch.devices import is_capturing, on_host, read_later
 from glasslog_lab.recorder._pytorch.loaders import Loaded, Pass, find_tensors, hash_tensors
 from glasslog_lab.recorder._pytorch.step_hooks import HOOKS, watch_training
@@ -99,7 +99,7 @@ class Inputs:
 
     def describe(self) -> dict[str, str]:
         """Return the environment keys for the run's start record."""
-        return {BATCH_FORMAT: FORMAT, BATCH_LINKS: _LINKS_VERSION}
+        return {BATCH_FORMAT: FORMAT, BATCH_LINKS: _LINKS_VERSION, STEP_RULE: JOINED_CALLS}
 
     def feed(self, args: Sequence[Any], kwargs: Mapping[str, Any], output: Any = None) -> None:
         """Note a forward call, unless it cannot contribute gradients. After a failure the step has no commitment."""

@@ -12,8 +12,9 @@ from pathlib import Path
 from typing import Any
 
 from glasslog_lab.recorder._checkpoint_files import commit_checkpoint
-from glasslog_lab.recorder._digests import Deferred, Later, State, make_state, read_state, root_of
-from glasslog_lab.recorder._environment import BUDGET, SAME_RUN, TIED, UNWATCHED, WEIGHTS
+from glasslog_lab.recorder._digests import Deferred, Later, State, join_states, read_state
+from glasslog_lab.recorder._environment import BUDGET, JOINED_CALLS, SAME_RUN, STEP_RULE, TIED, UNWATCHED, WEIGHTS
+from glasslog_lab.recorder._exit_report import print_warning
 from glasslog_lab.recorder._journal_writer import OVERFLOW, MergeHeads
 from glasslog_lab.recorder._pytorch import deepspeed
 from glasslog_lab.recorder._pytorch.batches import Inputs
@@ -29,10 +30,12 @@ from glasslog_lab.recorder._pytorch.module_inspection import (
     list_tensors,
     name_model,
 )
-from glasslog_lab.recorder._pytorch.optimizers import find_overflow, list_rates, read_optimizer
-from glasslog_lab.recorder._pytorch.rank_messages import CLOSE, START
+from glasslog_lab.recorder._pytorch.optimizers import StepHooks, find_overflow, list_rates, read_optimizer
+from glasslog_lab.recorder._pytorch.rank_messages import CHANGE, CLOSE, SAVE, START
 from glasslog_lab.recorder._pytorch.ranks import Ranks, open_ranks
 from glasslog_lab.recorder._pytorch.saved_checkpoints import SavedCheckpoints
+from glasslog_lab.recorder._pytorch.step_calls import ModelOptimizers, OpenStep
+from glasslog_lab.recorder._pytorch.step_hooks import HOOKS
 from glasslog_lab.recorder._pytorch.unrecorded_training import UnseenUpdates
 from glasslog_lab.recorder._pytorch.weight_hashing import Result, Weights, describe_change
 from glasslog_lab.recorder._recording import Recorder
@@ -40,9 +43,9 @@ from glasslog_lab.recorder._run_summary import ClosedRun
 
 _TIED_MAX = 30_000  # the start record has a size limit
 _GROUPS_MAX = 16
+_VALUES_MAX = 128  # a record has a size limit, and a script may have one optimizer for each parameter
 _STREAK_MAX = 8  # a call made after more steps in a row than this is part of the loop, such as a moving average
 _BUDGETED_STREAK_MAX = 2
-_SAVE, _CHANGE = "checkpoint", "change"  # further occasions for hashing, which all ranks name alike
 
 
 class Training:
@@ -56,6 +59,9 @@ class Training:
         saves: The script's own saves since the last step.
         earlier: The seconds that recording took before the run began.
         is_watched: Whether the run has begun and commits to the weights.
+        open_step: The step that is not recorded yet, because another optimizer may still add to it.
+        is_updating: Whether ``before_step`` was called for the step in progress.
+        changed_before: What ``list_changed`` returned before the gradient-free call in progress; otherwise None.
     """
 
     def __init__(
@@ -72,8 +78,12 @@ class Training:
         self._optimizers = list[Callable[[], Any]]()  # in order of first use, which numbers them in a step's values
         self._first: Result | None = None  # the state before the first forward pass, which may change buffers
         self._final: Result | None = None  # the state in which the model was freed
-        self._gradients: list[State] | None = None  # of the step in progress, if the run commits to them
-        self._is_saved = False  # the script saved the weights of a step whose record does not commit to them
+        self.open_step: OpenStep | None = None
+        self.is_updating = False
+        self.changed_before: list[str] | None = None
+        self._model_optimizers = ModelOptimizers()
+        self._gradients = list[State]()  # of the call in progress, if the run commits to them
+        self._was_marked = False  # no stamp had moved before the gradient-free call in progress
         self._changed_at = -2  # the last step after which the weights changed outside a step
         self._calls = dict[str, tuple[int, int]]()  # by method: the last step it followed, and how many in a row
         self._finalizer = None if model is None else weakref.finalize(model, self._on_freed)
@@ -141,7 +151,7 @@ class Training:
             self._first = self._read_first()
         self.earlier += time.perf_counter() - began
 
-    def after_call(self) -> None:
+    def after_forward(self) -> None:
         """Note a forward pass, and warn if the model is being trained although its run has not begun."""
         if self.recorder is None and self._first is not None and self.weights.ranks is None:
             self._unseen_updates.after_call(self.model)
@@ -175,7 +185,7 @@ class Training:
             if loaded and (ranks := self.ranks) is not None:
                 first = hash_loaded(self.model, ranks, loaded)
         else:
-            is_current = self._first is not None and not self._list_changed_early(by_content=self.weights.is_small)
+            is_current = self.changed_before is not None or self._has_current_first()  # that call has changed them
             first = (self._first if self._first is not None and is_current else self._read_first())()
         if ranks is not None and ranks.rank:
             first_step = ranks.learn_first_step() or first_step
@@ -209,11 +219,11 @@ class Training:
     def declare_change(self, changed: Sequence[str]) -> None:
         """Declare that the named parameters changed outside an optimizer step."""
         recorder, weights = self.get_recorder(), self.weights
-        self._record_save()
-        if recorder.budget.percent is not None and self._changed_at == weights.step - 1:
-            recorder.declare_gap(describe_change(changed))  # part of the loop, so no rollback is looked for
+        is_part_of_loop = recorder.budget.percent is not None and self._changed_at == weights.step - 1
+        if is_part_of_loop or self.changed_before is not None:  # no rollback is looked for, or none could be found
+            recorder.declare_gap(describe_change(changed))
         else:
-            recorder.declare_change(self._read(_CHANGE, reread=False), describe_change(changed))
+            recorder.declare_change(self._read(CHANGE, reread=False), describe_change(changed))
         self._changed_at = weights.step
         weights.mark()
 
@@ -249,7 +259,6 @@ class Training:
             return ""
         if state is None or (recorder.steps and not recorder.knows(state.root)):
             return describe_change(changed)
-        self._record_save()
         recorder.declare_change(state, describe_change(changed))
         return ""
 
@@ -259,8 +268,11 @@ class Training:
 
     def starts_over(self, optimizer: Any) -> bool:
         """Return whether a new optimizer takes over parameters that another optimizer updated."""
-        known = any(seen is optimizer for _, seen in self._list_optimizers())
-        return not known and bool(self.weights.updated & find_ids(optimizer))
+        return not self.has_called(optimizer) and bool(self.weights.updated & find_ids(optimizer))
+
+    def has_called(self, optimizer: Any) -> bool:
+        """Return whether an optimizer has taken part in a step."""
+        return any(seen is optimizer for _, seen in self._list_optimizers())
 
     def renew(self) -> Training:
         """Return a new tracker for the same model, whose run has not begun."""
@@ -269,67 +281,156 @@ class Training:
         following.inputs = self.inputs
         return following
 
-    def before_step(self, optimizer: Any) -> None:
-        """Register the optimizer and hash the gradients, which may be gone after the step."""
-        if not any(seen is optimizer for _, seen in self._list_optimizers()):
+    def before_gradient_free_call(self) -> None:
+        """Keep what ``before_step`` needs, because only the end of this call shows whether it is an update."""
+        self.weights.before_update()
+        if self.recorder is None and not self._has_current_first():
+            self.look()
+        is_between_steps = self.is_watched and not self.is_updating
+        self._was_marked = self.is_watched and not self.weights.list_moved()
+        self.changed_before = self.list_changed() if is_between_steps else []
+
+    def after_idle_call(self) -> None:
+        """Forget a call that changed no weight, although it may have written to all of them."""
+        self.changed_before = None
+        if self.recorder is None:
+            self._first = None  # the script is about to load its weights
+        elif self._was_marked:
+            self.weights.accept_stamps()
+
+    def before_call(self, optimizer: Any) -> None:
+        """Register the optimizer and hash the gradients, which may be gone after its call."""
+        if not self.has_called(optimizer):
             self._optimizers.append(weakref.ref(optimizer))
+        self._check_open_step()
+        self.is_updating = True
+        self.changed_before = None
         self.weights.unmark(find_ids(optimizer))
-        self._record_save()
-        self._gradients = [] if "gradients" in self._commits else None
-        if self._gradients is not None and not deepspeed.is_wrapper(optimizer):
-            self._hash_gradients(self._gradients, self.weights.state())
+        self._gradients = []
+        if "gradients" in self._commits and not deepspeed.is_wrapper(optimizer):
+            earlier = () if self.open_step is None else self.open_step.gradients
+            hashed = {key.decode() for state in earlier for key in state.form}
+            self._hash_gradients({name: one for name, one in self.weights.state().items() if name not in hashed})
 
     def before_partition(self, optimizer: Any) -> None:
         """Hash the gradients of the master weights that DeepSpeed updates next; the model's own are gone by then."""
-        if self._gradients is not None:
+        if "gradients" in self._commits:
             masters = enumerate(list_parameters(optimizer))
-            named = {f"partition.{len(self._gradients)}.{number}": master for number, master in masters}
-            self._hash_gradients(self._gradients, named)
+            self._hash_gradients({f"partition.{len(self._gradients)}.{number}": master for number, master in masters})
 
-    def _hash_gradients(self, hashed: list[State], named: Mapping[str, Any]) -> None:
+    def _hash_gradients(self, named: Mapping[str, Any]) -> None:
         gradients = {name: value.grad for name, value in named.items() if value.grad is not None}
-        hashed.append(read_state(self.weights.list_memories(gradients)))
+        self._gradients.append(read_state(self.weights.list_memories(gradients)))
 
-    def after_step(self, optimizer: Any, values: Mapping[str, Any], **counters: int) -> None:
-        """Record an optimizer step; ``counters`` are tokens, epoch and flop."""
-        recorder, facts = self.get_recorder(), dict[str, Any]()
-        overflow = find_overflow(optimizer)
-        is_on_device = hasattr(overflow, "data_ptr") and not on_host(overflow)
-        if not is_on_device and overflow:
-            self.skip(values, counters["epoch"])
-            self._mark()
-            return
+    def add_call(self, optimizer: Any, values: Mapping[str, Any], *, is_skipped: bool) -> OpenStep:
+        """Add an optimizer's call to the step in progress. ``is_skipped`` says that GradScaler did not make it."""
+        recorder = self.get_recorder()
+        is_first = self.open_step is None
+        step = self.open_step = self.open_step or OpenStep(HOOKS.last_pass)
+        step.optimizers.add(optimizer)
+        step.parameters |= find_ids(optimizer)
+        overflow = is_skipped or find_overflow(optimizer)
+        if hasattr(overflow, "data_ptr") and not on_host(overflow):
+            step.overflows.append(read_later(overflow))
+        elif not overflow:
+            step.is_applied = True
         try:
-            facts["params"] = self._commit(recorder)
-            place = next(number for number, known in self._list_optimizers() if known is optimizer)
-            rates = {f"lr/{place}/{number}": rate for number, rate in enumerate(list_rates(optimizer)[:_GROUPS_MAX])}
-            facts |= {
-                **self._take_inputs({**values, **rates}),
-                "gradients": _join(self._gradients),
-                "rng": rng_digest(),
-                "optimizer": self.hash_optimizers() if "optimizer" in self._commits else None,
-                **counters,
-            }
-            if is_on_device:
-                facts["overflowed"] = partial(_call_with, bool, read_later(overflow))
+            if is_first:
+                step.batch, found = self.inputs.take(recorder)
+                step.values |= found
+            step.values |= {name: _read_number(value) for name, value in values.items()}
+            if (step.is_applied or step.overflows) and not is_skipped:
+                self._add_facts(step, optimizer)
         except Exception as error:  # noqa: BLE001  a fault of ours costs this step's record: it becomes a gap
             recorder.fault(error)
-            facts.clear()
-        self._gradients = None
-        recorder.step(**facts)
+            step.has_fault = True
+        return step
+
+    def _add_facts(self, step: OpenStep, optimizer: Any) -> None:
+        """Note what the script may change before the step is complete, as its scheduler does."""
+        step.gradients += self._gradients
+        self._gradients = []
+        step.rng = rng_digest()
+        if len(step.values) < _VALUES_MAX:
+            place = self._find_place(optimizer)
+            for number, rate in enumerate(list_rates(optimizer)[:_GROUPS_MAX]):
+                step.values[f"lr/{place}/{number}"] = _read_number(rate)
+
+    def keep_step_open(self, hooks: StepHooks) -> bool:
+        """Return whether the step in progress may get further calls. If so, note the weights after its latest."""
+        step = self.open_step
+        if step is None or self.get_recorder().start.environment.get(STEP_RULE) != JOINED_CALLS:
+            return False
+        if HOOKS.is_in_backward:  # the other parameters' gradients are still being computed
+            return True
+        self._model_optimizers.update(hooks.optimizers, hooks.created, self.list_ids)
+        if not self._model_optimizers.may_continue(step):
+            return False
+        if self.is_updating and self.is_watched and not step.is_marked:
+            self.weights.mark()
+            step.is_marked = True
+        return True
+
+    def _check_open_step(self) -> None:
+        """Declare a change of the weights since the latest call of the step in progress."""
+        step = self.open_step
+        if step is None or not step.is_marked:
+            return
+        step.is_marked = False
+        if self.changed_before is None and (moved := self.weights.list_moved()):
+            self.get_recorder().declare_gap(describe_change(moved))
+
+    def record_step(self) -> bool:
+        """Record the step in progress. Return False if it is a skip, because the gradients overflowed."""
+        self._check_open_step()
+        step, recorder = self.open_step, self.get_recorder()
+        assert step is not None, "the caller has added a call"
+        was_updating = self.is_updating
+        self.open_step = None
+        self.is_updating = False
+        self._model_optimizers.note_recorded(step)
+        if not (step.is_applied or step.overflows):
+            recorder.skip(batch=step.batch, values=step.values, reason=OVERFLOW, epoch=step.epoch)
+            if was_updating:
+                self._mark()
+            return False
+        try:
+            params = self._commit(recorder)
+            optimizer = self.hash_optimizers() if "optimizer" in self._commits else None
+        except Exception as error:  # noqa: BLE001  as in ``add_call``
+            recorder.fault(error)
+            step.has_fault = True
+        if step.has_fault:
+            recorder.step()
+        else:
+            recorder.step(
+                params,
+                batch=step.batch,
+                gradients=join_states(step.gradients) if step.gradients else None,
+                optimizer=optimizer,
+                rng=step.rng,
+                values=step.values,
+                tokens=step.tokens,
+                flop=step.flop,
+                epoch=step.epoch,
+                overflowed=None if step.is_applied else step.has_overflowed,
+            )
         self._mark()  # only now, so that an update which Ctrl-C keeps from its record counts as a change
         self._offer_head()
-        self.saves.after_step(optimizer)
+        self.saves.after_step([value for one in step.optimizers for value in list_parameters(one)])
+        return True
 
-    def skip(self, values: Mapping[str, Any], epoch: int) -> None:
-        """Record a step that GradScaler skipped because the gradients overflowed."""
-        self.get_recorder().skip(**self._take_inputs(values), reason=OVERFLOW, epoch=epoch)
+    def abandon_step(self) -> None:
+        """Drop a step that was interrupted between its calls. What they did counts as a change outside a step."""
+        if self.is_updating:
+            self.weights.unmark(set())
+        self.open_step = None
+        self.is_updating = False
 
     def miss_step(self, optimizer: Any, reason: str) -> None:
         """Declare a step that ``optimizer`` is about to take without any hook."""
         self.weights.updated |= find_ids(optimizer)
         self.saves.settle()
-        self._record_save()
         self.weights.before_update()
         self.weights.step += 1
         self.weights.forget_probes()
@@ -346,18 +447,17 @@ class Training:
             self.saves.settle()  # the script reports the save that was just observed
             return
         with recorder.budget.measure(mandatory=True):
-            state = None if self.unwatched else self._read(_SAVE, reread=self._may_reread())
+            state = None if self.unwatched else self._read(SAVE, reread=self._may_reread())
             if not (if_recorded and state is not None and self._differs_from_step(state)):
                 self.record_checkpoint(state, self.hash_optimizers(), commit_checkpoint(recorder, folder))
 
     def read_last_step(self) -> State | None:
         """Hash the weights for a checkpoint; None if they are not the last step's, or on a rank other than 0."""
-        state = self._read(_SAVE, reread=self._may_reread())
+        state = self._read(SAVE, reread=self._may_reread())
         return None if state is None or self._differs_from_step(state) else state
 
     def record_checkpoint(self, state: State | None, optimizer: bytes | None, files: bytes | None = None) -> None:
         """Record a checkpoint of the last step with these weights, and these roots of optimizer state and files."""
-        self._is_saved = False
         self.get_recorder().checkpoint(state, optimizer, files=files, heads=self.merge_heads())
 
     def _differs_from_step(self, state: State) -> bool:
@@ -365,48 +465,88 @@ class Training:
         return bool(self.is_watched and self.weights.list_written()) if last is None else state.root != last.root
 
     def complete_state(self, *, is_last: bool) -> None:
-        """Hash the last step's weights and their bfloat16 casts, unless that is done or they have changed since.
+        """Commit to the last step's weights and hash their bfloat16 casts, unless that is done or they have changed.
 
         If this ``is_last`` chance, because the script may now cast or merge them, frozen tensors are hashed again too.
         """
         recorder, weights = self.get_recorder(), self.weights
-        if not self.is_watched or weights.ranks is not None or (weights.is_gathered and not self._local):
-            return  # only this rank may be saving
+        is_follower = weights.ranks is not None and weights.ranks.rank > 0
+        if not self.is_watched or (weights.is_gathered and not self._local):
+            return  # gathering is a collective call, and only this rank may be saving
+        if is_follower and not self.sharding:
+            return  # rank 0 has the whole model
         with recorder.budget.measure(mandatory=True):
             last = recorder.state
             is_done = last is not None and last.casts is not None and not (is_last and last.frozen_read is False)
             if is_done or weights.list_written():
                 return
-            if (state := self._read(_SAVE, reread=is_last or self._may_reread())) is not None:
-                recorder.replace_state(state)
-                self._is_saved |= last is None and not recorder.level
+            state = self._read(SAVE, reread=is_last or self._may_reread())
+            if state is None:
+                return
+            recorder.replace_state(state)
+            if last is None and not recorder.level:
+                self.record_checkpoint(state, None)
 
-    def before_call(self, method: str, module: Any) -> None:
-        """Complete the last step's state before the script casts or exports ``module``, and then perhaps frees it."""
+    def before_method(self, method: str, module: Any) -> None:
+        """Commit to the weights before the script takes or casts the state of ``module``, whatever writes it then."""
         recorder, now = self.recorder, self.weights.step
         step, streak = self._calls.get(method, (-1, 0))
         if recorder is None or step == now:
             return
         with recorder.measure():
-            if any(id(value) in self.weights.updated for value in module.parameters()):
-                streak = streak + 1 if step == now - 1 else 1
-                self._calls[method] = now, streak
-                if streak <= (_STREAK_MAX if recorder.budget.percent is None else _BUDGETED_STREAK_MAX):
-                    self.complete_state(is_last=method == "_apply" and streak == 1)
-                    self.saves.offer_samples()
+            if not any(id(value) in self.weights.updated for value in module.parameters()):
+                return
+            streak = streak + 1 if step == now - 1 else 1
+            self._calls[method] = now, streak
+            is_part_of_loop = streak > (_STREAK_MAX if recorder.budget.percent is None else _BUDGETED_STREAK_MAX)
+            if not is_part_of_loop:
+                self.complete_state(is_last=method == "_apply" and streak == 1)
+                self.saves.offer_samples()
+            if method == "state_dict" and self.is_watched and not recorder.start.rank:
+                self._after_state_taken(is_part_of_loop=is_part_of_loop)
 
-    def hash_optimizers(self) -> bytes | None:
+    def _after_state_taken(self, *, is_part_of_loop: bool) -> None:
+        """Make the commitment durable before the script's save is, or warn that there is none."""
+        recorder = self.get_recorder()
+        if is_part_of_loop:
+            if recorder.budget.percent is not None:
+                self._warn_of_state(
+                    "the script calls state_dict after every step, and the budget does not allow a commitment each"
+                    " time. Only a save of the current weights with torch.save, safetensors or"
+                    " torch.distributed.checkpoint is committed. A copy that is written after a later step"
+                )
+        elif recorder.state is not None:
+            recorder.save_state()
+            recorder.flush()
+        elif not recorder.level:
+            is_lost = self.weights.ranks is not None and not self.weights.list_written()
+            cause = self.ranks.why if is_lost and self.ranks else "they have changed since that step"
+            self._warn_of_state(
+                f"the weights that the script took after step {recorder.steps:,} are not committed, because {cause}."
+                " A checkpoint of them"
+            )
+
+    def _warn_of_state(self, beginning: str) -> None:
+        if beginning not in HOOKS.warned:
+            HOOKS.warned.add(beginning)
+            print_warning(f"RECORD-17 {beginning} may not be published with this run, or resume it without a gap.")
+
+    def hash_optimizers(self) -> bytes:
         """Return the root of the optimizers' state, as checkpoints commit to it; if sharded, of this rank's part."""
+        return join_states([self.read_optimizer(optimizer) for _, optimizer in self._list_optimizers()]).root
+
+    def read_optimizer(self, optimizer: Any) -> State:
+        """Hash the state of an optimizer that was called, or is the next new one."""
+        place = self._find_place(optimizer)
         found = {
             f"{place}/{number}/{name}": value
-            for place, optimizer in self._list_optimizers()
             for number, state in read_optimizer(optimizer).items()
             for name, value in state.items()
             if hasattr(value, "data_ptr")
         }
         if self.weights.is_gathered and not self.unwatched:
-            return root_of(self.weights.list_memories(found))
-        return root_of(list_tensors(found))
+            return read_state(self.weights.list_memories(found))
+        return read_state(list_tensors(found))
 
     def end(self) -> None:
         """Mark the training as ended."""
@@ -459,6 +599,9 @@ class Training:
         self.weights.mark()
         return result
 
+    def _has_current_first(self) -> bool:
+        return self._first is not None and not self._list_changed_early(by_content=self.weights.is_small)
+
     def _list_changed_early(self, *, by_content: bool) -> list[str]:
         weights = self.weights
         if self._first is None or weights.ranks is not None or not (by_content or weights.is_gathered):
@@ -479,6 +622,8 @@ class Training:
     def _on_freed(self) -> None:
         """Hash the weights for the close while they still exist. Any thread may call this, so it waits for nothing."""
         recorder, weights = self.recorder, self.weights
+        if self.open_step is not None:
+            return  # that step's record needs the weights, which are freed when the run ends
         with suppress(Exception):  # the close then says which step was last committed
             is_needed = recorder is not None and (not recorder.level or weights.reuses)
             if (
@@ -492,15 +637,6 @@ class Training:
                     self._final = weights.read(CLOSE, reread=True)
         weights.release()
 
-    def _record_save(self) -> None:
-        if self._is_saved:
-            self._is_saved = False
-            self.get_recorder().checkpoint()
-
-    def _take_inputs(self, values: Mapping[str, Any]) -> dict[str, Any]:
-        batch, found = self.inputs.take(self.get_recorder())
-        return {"batch": batch, "values": {**found, **{name: _read_number(value) for name, value in values.items()}}}
-
     def _offer_head(self) -> None:
         if self.ranks is not None and self.ranks.rank:
             self.get_recorder().report_head(self.ranks.offer_head())
@@ -509,18 +645,13 @@ class Training:
         """Return the function that merges all ranks' chain heads after this step; None unless this is rank 0."""
         return None if self.ranks is None or self.ranks.rank else self.ranks.merge_heads()
 
+    def _find_place(self, optimizer: Any) -> int:
+        places = (place for place, known in self._list_optimizers() if known is optimizer)
+        return next(places, len(self._optimizers))
+
     def _list_optimizers(self) -> list[tuple[int, Any]]:
         optimizers = [(place, reference()) for place, reference in enumerate(self._optimizers)]
         return [(place, optimizer) for place, optimizer in optimizers if optimizer is not None]
-
-
-def _join(states: Sequence[State] | None) -> State | None:
-    """Return the state of all tensors of several states, or None if there are none."""
-    if not states:
-        return None
-    form = {key: prefix for state in states for key, prefix in state.form.items()}
-    contents = {key: content for state in states for key, content in state.contents.items()}
-    return make_state(form, contents, None)
 
 
 def _read_number(value: Any) -> Later[float]:

@@ -94,6 +94,17 @@ def skip_in_compiler(hook: Callable[..., None]) -> Callable[..., None]:
     return run
 
 
+def outside_compiler(hook: Callable[..., None]) -> Callable[..., None]:
+    """Wrap a hook so that it always runs, and ``torch.compile`` never traces it. This ends the graph at its call."""
+    disable: Callable[[Callable[..., None]], Callable[..., None]]
+    disable = import_module("torch")._disable_dynamo  # noqa: SLF001  the public one imports the compiler at once
+
+    def run(*called: Any) -> None:  # torch keeps its wrapper on this object, which a bound method does not allow
+        hook(*called)
+
+    return disable(run)
+
+
 def unwrap(model: Any) -> Any:
     """Return ``model`` without its ``DistributedDataParallel``, ``DataParallel``, DeepSpeed and compiler wrappers.
 
@@ -180,14 +191,7 @@ def _is_model_parallel(model: Any) -> bool | None:
 
 def list_modules() -> list[Any]:
     """Return all live modules. The oldest GC generation is cached, because a hyperparameter sweep calls this often."""
-    torch: Any = import_module("torch")
-
-    kinds, waiting = set[type](), [torch.nn.Module]
-    while waiting:
-        kind = waiting.pop()
-        if kind not in kinds:
-            kinds.add(kind)
-            waiting += type.__subclasses__(kind)
+    kinds = _list_subclasses(import_module("torch").nn.Module)
     if sys.version_info >= (3, 14):  # its collector has different generations
         return _pick(gc.get_objects(), kinds)
     found = _pick(gc.get_objects(0), kinds) + _pick(gc.get_objects(1), kinds)  # one list of both would contain itself
@@ -196,6 +200,22 @@ def list_modules() -> list[Any]:
         _old["modules"] = weakref.WeakSet(_pick(gc.get_objects(2), kinds))
         _old["collected"] = collected
     return list({id(module): module for module in [*found, *_old["modules"]]}.values())
+
+
+def find_instances(kind: type) -> list[Any]:
+    """Return all live objects of a class or of its subclasses."""
+    return _pick(gc.get_objects(), _list_subclasses(kind))
+
+
+def _list_subclasses(base: type) -> set[type]:
+    kinds = set[type]()
+    waiting = [base]
+    while waiting:
+        kind = waiting.pop()
+        if kind not in kinds:
+            kinds.add(kind)
+            waiting += type.__subclasses__(kind)
+    return kinds
 
 
 def _pick(objects: list[Any], kinds: set[type]) -> list[Any]:
@@ -220,11 +240,8 @@ def _find_pipeline(model: Any) -> str:
     """Describe the pipeline of ``torch.distributed.pipelining`` of which this process trains only some stages."""
     base = getattr(sys.modules.get(_STAGES), "_PipelineStageBase", None)
     if base is not None and model not in _pipelines:
-        kinds = [base]
-        for kind in kinds:  # the list grows, so that subclasses of subclasses are found too
-            kinds.extend(type.__subclasses__(kind))
         parts, _pipelines[model] = set(map(id, model.modules())), ""
-        for stage in _pick(gc.get_objects(), set(kinds)):
+        for stage in find_instances(base):
             if stage.group_size > 1 and not parts.isdisjoint(map(id, stage.submod.modules())):
                 _pipelines[model] = INTERLEAVED if stage.num_stages > stage.group_size else PIPELINE
     return _pipelines.get(model, "") if _pipelines else ""

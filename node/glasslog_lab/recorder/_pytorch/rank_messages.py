@@ -17,7 +17,7 @@ from typing import Any, NamedTuple, TypeVar
 
 from glasslog.encoding import codec
 
-START, STEP, CLOSE = "start", "step", "close"  # occasions for hashing
+START, STEP, SAVE, CHANGE, CLOSE = "start", "step", "checkpoint", "change", "close"  # occasions for hashing
 WAIT_SECONDS = 5.0
 _JOIN_SECONDS = 2.0  # a rank that has no status by then probably runs without the recorder
 _KEPT = 32  # a rank's newest messages and heads; rank 0 cannot use older ones

@@ -16,9 +16,12 @@ from glasslog_lab.recorder._artifact_locations import (
     OtherModel,
     RunInputs,
     locate_pretrained,
+    read_inputs,
     read_last_write,
 )
 from glasslog_lab.recorder._exit_report import print_warning
+from glasslog_lab.recorder._journal import read_start
+from glasslog_lab.recorder._journal_choice import OriginTest
 from glasslog_lab.recorder._pytorch.loaded_weights import (
     LoadedWeights,
     Sample,
@@ -135,6 +138,23 @@ class ModelFinder:
             found = replace(given, models=given.models or None)
         recorder.add_inputs(found)
 
+    def make_origin_test(self, training: Training, given: RunInputs) -> OriginTest | None:
+        """Return the test of whether a job that is about to begin loaded a checkpoint; None if no loading is seen."""
+        if self._loaded is None:
+            return None
+        sources = self._loaded.list_sources()
+
+        def has_loaded_foreign(journal: Path) -> bool:
+            comparison = _Comparison(training, sources)
+            explained = set[_Parameter]()
+            for source in sources:
+                is_base = source.is_whole or (given.base is not None and _is_at(source, given.base.location))
+                if is_base or _was_start(source, journal):
+                    explained |= comparison.matched[source]
+            return any(matched - explained for matched in comparison.matched.values())
+
+        return has_loaded_foreign
+
     def note_late(self, training: Training) -> None:
         """Add the models that were loaded since the run's last step. Call it before each step."""
         recorder = training.get_recorder()
@@ -219,6 +239,12 @@ class ModelFinder:
             return True
         is_freed = bool(source.modules) and all(module() is None for module in source.modules)
         return not is_freed and source not in self._trained
+
+
+def _was_start(source: Source, journal: Path) -> bool:
+    """Return whether a run began with this very file, so that a job which loads it again starts over."""
+    is_unchanged = source.written is not None and source.written / 1e9 < read_start(journal).started + 1
+    return is_unchanged and read_inputs(journal).loaded_from == source.location
 
 
 def _list_reported(model: Any) -> list[Source]:

@@ -27,7 +27,6 @@ from glasslog_lab.recorder._checkpoint_files import FileDigest, compute_root, ha
 from glasslog_lab.recorder._digests import Deferred, State
 from glasslog_lab.recorder._exit_report import note, print_warning
 from glasslog_lab.recorder._journal_writer import Draft, MergeHeads, Writer
-from glasslog_lab.recorder._pytorch.module_inspection import list_parameters
 from glasslog_lab.recorder._pytorch.rank_messages import LostError
 from glasslog_lab.recorder._pytorch.weight_hashing import SLOWEST_BYTES_PER_SECOND, WAIT_SECONDS, Weights
 from glasslog_lab.recorder._pytorch.weight_samples import Mark, Sample, Sampler, hash_saved, mark_tensors, read_samples
@@ -69,7 +68,7 @@ class Save(NamedTuple):
     """One observed call that saved tensors.
 
     Attributes:
-        path: The file or folder; None if it is not on a local file system.
+        path: The file or folder; None if it is a buffer, or not on a local file system.
         tensors: The saved tensors; None if a framework saved the model that it trains.
         is_collective: Whether every rank makes the call, and ``path`` is a folder.
         upload: The future of a save that is still being written.
@@ -165,13 +164,13 @@ class SavedCheckpoints:
         """Whether a save of the last step's weights was observed."""
         return any(checkpoint.state is not None for checkpoint in self._checkpoints)
 
-    def after_step(self, optimizer: Any) -> None:
-        """Begin to observe saves of the weights that a step has produced."""
+    def after_step(self, updated: Sequence[Any]) -> None:
+        """Begin to observe saves of the weights that a step has produced by changing the ``updated`` parameters."""
         training = self._training
         self._is_open = training.model is not None and not training.is_gathered_or_local
         self._folders.after_step()
         if self._is_open and (not training.is_watched or training.weights.ranks is not None):
-            self._sampler.probe(list_parameters(optimizer))  # elsewhere, the weight hashing notices later writes
+            self._sampler.probe(updated)  # elsewhere, the weight hashing notices later writes
 
     def settle(self) -> None:
         """Record the step's checkpoints with all their files, because the weights are about to change."""
@@ -216,8 +215,10 @@ class SavedCheckpoints:
         saved = None if save.path is None or not is_leader else self._note(save, save.path, marks)
         holders = [] if saved is None else self._find_holders(saved, wanted)
         state, optimizer = self._hash_step() if holders or (wanted is not None and wanted <= marks) else (None, None)
-        if state is not None and save.is_collective and (saved is None or self._get_recorder().state is None):
+        is_committed = self._get_recorder().state is not None
+        if state is not None and (saved is None or (save.is_collective and not is_committed)):
             training.record_checkpoint(state, optimizer)  # a kill while the files are hashed then leaves this
+            self._get_recorder().flush()
         if saved is None:
             return
         for checkpoint in self._checkpoints:

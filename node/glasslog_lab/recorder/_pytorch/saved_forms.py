@@ -258,7 +258,7 @@ def _wrap_saver(module: str, listeners: Listeners, original: Callable[..., Any])
         with suppress(Exception):
             path = _to_path(file) or _to_path(getattr(file, "name", None))
             is_part = getattr(_saving, "is_inside", False) or (path is not None and path.suffix == ".distcp")
-            if path is not None and module != "torch.onnx" and not is_part:
+            if module != "torch.onnx" and not is_part:
                 for listener in listeners():
                     listener.after_save(Save(path, _list_saved(saved)))
         return result

@@ -10,12 +10,13 @@ from contextlib import ExitStack, suppress
 from functools import partial, wraps
 from importlib import import_module
 from inspect import currentframe
-from types import FrameType
+from types import FrameType, ModuleType
 from typing import Any
 
 from glasslog_lab.recorder._pytorch import deepspeed
 from glasslog_lab.recorder._pytorch.devices import is_capturing, read_later
 from glasslog_lab.recorder._pytorch.loaders import Loaders
+from glasslog_lab.recorder._pytorch.module_inspection import outside_compiler
 
 _LOSSES_MAX = 65_536
 
@@ -64,6 +65,19 @@ class Hooks:
         self._local, self._undo, self._users = threading.local(), ExitStack(), 0
         self._scalers, self.warned = set[type](), set[str]()
         self.before_backward = list[Callable[[], None]]()
+        self.after_backward = list[Callable[[], None]]()
+        self._passes = 0  # of all threads
+
+    @property
+    def is_in_backward(self) -> bool:
+        """Whether the caller runs inside a backward pass, which has its own threads for devices."""
+        task: int = import_module("torch")._C._current_graph_task_id()  # noqa: SLF001  it has no public name
+        return task != -1 or self.losses.running
+
+    @property
+    def last_pass(self) -> int:
+        """The number of the backward pass that is running, or else of the calling thread's last."""
+        return self._passes if self.is_in_backward else getattr(self._local, "last_pass", 0)
 
     @property
     def losses(self) -> Losses:
@@ -141,20 +155,33 @@ class Hooks:
 
         return next_batch
 
+    def _count_pass(self) -> None:
+        if not self.is_in_backward:  # activation checkpointing nests passes
+            self._passes += 1
+            self._local.last_pass = self._passes
+
     def _wrap_backward(self, original: Callable[..., Any]) -> Callable[..., Any]:
         is_compiling = import_module("torch").compiler.is_compiling
+        count_pass = outside_compiler(self._count_pass)
 
         def backward(*args: Any, **kwargs: Any) -> Any:
-            if is_compiling() or (losses := self.losses).running:  # a function mode calls it a second time
+            if is_compiling():
+                count_pass()
                 return original(*args, **kwargs)
+            if (losses := self.losses).running:  # a function mode calls it a second time
+                return original(*args, **kwargs)
+            self._count_pass()
             for notify in self.before_backward:
                 self._note(notify)
             self._note(losses.note_backward, *args, **kwargs)
             losses.running = True
             try:
-                return original(*args, **kwargs)
+                result = original(*args, **kwargs)
             finally:
                 losses.running = False
+            for notify in self.after_backward:
+                notify()
+            return result
 
         return backward
 
@@ -171,6 +198,9 @@ def patch(owner: Any, name: str, wrap: Callable[[Any], Callable[..., Any]]) -> C
     """Replace a function by its wrapped form; the result restores it, unless other code has replaced it since."""
     original = getattr(owner, name)
     wrapped = wraps(original)(wrap(original))
+    if isinstance(owner, ModuleType):  # pickle looks for it there, as for ``pool.submit(torch.save, ...)``
+        wrapped.__module__ = owner.__name__
+        wrapped.__qualname__ = name
     setattr(owner, name, wrapped)
     return lambda: setattr(owner, name, original) if getattr(owner, name) is wrapped else None
 

@@ -30,7 +30,7 @@ from glasslog_lab.recorder._digests import Form, Memory, State, make_state, read
 from glasslog_lab.recorder._pytorch import bitsandbytes
 from glasslog_lab.recorder._pytorch.devices import READER_THREAD, Snapshot, on_host, read_sample
 from glasslog_lab.recorder._pytorch.module_inspection import find_ties, hash_as_bfloat16, list_tensors
-from glasslog_lab.recorder._pytorch.rank_messages import STEP
+from glasslog_lab.recorder._pytorch.rank_messages import SAVE, STEP
 from glasslog_lab.recorder._pytorch.shard_layout import read_together
 
 if TYPE_CHECKING:
@@ -94,6 +94,7 @@ class Weights:
         self._frozen, self._volatile = dict[str, _Frozen](), set[str]()
         self._frozen_names: tuple[int, list[str]] | None = None
         self._latest: tuple[object, State] | None = None
+        self._shared: tuple[object, Result] | None = None
         self._seconds_per_byte = 1e-9
         self._snapshot: Snapshot | None = None
         self._thread: threading.Thread | None = None
@@ -150,6 +151,10 @@ class Weights:
             self._probed = None
         self._stamps, self._probes = {}, {}
 
+    def accept_stamps(self) -> None:
+        """Note that the stamps have moved although no value changed."""
+        self._stamps = self._read_stamps(self.parameters())
+
     def forget_probes(self) -> None:
         """Note that the weights change in a declared way that moves no stamp."""
         self._probes = {}
@@ -180,6 +185,8 @@ class Weights:
         """Hash the weights and their bfloat16 casts on this thread. The result may wait for other ranks."""
         named = self.state()
         key = self.step, self._read_stamps(named)
+        if self._shared is not None and self._shared[0] == (occasion, key) and not self.list_written():
+            return self._shared[1]
         if self._latest is not None and self._latest[0] == key and not (self.is_small or self.is_gathered):
             latest = self._latest[1]
             if not (reread and latest.frozen_read is False) and not self.list_written():
@@ -189,11 +196,20 @@ class Weights:
         if (size := _count_bytes(tensors)) > SMALL_BYTES or self.is_small:
             self._seconds_per_byte = (time.perf_counter() - began) / max(size, 1) / 2  # half of it is for the casts
 
+        kept: State | None = None
+
         def keep() -> State | None:
-            if (state := result()) is not None and self.ranks is None:  # ranks would not agree on what they keep
-                self._latest = key, replace(state, gap="")
+            nonlocal kept
+            if kept is not None:
+                return kept
+            if (state := result()) is not None:  # otherwise a late rank's share may still arrive
+                kept = replace(state, gap="")
+                if self.ranks is None:
+                    self._latest = key, kept
             return state
 
+        if self.ranks is not None and occasion == SAVE:  # once for each step, or the ranks' messages would not match
+            self._shared = (occasion, key), keep
         return keep
 
     def estimate(self, *, frozen: bool) -> float:

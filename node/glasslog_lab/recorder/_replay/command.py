@@ -20,7 +20,7 @@ from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_lab.recorder._artifact_locations import list_late_inputs
 from glasslog_lab.recorder._checkpoint_files import stage_checkpoint
 from glasslog_lab.recorder._digests import root_of
-from glasslog_lab.recorder._environment import BATCH_LINKS, KEYS, WEIGHTS
+from glasslog_lab.recorder._environment import BATCH_LINKS, JOINED_CALLS, KEYS, STEP_RULE, WEIGHTS
 from glasslog_lab.recorder._journal import Journal
 from glasslog_lab.recorder._kit import JobFacts, Kit
 from glasslog_lab.recorder._launch import launch_environment
@@ -244,6 +244,11 @@ class CommandReplay(Starts):
         weights = None if self._describe_job(route).world_size > 1 else start.environment.get(WEIGHTS)
         kit, root = setup.kit, scratch / "root"
         plan = Plan(str(scratch / "replayed"), None, max(route.steps), weights, start.rank)
+        job_rule = self._describe_job(route).environment.get(STEP_RULE)
+        if job_rule not in (None, JOINED_CALLS):
+            raise UnableError("a later release of glasslog counted the run's steps", "replay it with that release")
+        if job_rule is None or STEP_RULE not in start.environment:  # a run keeps the rule that it began with
+            plan = replace(plan, joins_calls=False, finds_idle_calls=job_rule is not None)
         if checkpoint is None:
             return stage_kit(kit, self.inputs, scratch), plan
         is_as_recorded = route.starts_job and setup.start_folder is not None and not setup.lacking
