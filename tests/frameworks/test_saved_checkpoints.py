@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import io
 import json
 import time
 from collections.abc import Callable, Iterator
@@ -94,6 +95,41 @@ def test_each_save_over_one_file_is_a_checkpoint_as_soon_as_it_returns(start, op
     loop.attached.close()
     assert len(list_checkpoints()) == 2
     assert read_inputs(JOURNAL).outputs == (str(Path("out/ckpt.pt").absolute()),)
+
+
+@pytest.mark.parametrize("options", SETTINGS, ids=str)
+def test_a_save_through_a_buffer_commits_to_its_weights_at_once_and_to_its_file_by_the_next_step(start, options):
+    loop = start(**options)
+    weights = loop.train()
+    Path("out/.partial").mkdir()
+    for model, name in ((loop.model, "model.ckpt"), (loop.teacher, "other.ckpt")):
+        with io.BytesIO() as buffer:
+            torch.save({"state_dict": dict(model.named_parameters())}, buffer)
+            Path("out/.partial", name).write_bytes(buffer.getvalue())
+        Path("out/.partial", name).replace(Path("out", name))
+    assert read_journal(JOURNAL).commitments[-1][:2] == (2, weights)
+    loop.train(1)
+    assert [(event.step, event.checkpoint_files) for event in list_checkpoints()] == [(2, root_of("out", "model.ckpt"))]
+
+
+def test_a_script_that_takes_the_state_at_every_step_is_warned_and_its_saves_are_committed(start, capsys):
+    loop = start(budget=0.0001)
+    for _ in range(10):
+        weights = loop.train(1)
+        state = loop.model.state_dict()
+    torch.save(state, io.BytesIO())
+    assert capsys.readouterr().err.count("RECORD-17 the script calls state_dict after every step") == 1
+    commitments = read_journal(JOURNAL).commitments
+    assert ([one.step for one in commitments], commitments[-1].root) == ([1, 2, 10], weights)
+
+
+def test_a_state_that_is_not_the_last_steps_is_not_committed_and_the_lab_is_told(start, capsys):
+    loop = start(budget=0.0001)
+    loop.train()
+    torch.nn.init.zeros_(loop.model[0].bias)
+    loop.model.state_dict()
+    assert "RECORD-17 the weights that the script took after step 2 are not committed" in capsys.readouterr().err
+    assert read_journal(JOURNAL).commitments == []
 
 
 def test_a_shared_folder_contributes_only_the_saves_of_the_step(start) -> None:

@@ -217,7 +217,8 @@ def test_a_budgeted_run_commits_to_its_saves_and_its_end(tmp_path: Path, ending:
     assert "over the budget" in attached.close()
     steps, end = read_events(tmp_path, EventKind.STEP), read_journal(tmp_path / "run.journal").end
     assert [(step.params, None in (step.batch, step.rng, step.values[LOSS])) for step in steps] == [(None, False)] * 5
-    assert [(saved.step, saved.params) for saved in read_events(tmp_path, EventKind.CHECKPOINT)] == [(2, roots[1])]
+    taken = [(2, roots[1]), (5, roots[4])] if ending == "cast" else [(2, roots[1])]
+    assert [(saved.step, saved.params) for saved in read_events(tmp_path, EventKind.CHECKPOINT)] == taken
     assert (end.params, end.counts.gaps) == (roots[1 if ending == "best" else 4], 0)
     assert read_states(tmp_path / "run.journal")[-1].bfloat16 is not None
 
@@ -473,7 +474,7 @@ def test_an_interrupted_trainer_resumes_and_loads_its_best_model(tmp_path: Path,
     trainer.train(resume_from_checkpoint=True)
     assert [path.name for path in tmp_path.glob("*.journal")] == ["run.journal"]
     end, saved = read_journal(tmp_path / "run.journal").end, read_events(tmp_path, EventKind.CHECKPOINT)
-    assert [event.step for event in saved] == [2, 4, 6]
+    assert [event.step for event in saved if event.checkpoint_files] == [2, 4, 6]
     assert (end.closed, end.last_step, end.counts.gaps, end.counts.unbound) == (True, 2, 0, 0)
     assert end.params == saved[0].params == content_root(list_tensors(model.state_dict()))
 

@@ -240,7 +240,9 @@ class Attached:
         self._forward.resume()
         trainings = self._find_trainings(optimizer)
         for training in trainings:
-            if training.open_step is not None and not training.open_step.takes(optimizer):
+            if training.is_in_call:  # an exception ended the last one
+                self._abandon_step(training)
+            elif training.open_step is not None and not training.open_step.takes(optimizer):
                 self._record_step(training)
         return trainings
 
@@ -307,9 +309,9 @@ class Attached:
     def _end_steps(self, trainings: Collection[Training]) -> None:
         """Record the open steps of these trainings, because the script has gone on without the other optimizers."""
         for training in [training for training in self._open if training in trainings]:
-            if training.get_recorder()._is_interrupted():  # noqa: SLF001  no part of the public interface
-                self._open.remove(training)
-                training.abandon_step()
+            has_failed_call = training.is_in_call and not self.step_hooks.is_in_closure
+            if has_failed_call or training.get_recorder()._is_interrupted():  # noqa: SLF001  not public
+                self._abandon_step(training)
             else:
                 self._record_step(training)
 
@@ -320,9 +322,12 @@ class Attached:
         ids = set(map(id, module.parameters()))
         self._end_steps([training for training in self._open if not ids.isdisjoint(training.list_ids())])
 
+    def _abandon_step(self, training: Training) -> None:
+        self._open = [other for other in self._open if other is not training]
+        training.abandon_step()
+
     def _record_step(self, training: Training) -> None:
-        if training in self._open:
-            self._open.remove(training)
+        self._open = [other for other in self._open if other is not training]
         with training.measure():
             if not training.record_step():
                 return

@@ -116,7 +116,7 @@ def test_scaler_skips_accumulation_and_two_optimizers(tmp_path: Path) -> None:
         scaler.update()
     attached.close()
     counts = read_journal(tmp_path / "run.journal").end.counts
-    assert (counts.steps, counts.skips, counts.gaps) == (11, 1, 0)
+    assert (counts.steps, counts.skips, counts.gaps) == (6, 0, 0)
 
 
 def fit(model: Any, optimizer: Any, steps: int = 3) -> bytes:
@@ -163,8 +163,9 @@ def test_optimizers_of_parts_of_one_model_are_one_run_and_nested_steps_one_step(
     model["head"](model["body"](torch.rand(4, 8))).mean().backward()
     for one in optimizers:
         one.step()
-    assert "every update of ModuleDict (4 tensors, 90 parameters) up to step 2 is committed" in attached.close()
-    assert read_journal(tmp_path / "run.journal").end.counts.steps == 2
+    assert "every update of ModuleDict (4 tensors, 90 parameters) up to step 1 is committed" in attached.close()
+    end = read_journal(tmp_path / "run.journal").end
+    assert (end.counts.steps, end.params) == (1, content_root(list_tensors(model.state_dict())))
 
 
 @pytest.mark.parametrize(

@@ -60,7 +60,8 @@ class Training:
         earlier: The seconds that recording took before the run began.
         is_watched: Whether the run has begun and commits to the weights.
         open_step: The step that is not recorded yet, because another optimizer may still add to it.
-        is_updating: Whether ``before_step`` was called for the step in progress.
+        is_updating: Whether a call of the step in progress was made, and not only skipped.
+        is_in_call: Whether an optimizer's call has begun, and was not added to the step yet.
         changed_before: What ``list_changed`` returned before the gradient-free call in progress; otherwise None.
     """
 
@@ -80,6 +81,7 @@ class Training:
         self._final: Result | None = None  # the state in which the model was freed
         self.open_step: OpenStep | None = None
         self.is_updating = False
+        self.is_in_call = False
         self.changed_before: list[str] | None = None
         self._model_optimizers = ModelOptimizers()
         self._gradients = list[State]()  # of the call in progress, if the run commits to them
@@ -282,7 +284,7 @@ class Training:
         return following
 
     def before_gradient_free_call(self) -> None:
-        """Keep what ``before_step`` needs, because only the end of this call shows whether it is an update."""
+        """Keep what a step's first call needs, because only the end of this call shows whether it is an update."""
         self.weights.before_update()
         if self.recorder is None and not self._has_current_first():
             self.look()
@@ -303,7 +305,7 @@ class Training:
         if not self.has_called(optimizer):
             self._optimizers.append(weakref.ref(optimizer))
         self._check_open_step()
-        self.is_updating = True
+        self.is_updating = self.is_in_call = True
         self.changed_before = None
         self.weights.unmark(find_ids(optimizer))
         self._gradients = []
@@ -344,6 +346,7 @@ class Training:
         except Exception as error:  # noqa: BLE001  a fault of ours costs this step's record: it becomes a gap
             recorder.fault(error)
             step.has_fault = True
+        self.is_in_call = False
         return step
 
     def _add_facts(self, step: OpenStep, optimizer: Any) -> None:
@@ -421,11 +424,11 @@ class Training:
         return True
 
     def abandon_step(self) -> None:
-        """Drop a step that was interrupted between its calls. What they did counts as a change outside a step."""
+        """Drop a step that was interrupted in or between its calls. What they did counts as a change outside a step."""
         if self.is_updating:
             self.weights.unmark(set())
         self.open_step = None
-        self.is_updating = False
+        self.is_updating = self.is_in_call = False
 
     def miss_step(self, optimizer: Any, reason: str) -> None:
         """Declare a step that ``optimizer`` is about to take without any hook."""

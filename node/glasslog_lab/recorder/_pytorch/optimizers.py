@@ -92,6 +92,12 @@ class StepHooks:
         """Remove the hooks."""
         self._undo.close()
 
+    @property
+    def is_in_closure(self) -> bool:
+        """Whether the caller runs inside an optimizer's call."""
+        call: _Call | None = getattr(self._running, "call", None)
+        return call is not None and _is_within(call.frame, currentframe())
+
     def _add(self, optimizer: Any) -> None:
         with suppress(TypeError):  # a subclass that cannot be hashed
             self.optimizers.add(optimizer)

@@ -6,6 +6,7 @@ further files, the record is repeated with them. Files of a distributed checkpoi
 
 from __future__ import annotations
 
+import io
 import re
 import threading
 import time
@@ -23,6 +24,7 @@ from glasslog.custody import Event, EventKind
 from glasslog_artifacts.weights.zero_checkpoints import is_zero_3
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs
+from glasslog_lab.recorder._buffered_saves import BufferedSaves
 from glasslog_lab.recorder._checkpoint_files import FileDigest, compute_root, hash_file, write_manifest
 from glasslog_lab.recorder._digests import Deferred, State
 from glasslog_lab.recorder._exit_report import note, print_warning
@@ -72,12 +74,14 @@ class Save(NamedTuple):
         tensors: The saved tensors; None if a framework saved the model that it trains.
         is_collective: Whether every rank makes the call, and ``path`` is a folder.
         upload: The future of a save that is still being written.
+        buffer: The buffer that it was written to, if any.
     """
 
     path: Path | None
     tensors: Sequence[Any] | None
     is_collective: bool = False
     upload: Future[Any] | None = None
+    buffer: io.BytesIO | None = None
 
 
 @dataclass(eq=False)
@@ -149,6 +153,7 @@ class SavedCheckpoints:
         self._recorder: Recorder | None = None
         self._sampler, self._folders = Sampler(), OwnFolders()
         self._saved, self._checkpoints = list[_Saved](), list[_Checkpoint]()
+        self._buffered = BufferedSaves()
         self._earlier = deque[_Checkpoint](maxlen=_EARLIER_MAX)
         self._is_followed = dict[str, bool]()  # by event: whether another has always come after it
         self._is_open = self._has_offered = self._is_stopped = False
@@ -174,6 +179,10 @@ class SavedCheckpoints:
 
     def settle(self) -> None:
         """Record the step's checkpoints with all their files, because the weights are about to change."""
+        if self._hashed is not None:
+            with self._get_recorder().budget.measure(mandatory=True):
+                for path in self._buffered.take_files():
+                    self._add([self._note(Save(path, None), path, set())], *self._hashed, in_background=False)
         checkpoints, self._checkpoints, self._saved = self._checkpoints, [], []
         self._is_open = self._has_offered = False
         self._hashed = self._others = None
@@ -219,6 +228,9 @@ class SavedCheckpoints:
         if state is not None and (saved is None or (save.is_collective and not is_committed)):
             training.record_checkpoint(state, optimizer)  # a kill while the files are hashed then leaves this
             self._get_recorder().flush()
+        if state is not None and save.buffer is not None:
+            with save.buffer.getbuffer() as content:  # released at once, or the script could not close the buffer
+                self._buffered.add(content)
         if saved is None:
             return
         for checkpoint in self._checkpoints:

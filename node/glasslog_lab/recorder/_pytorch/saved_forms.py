@@ -5,6 +5,7 @@ A cast loses bits, so a saved float16 model can be compared with the run only wh
 
 from __future__ import annotations
 
+import io
 import os
 import sys
 import threading
@@ -259,8 +260,9 @@ def _wrap_saver(module: str, listeners: Listeners, original: Callable[..., Any])
             path = _to_path(file) or _to_path(getattr(file, "name", None))
             is_part = getattr(_saving, "is_inside", False) or (path is not None and path.suffix == ".distcp")
             if module != "torch.onnx" and not is_part:
+                save = Save(path, _list_saved(saved), buffer=file if isinstance(file, io.BytesIO) else None)
                 for listener in listeners():
-                    listener.after_save(Save(path, _list_saved(saved)))
+                    listener.after_save(save)
         return result
 
     return watched
