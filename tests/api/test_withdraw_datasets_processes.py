@@ -144,9 +144,9 @@ def test_a_dataset_is_named_in_any_form_and_its_users_are_listed(labs):
     labs.train("unrelated")
 
     names = (labs.label, f"{labs.label}@1", raw.records_root, f"{RECORDS}:{raw.records_root}")
-    for form in (path, raw.index, "raw.json", raw.id, str(raw.log_index), *names):
+    for form in (path, raw.index, "raw.json", raw.id, f"{STATEMENT}:{raw.id}", str(raw.log_index), *names):
         assert list_roots(labs.plan(form).datasets) == [raw.records_root], form
-    for form in (path, raw.index, "raw.json", raw.records_root):
+    for form in (path, raw.index, "raw.json", raw.records_root, str(raw.log_index)):
         assert labs.refusal(form, lab=1).code == "WITHDRAW-02"
     assert labs.refusal(path, weights=True).code == labs.refusal(path, superseded_by=raw.index).code == "WITHDRAW-01"
 

@@ -18,13 +18,14 @@ from typing import NoReturn, TypeAlias
 from glasslog.claims.index.typed_attestation import Claim, digest_of, key_title
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.field_types import RECORDS
+from glasslog.predicates.field_types import RECORDS, STATEMENT
 from glasslog.predicates.model import Model
 from glasslog.publishers.statements import unwrap
 from glasslog.text.quoting import quote_title
 from glasslog_api.attest.attestation_lookup import is_envelope, read_file
 from glasslog_api.attest.references import list_indexed_files, read_index_root
 from glasslog_api.publish.author_search import AuthorSearch
+from glasslog_api.publish.base_citation import is_log_index
 from glasslog_artifacts.files.file_listing import walk
 from glasslog_artifacts.model_layout import RECORDS_FOLDER
 from glasslog_host.errors import OperatingError, refuse
@@ -33,7 +34,7 @@ from glasslog_host.text_files import quote
 
 _Digests: TypeAlias = tuple[bytes, ...]  # the sorted SHA-256 of a dataset's files, whatever their names are
 
-_DIGEST = re.compile(f"(?:{RECORDS}:)?([0-9a-fA-F]{{64}})")
+_DIGEST = re.compile(f"(?:{RECORDS}:|{STATEMENT}:)?([0-9a-fA-F]{{64}})")
 _INDEXES = ("*.records", f"{RECORDS_FOLDER}/datasets/*/*.records")  # of `attest dataset`, and of `record` and `publish`
 _INDEX_OR_COMPANION = re.compile(r"\.records(\.(secret|files|overlap[-\w]*))?$")
 _LISTED = 10
@@ -122,7 +123,10 @@ class OwnDatasets:
                 fact = f"{quote(text)} is the name of a model and of a dataset"
                 refuse("WITHDRAW-01", fact, f"add the release's version, or name the dataset by {offer_roots(titled)}")
             return titled
-        return [dataset for dataset in self._attested if str(dataset.index) == text]
+        if is_log_index(text):
+            found = [dataset for dataset in self._attested if dataset.index == int(text)]
+            return found or self._refuse_unknown(f"the log index {text}")
+        return []
 
     def _select(self, digests: Collection[bytes]) -> list[Claim[Dataset]]:
         """Return the attestations that have one of these records roots or ids."""

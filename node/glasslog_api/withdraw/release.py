@@ -6,8 +6,7 @@ import json
 import os
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
-from dataclasses import asdict, dataclass, field, replace
-from functools import partial
+from dataclasses import asdict, dataclass, field, fields, replace
 from typing import Any, NoReturn, cast, get_args
 
 from glasslog.claims.index.attestation_index import Claims
@@ -262,7 +261,7 @@ def _plan(search: AuthorSearch, text: str, request: _Request) -> _Plan:
         author, text = None, rest
     if _is_released(own, text):
         return _plan_release(search, *_split_title(text), request)
-    if not is_source(rest) or text.startswith(f"{RECORDS}:"):
+    if not is_source(rest) or text.startswith((f"{RECORDS}:", f"{STATEMENT}:")):
         return _plan_dataset_or_veto(search, text, request)
     try:
         found = find_pins(search, rest, is_veto=request.is_for_cause, author=author)
@@ -323,23 +322,38 @@ def _plan_pins(
     planned = plan_pins(search, found, request.make_withdrawal(b"", successor))
     dependents = find_dependents(search, planned.stopped.contents)
     last, copies = planned.targets[-1].predicate, tuple(map(_describe_copy, planned.copies))
-    is_veto = bool(copies) or any(isinstance(copy.original, LoggedRelease) for copy in found.vetoed)
-    result = (partial(VetoResult, copies=copies) if is_veto else WithdrawResult)(
+    result = replace(
+        _start_result(search, request, planned.statement, planned.log_index, dependents),
         name=last.source,
         version=(last.commit or "") if has_commit else "",
-        publisher=search.own.author,
-        reason=request.reason,
         releases=planned.stopped.titles,
         still_valid=tuple(dict.fromkeys(pin.predicate.address for pin in planned.still_valid)),
-        dependents=tuple(dependents),
-        has_all_dependents=search.is_complete,
         is_new=planned.log_index is None or bool(copies),
-        log_index=planned.log_index,
-        checked_with_policy=search.lookup.trusted is not None,
-        statement=json.loads(to_json(planned.statement)),
         pins=planned.stopped.addresses,
     )
+    if copies or any(isinstance(copy.original, LoggedRelease) for copy in found.vetoed):
+        result = VetoResult(copies=copies, **{each.name: getattr(result, each.name) for each in fields(result)})
     return _Plan(planned.statement, result, planned.copies, [pin.predicate.source for pin in planned.targets])
+
+
+def _start_result(
+    search: AuthorSearch, request: _Request, statement: Statement, index: int | None, dependents: Sequence[Dependent]
+) -> WithdrawResult:
+    """Return what every kind of withdrawal reports, once all searches are done. The caller adds what it applies to."""
+    return WithdrawResult(
+        name="",
+        version="",
+        publisher=search.own.author,
+        reason=request.reason,
+        releases=(),
+        still_valid=(),
+        dependents=tuple(dependents),
+        has_all_dependents=search.is_complete,
+        is_new=index is None,
+        log_index=index,
+        checked_with_policy=search.lookup.trusted is not None,
+        statement=json.loads(to_json(statement)),
+    )
 
 
 def _describe_copy(copy: PinCopy) -> dict[str, Any]:
@@ -378,19 +392,12 @@ def _plan_release(search: AuthorSearch, name: str, version: str, request: _Reque
     namesakes = list_foreign_releases(search, f"{name}@{version}") if request.is_for_cause else []
     others = [name_release(each) for each in namesakes if search.is_known(each.author)]
     spared = [*_list_spared(claims, models), *(title for title in others if title not in stopped.titles)]
-    result = WithdrawResult(
+    result = replace(
+        _start_result(search, request, statement, None if logged is None else logged.index, dependents),
         name=name,
         version=version,
-        publisher=own.author,
-        reason=request.reason,
         releases=stopped.titles,
         still_valid=tuple(dict.fromkeys(spared)),
-        dependents=tuple(dependents),
-        has_all_dependents=search.is_complete,
-        is_new=logged is None,
-        log_index=None if logged is None else logged.index,
-        checked_with_policy=search.lookup.trusted is not None,
-        statement=json.loads(to_json(statement)),
         pins=stopped.addresses,
     )
     return _Plan(statement, result)
@@ -415,19 +422,10 @@ def _plan_datasets(search: AuthorSearch, found: NamedDatasets, request: _Request
     possible_copies = [
         each for each in found.possible_copies if not any(map(is_for_cause, own.claims.withdrawing(each)))
     ]
-    result = WithdrawResult(
+    result = replace(
+        _start_result(search, request, statement, None if logged is None else logged.index, dependents),
         name=dataset.name,
         version=dataset.version or "",
-        publisher=own.author,
-        reason=request.reason,
-        releases=(),
-        still_valid=(),
-        dependents=tuple(dependents),
-        has_all_dependents=search.is_complete,
-        is_new=logged is None,
-        log_index=None if logged is None else logged.index,
-        checked_with_policy=search.lookup.trusted is not None,
-        statement=json.loads(to_json(statement)),
         datasets=tuple(map(describe_dataset, targets)),
         possible_copies=tuple(map(describe_dataset, possible_copies)),
     )
