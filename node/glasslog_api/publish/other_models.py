@@ -122,8 +122,9 @@ class OtherModelsFinder:
             return self._compare_with_logged(logged, named, references, len(unnamed))
         self._taken.update(named)
         for reference in references:
-            remarks = [use.citation.remark for use in uses if use.citation.key == identify_model(reference)]
-            remark = next(filter(None, reversed(remarks)), "")
+            same = [use.citation for use in uses if use.citation.key == identify_model(reference)]
+            attested = [citation for citation in same if digest_of(citation.named, STATEMENT)]
+            remark = next((citation.remark for citation in reversed(attested or same) if citation.remark), "")
             self.on_note(f"{_describe(run.name, reference)} {remark}".rstrip())
         for citation in unnamed:
             self.on_note(_describe_unnamed(run.name, citation))
@@ -160,6 +161,7 @@ class OtherModelsFinder:
             is_earlier = any(self._cite_recorded(model, citer).key == citation.key for model in earlier)
             if is_loaded or (run.is_last and not is_earlier):
                 selected[named] = _Use(citation, named.role)
+        _check_roles(selected)
         return selected
 
     def _cite_named(self, word: str, recorded: Sequence[RecordedModel], citer: ModelCiter) -> Citation:
@@ -223,8 +225,18 @@ class OtherModelsFinder:
         advice = "" if is_logged else " To name a model among them, add --teacher or --evaluator."
         self.on_note(
             f"Run {quote(run.name)} was recorded without a list of its other models, so its attestation leaves out "
-            f"these weights files that it read: {shown}.{advice}"
+            f"these files that it read, which may hold weights: {shown}.{advice}"
         )
+
+
+def _check_roles(uses: dict[NamedModel, _Use]) -> None:
+    """Refuse two names of one model in both roles. Only an option may override the project file."""
+    first_names = dict[tuple[bytes | str, bool], NamedModel]()
+    for named, use in uses.items():
+        first = first_names.setdefault((use.citation.key, named.is_option), named)
+        if first.role is not named.role:
+            fact = f"one model is named both as a teacher and as an evaluator: {first.title} is {named.title}"
+            refuse("PUBLISH-01", fact, f"if it affected the updates, {named.removal}")
 
 
 def _cite_recorded(model: RecordedModel, citer: ModelCiter) -> Citation:
