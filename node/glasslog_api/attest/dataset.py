@@ -13,7 +13,7 @@ from glasslog.detection.overlap.text_sampling import ANSWERABLE_ONE_IN, ANSWERAB
 from glasslog.encoding.statement import to_json_value
 from glasslog.gate.rejections_and_waivers import Waive
 from glasslog.predicates.dataset import Dataset
-from glasslog.predicates.field_types import TENSORS
+from glasslog.predicates.field_types import TENSORS, Resource
 from glasslog.predicates.schema import dump_record
 from glasslog.records import Blinding
 from glasslog.text.plurals import count_of
@@ -485,13 +485,14 @@ def _declare(
         declared.pop("generatedBy", None)
     declared = references.complete(Dataset, declared | given)
     if generators:
-        from glasslog_api.publish.model_citation import add_proved_attestation
+        from glasslog_api.publish.model_citation import cite_generator
 
-        declared["generatedBy"] = [
-            to_json_value(dump_record(add_proved_attestation(model, word, places)))
-            for word in generators
-            for model in references.refer(Dataset, "generated_by", word, many=True, digits=TENSORS)
-        ]
+        cited = list[Resource]()
+        for word in generators:
+            for model in references.refer(Dataset, "generated_by", word, many=True, digits=TENSORS):
+                if (reference := cite_generator(model, word, places)) not in cited:
+                    cited.append(reference)
+        declared["generatedBy"] = [to_json_value(dump_record(reference)) for reference in cited]
     check_facts(declared)
     has_origin = declared.get("generatedBy") or declared.get("derivedFrom")
     if "synthetic" in declared.get("sourceCategory", ()) and not has_origin:

@@ -119,7 +119,7 @@ class References:
         from glasslog.predicates.reference_fields import REFERENCES
 
         accepted = REFERENCES.get((record, field))
-        if accepted is None:
+        if accepted is None or not word.strip():  # as a path, an empty word would name the working directory
             return [parse_resource(word)]
         if digits is not None and is_id(word):
             if (found := _find_id(word, self.places)) is None:
@@ -273,6 +273,11 @@ def _resolve_resource(word: str, accepted: ReferenceTarget, field: str, places: 
     if path.is_file() and not {Model, Dataset} & set(accepted.kinds):
         fact = f"{word} is not an attestation, and {field} takes one{' of type ' + kinds if kinds else ''}"
         raise OperatingError("ATTEST-06", fact)
+    if path.is_file() and field == "derived_from":
+        places.on_note(
+            f"Warning: {word} is cited by its SHA-256 only, which links no lineage. "
+            "If it is an attested dataset, give that attestation instead."
+        )
     return parse_resource(word)
 
 
@@ -338,6 +343,8 @@ def _open_index(path: Path) -> RecordsIndex:
 
 def _pick(word: str, found: Sequence[_Cited], accepted: ReferenceTarget, field: str, *, many: bool) -> Sequence[_Cited]:
     """Select the attestations of the types that a field accepts."""
+    from glasslog.predicates.model import Model
+
     types = {kind.type_uri() for kind in accepted.kinds}
     fitting = [cited for cited in found if not types or cited.statement["predicateType"] in types]
     if fitting and (many or len(fitting) == 1):
@@ -346,10 +353,24 @@ def _pick(word: str, found: Sequence[_Cited], accepted: ReferenceTarget, field: 
     if not fitting:
         actual = ", ".join(dict.fromkeys(_name_kind(cited.statement) for cited in found))
         fact = f"{word} is an attestation of type {actual}, but {field} takes one of type {kinds}"
-        raise OperatingError("ATTEST-06", fact, f"give an attestation of type {kinds}")
+        step = f"give an attestation of type {kinds}"
+        if Model in accepted.kinds and (model := _read_released_model(found[0])) is not None:
+            step += f", such as that of the released model: {model.hex()}"
+        raise OperatingError("ATTEST-06", fact, step)
     places = [f"{word}/{number}" for number, cited in enumerate(found) if cited in fitting]
     step = f"choose one: {', '.join(places[:5])}{' …' if len(places) > 5 else ''}"
     raise OperatingError("ATTEST-06", f"{word} has {len(fitting)} attestations, but {field} takes one", step)
+
+
+def _read_released_model(cited: _Cited) -> bytes | None:
+    """Return the id of a release's model attestation; None for any other attestation."""
+    from glasslog.predicates.release import Release
+
+    if _name_kind(cited.statement) != Release.NAME:
+        return None
+    with as_operating():
+        identifier = (Release.read(cited.statement).model.digest or {}).get(STATEMENT)
+    return identifier if isinstance(identifier, bytes) else None
 
 
 def _name_kind(statement: Statement) -> str:
@@ -395,6 +416,7 @@ def _inherit_fields(predicate: PredicateType, about: _Cited) -> Facts:
     from glasslog.predicates.model import Model
     from glasslog.predicates.reference_fields import REFERENCES, REPEATED, ReferenceTarget
     from glasslog.predicates.release import Release
+    from glasslog.predicates.usage_terms_and_reports import Rights
 
     inherited = Facts()
     field = REPEATED.get(predicate)
@@ -405,6 +427,13 @@ def _inherit_fields(predicate: PredicateType, about: _Cited) -> Facts:
         is_fixed = isinstance(member.kind, RecordKind) and member.kind.record is Commitment
         found = _as_json(_refer_to(about, accepted), member, is_fixed=is_fixed)
         inherited[member.name] = [found] if isinstance(member.kind, ListKind) else found
+    if predicate is Rights and isinstance(cited, Release):  # readers look terms up by the weights' content root
+        weights = [subject for subject in list_subjects(about.statement) if field_types.TENSORS in subject.digest]
+        if weights:
+            target = next(member for member in list_members(Rights) if member.field == field)
+            inherited[target.name] = [
+                _as_json(Resource(name=each.name, digest=each.digest), target) for each in weights
+            ]
     if predicate is Release and isinstance(cited, Model):
         heads = dict.fromkeys(state.run.digest[HEAD] for state in cited.recorded if HEAD in state.run.digest)
         runs = [{"digest": {HEAD: head.hex() if isinstance(head, bytes) else head}} for head in heads]

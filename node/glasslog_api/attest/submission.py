@@ -41,15 +41,29 @@ _REMEDIES = {
     "output-mismatch": "check that the model and the run belong together; `glasslog publish` links them by itself",
     "dangling-reference": "check the reference, and submit what it names first, with --wait",
 }
+_OWNERS_OBJECTIONS = {
+    "licence-forbids": "ask the owner of that model or dataset to allow this use, or train without it",
+    "withdrawn-used": "train without that model or dataset, or with one that replaces it",
+}
 
 
 def refuse_contradictions(problems: Sequence[Problem], next_step: str | None = None) -> None:
     """Raise the error PUBLISH-04 if pending attestations would certainly fail a custody rule."""
     if contradictions := [problem for problem in problems if problem.is_contradiction]:
         found = "; ".join(f"{problem.rule}: {problem.fact}" for problem in contradictions[:5])
-        if next_step is None and any(problem.rule == "licence-forbids" for problem in contradictions):
-            next_step = "ask the owner of that model or dataset to allow this use, or train without it"
+        next_step = next_step or _advise_on_objection(contradictions)
         raise OperatingError("PUBLISH-04", f"{NOT_SENT}a custody rule would fail. {found}", next_step)
+
+
+def _advise_on_objection(contradictions: Sequence[Problem]) -> str | None:
+    """Return the next step after an owner's terms or withdrawal. The rule's fact names the source only by digest."""
+    for problem in contradictions:
+        step = _OWNERS_OBJECTIONS.get(problem.rule)
+        if step is not None and problem.indices:
+            return f"{step}; see log index {problem.indices[-1]}"
+        if step is not None:
+            return step
+    return None
 
 
 def list_warnings(statements: Sequence[Statement], node: str | None, *, refuses: bool = False) -> list[str]:

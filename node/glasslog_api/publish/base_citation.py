@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import os
 from dataclasses import replace
-from typing import cast
+from typing import NoReturn, cast
 
 from glasslog.claims.index.logged_releases import LoggedRelease, pair_release
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.errors import ProtocolError
-from glasslog.predicates.base import Subject
+from glasslog.predicates.base import Predicate, Subject
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.files_digest import digest_files
 from glasslog.predicates.model import Model
@@ -31,6 +31,7 @@ from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
 from glasslog_reader._lookup import Lookup
 from glasslog_reader._searching.indexed_claims import open_author_claims, open_claims
+from glasslog_reader._searching.log_entry import Entry
 
 _INDEX_DIGITS_MAX = 19
 
@@ -61,7 +62,8 @@ def find_logged_model(word: str, own: OwnEntries) -> Claim[Model] | None:
     """Return the model attestation with this log index or id; None if there is none.
 
     Raises:
-        OperatingError: PUBLISH-01, it no longer counts; CLIENT-03, there is no log; as ``find_by_id``.
+        OperatingError: PUBLISH-01, it is of another type or no longer counts; CLIENT-03, there is no log; as
+            ``find_by_id``.
     """
     lookup = _require_log(own)
     if is_log_index(word):
@@ -70,13 +72,33 @@ def find_logged_model(word: str, own: OwnEntries) -> Claim[Model] | None:
         entry = find_by_id(lookup, bytes.fromhex(word), own.publisher)
     claims = open_claims(lookup).with_publishers
     cited = None if entry is None else claims.at(entry.index)
-    model = cast("Claim[Model]", cited) if cited is not None and isinstance(cited.predicate, Model) else None
-    if model is None or model.weights is None:
+    if cited is None or cited.predicate is None:
+        return None
+    if not isinstance(cited.predicate, Model):
+        _refuse_other_type(word, cited, lookup)
+    model = cast("Claim[Model]", cited)
+    if model.weights is None:
         return None
     if claims.is_retracted(model):
         fact = f"{model.author} disowned the attestation at log index {model.index}, or withdrew it as an error"
         refuse("PUBLISH-01", fact, "cite another one, or give the model's weights instead")
     return model
+
+
+def _refuse_other_type(word: str, cited: Claim[Predicate], lookup: Lookup) -> NoReturn:
+    """Refuse an attestation in place of a model's. `publish` and `verify` print the log index of the release."""
+    step = "give the model's weights, or the id or log index of its model attestation"
+    entry = lookup.entry(cited.index)
+    if entry is not None and (released := _read_release(entry, lookup)) is not None:
+        step = f"give {released.model.index}, the log index of its model attestation"
+    refuse("PUBLISH-01", f"{word} is an attestation of type {cited.predicate.NAME}, and not of a model", step)
+
+
+def _read_release(entry: Entry, lookup: Lookup) -> LoggedRelease | None:
+    if not isinstance(entry.predicate, Release):
+        return None
+    claims = open_author_claims(lookup, entry.author_key, [entry])
+    return pair_release(claims, cast("Claim[Release]", claims.read(entry.index)))
 
 
 def _find_proved_files(location: Location, own: OwnEntries) -> Claim[Model] | None:

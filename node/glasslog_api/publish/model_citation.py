@@ -18,7 +18,7 @@ from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model, pin_base
 from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source
 from glasslog.predicates.release import Release
-from glasslog.predicates.training import TrainingSegment
+from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.publishers.statements import unwrap
 from glasslog_api.arguments import OnNote, OnProgress, ignore_progress
 from glasslog_api.attest.attestation_lookup import LookupSources, is_envelope, is_id, read_file
@@ -27,8 +27,10 @@ from glasslog_api.attest.publisher_references import add_author, add_first_autho
 from glasslog_api.attest.references import References, parse_resource
 from glasslog_api.model_argument_resolution import report_reading
 from glasslog_api.parts.model_cards import cite_hub_base, is_public_repository
+from glasslog_api.publish.author_search import AuthorSearch, list_uris, split_author
 from glasslog_api.publish.base_citation import choose_id, find_logged_model, is_log_index, read_proved
 from glasslog_api.publish.own_entries import OwnEntries
+from glasslog_api.verify.rules.requirements import split_name
 from glasslog_api.verify.search.proof_file import proof_name, read_proof
 from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
 from glasslog_artifacts.files.locations import (
@@ -42,9 +44,12 @@ from glasslog_artifacts.files.locations import (
 from glasslog_artifacts.hub.hub_addresses import HubPin, find_hub_repository, parse_hub_url
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.text_files import quote
+from glasslog_reader._lookup import query_name
 from glasslog_reader._searching.log_entry import Entry, select
 
 _WEB_PREFIXES = ("http://", "https://")
+_ROLE_OPTIONS = "--teacher or --evaluator"
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,7 +120,16 @@ class ModelCiter:
         if is_url(word) and not word.lower().startswith(_WEB_PREFIXES):
             return self._cite_remote(word)
         reference = parse_resource(word)
-        return Citation(word, reference, reference)
+        return Citation(word, reference, reference, self.describe_uncited(reference, _ROLE_OPTIONS))
+
+    def describe_uncited(self, reference: Resource, options: str) -> str:
+        """Return advice if other authors have attested a model that a reference without an attestation may mean."""
+        root = digest_of(reference, TENSORS)
+        if root is not None:
+            return self._advise_citing("It matches weights attested by", self._find_logged(root), options)
+        if reference.digest or reference.name is None:
+            return ""
+        return self._advise_citing("A model of that name is attested by", self._find_named(reference.name), options)
 
     def cite_release(self, reference: Resource, released: Location, claimed: bytes) -> Resource:
         """Add the attestation that a proof file names to a reference. Without a log, its id is taken at its word."""
@@ -144,7 +158,7 @@ class ModelCiter:
         return Citation(word, Resource(uri=word), None)
 
     def _cite_attestation_file(self, word: str) -> Citation:
-        (reference,) = References(LookupSources(on_note=self.on_note)).refer(Model, "base_model", word)
+        (reference,) = References(LookupSources(on_note=self.on_note)).refer(TrainingRun, "other_models", word)
         identifier = digest_of(reference, STATEMENT)
         logged = None
         if identifier is not None and self.own.lookup is not None:
@@ -200,7 +214,7 @@ class ModelCiter:
             return Citation(label, add_id(by_commit, claimed), add_id(public, claimed), remark)
         proved = None if released is None else self._find_proved(released)
         if proved is None:
-            return Citation(label, by_commit, public, self._describe_uncited(logged))
+            return Citation(label, by_commit, public, self.describe_uncited(by_root, _ROLE_OPTIONS))
         named = self._add_attestation(by_commit, proved)
         return Citation(label, named, self._add_attestation(public, proved), _name_attestation(proved))
 
@@ -212,6 +226,21 @@ class ModelCiter:
             return self.own.lookup.find([root], types=[Model, Pin], subjects_only=True)
         except OperatingError:  # too many attestations of others must not stop a publication
             return self.own.find([root], [Model, Pin])
+
+    def _find_named(self, text: str) -> list[Entry]:
+        """Return the model attestations that ``[AUTHOR/]NAME[@VERSION]`` may mean."""
+        if self.own.lookup is None:
+            return []
+        author, title = split_author(text)
+        name, version = split_name(title)
+        query = query_name(name, list_uris(Model), None)
+        if not query.words:
+            return []
+        return [
+            entry
+            for entry, model in select(AuthorSearch(self.own).search(query), Model)
+            if model.name == name and version in (None, model.version) and author in (None, entry.author)
+        ]
 
     def _find_proved(self, location: Location) -> Claim[Model] | None:
         assert self.own.lookup is not None, "without a log, the proof file is taken at its word"
@@ -227,25 +256,35 @@ class ModelCiter:
         named = replace(reference, name=reference.name or model.predicate.name)
         return add_author(add_id(named, choose_id(model, self.own.author)), model.author, self.own.lookup)
 
-    def _describe_uncited(self, logged: list[Entry]) -> str:
+    def _advise_citing(self, match: str, logged: list[Entry], options: str) -> str:
         models = [entry for entry, _ in select(logged, Model)]
         if not models or any(entry.author == self.own.author for entry in models):
             return ""
         places = ", ".join(f"{entry.author} (log index {entry.index})" for entry in models[:5])
         return (
-            f"It matches weights attested by {places}. None of these is cited, so their withdrawals and terms do not "
-            "reach your model. To cite its author's, give that log index to --teacher or --evaluator."
+            f"{match} {places}. None of these is cited, so their withdrawals and terms do not reach your model. "
+            f"To cite its author's, give that log index to {options}."
         )
 
 
-def add_proved_attestation(reference: Resource, word: str, places: LookupSources) -> Resource:
-    """Return a reference to the weights at ``word``, with the attestation that the proof file beside them names.
+def cite_generator(reference: Resource, word: str, places: LookupSources) -> Resource:
+    """Return a reference to the generator ``word``, with the attestation that a proof file beside its weights names.
 
-    Without that attestation, the terms and withdrawals of the model's author would not count (Q6).
+    Without an attestation, the terms and withdrawals of the model's author do not count (Q6), which the lab is told.
     """
+    if digest_of(reference, STATEMENT) is None:
+        reference = _add_proved_attestation(reference, word, places)
+    if digest_of(reference, STATEMENT) is None:
+        with suppress(OperatingError, ProtocolError), open_citing_log(places) as own:  # attesting must work offline
+            advice = ModelCiter(own, places.on_note, ignore_progress).describe_uncited(reference, "--generated-by")
+            if advice:
+                places.on_note(f"The generator is {quote(mask_credentials(word))}. {advice}")
+    return reference
+
+
+def _add_proved_attestation(reference: Resource, word: str, places: LookupSources) -> Resource:
     root = digest_of(reference, TENSORS)
-    is_location = os.path.lexists(word) or is_url(word)
-    if root is None or not is_location or digest_of(reference, STATEMENT) is not None:
+    if root is None or not (os.path.lexists(word) or is_url(word)):
         return reference
     location = None
     with suppress(OperatingError):  # of a Hub repository, this downloads only the proof file
