@@ -14,7 +14,8 @@ from glasslog.predicates.model import RecordedState
 from glasslog.predicates.training import ModelRole
 from support import claims_ledger as told
 from support.audit_ledger import LAB
-from support.claims_ledger import Step, fixes, names, root, subject
+from support.claims_ledger import EXAMINER, Step, fixes, names, root, subject
+from support.graded_findings import OF_DATA, graded
 from support.teacher_stories import STORIES, Teaching
 
 
@@ -104,6 +105,15 @@ def test_a_copier_declares_no_source_by_naming_its_victim_as_a_teacher(make, onl
     claims, _ = read(make())
     sources = list_sources(claims, find_work(claims, root("student"), LAB), None, (), only_bases=only_bases)
     assert sources.keys().isdisjoint([root("teacher"), root("secrets")])
+
+
+def test_a_copier_of_data_stays_flagged_if_it_names_its_victim_as_a_teacher():
+    def list_flags(story):
+        overlap = {**OF_DATA, "suspect": names(RECORDS, "books"), "reference": names(RECORDS, "secrets")}
+        story.add("overlap", Step(EXAMINER, graded(subject(RECORDS, "books"), **overlap)))
+        return [notice.kind for notice in assess_student(story).notices]
+
+    assert list_flags(Teaching().load()) == list_flags(Teaching().study()) != []
 
 
 def test_an_assessment_says_what_the_model_learned_from_and_what_is_not_named():
