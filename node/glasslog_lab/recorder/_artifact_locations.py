@@ -24,6 +24,7 @@ from glasslog_lab.recorder._journal import read_start
 
 FORMAT = "glasslog/run-inputs/v1"
 OUTPUTS_MAX = 1_000  # the most recent ones are kept
+PIPELINE_INDEX = "model_index.json"  # diffusers lists a pipeline's components there
 _FILE_BYTES_MAX = 16 << 20
 _NAMED_ROLES = ModelRole.TEACHER, ModelRole.EVALUATOR
 _COMMIT = re.compile("[0-9a-f]{40}")
@@ -278,6 +279,8 @@ def read_last_write(location: str) -> int | None:
         return None
     with suppress(OSError):
         files = list(path.iterdir()) if path.is_dir() else [path]
+        if path / PIPELINE_INDEX in files:
+            files += path.glob("*/*")
         return max((file.stat().st_mtime_ns for file in files if file.suffix in _WEIGHTS_SUFFIXES), default=None)
     return None
 

@@ -6,6 +6,7 @@ can be compared with the trained model's.
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import threading
@@ -21,7 +22,7 @@ from types import ModuleType
 from typing import Any, NamedTuple, cast
 
 from glasslog_artifacts.model_layout import PROOF_NAME
-from glasslog_lab.recorder._artifact_locations import locate_pretrained, read_last_write
+from glasslog_lab.recorder._artifact_locations import PIPELINE_INDEX, locate_pretrained, read_last_write
 from glasslog_lab.recorder._exit_report import note
 
 LOADERS = {  # by module: the function that loads weights, and the name of its first argument
@@ -201,6 +202,8 @@ class LoadedWeights:
             source.is_whole |= is_flat and path is not None and str(path) != name
 
     def _add(self, location: str, path: Path | None, matrices: set[Matrix], *, is_model: bool) -> Source:
+        if path is not None and location == str(path) and _is_released_component(path):
+            location, path = str(path.parent), path.parent  # a release has one content root for all its components
         source = self._sources.setdefault(location, Source(location, path))
         self.count += 1
         source.loaded_at = self.count
@@ -213,6 +216,14 @@ class LoadedWeights:
         for known in undecided[:-_UNDECIDED_MAX]:
             del self._sources[known.location]
         return source
+
+
+def _is_released_component(path: Path) -> bool:
+    """Return whether a folder is a component of a diffusers pipeline that has a proof, such as its text encoder."""
+    with suppress(OSError, TypeError, ValueError):
+        if (path.parent / PROOF_NAME).is_file():
+            return path.name in json.loads((path.parent / PIPELINE_INDEX).read_bytes())
+    return False
 
 
 def _find_model_path(file: Path) -> Path:
