@@ -14,8 +14,9 @@ import secrets
 import sys
 import time
 import traceback
-from collections.abc import Iterable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Generator, Iterable, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from dataclasses import replace
 from functools import wraps
 from pathlib import Path
@@ -25,6 +26,7 @@ from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs
 from glasslog_lab.recorder._checkpoint_files import FileDigest, hash_file, list_entries
 from glasslog_lab.recorder._environment import KIT, describe_environment
 from glasslog_lab.recorder._exit_report import print_warning
+from glasslog_lab.recorder._input_digests import hash_input
 from glasslog_lab.recorder._kit import (
     FILE_BYTES_MAX,
     FILES_BYTES_MAX,
@@ -63,6 +65,17 @@ _OWN = (
     "glasslog_reader",
 )
 _INSTALLED = re.compile(r"/((site|dist)-packages|__pycache__|[^/]*\.(egg|dist)-info)/")
+_IS_OWN_READ = ContextVar("is_own_read", default=False)
+
+
+@contextmanager
+def ignore_reads() -> Generator[None]:
+    """Keep the files that the recorder itself opens from counting as the script's inputs."""
+    token = _IS_OWN_READ.set(True)
+    try:
+        yield
+    finally:
+        _IS_OWN_READ.reset(token)
 
 
 def describe_launch(command: Sequence[str], base: str | None, data: Iterable[str]) -> str:
@@ -105,6 +118,7 @@ class KitCapture:
     def __init__(self, launch: Path, records: str, resume_with: Sequence[str] | None, *, has_datasets: bool) -> None:
         self._records, self._launch, self._has_datasets = records, b"", has_datasets
         self._resume_with = None if resume_with is None else tuple(resume_with)
+        self._notes = launch.parent
         self._loaded = set[str]()
         with suppress(OSError):  # read now: the script may empty its output folder
             self._launch = launch.read_bytes()
@@ -119,7 +133,7 @@ class KitCapture:
         def see(event: str, args: tuple[Any, ...]) -> None:
             if event == "open" and len(opened) < OPENED_MAX and not isinstance(args[0], int):
                 with suppress(Exception):  # it would be raised by the script's call
-                    if not args[2] & (os.O_WRONLY | os.O_RDWR):
+                    if not args[2] & (os.O_WRONLY | os.O_RDWR) and not _IS_OWN_READ.get():
                         opened.add(os.path.abspath(os.fsdecode(args[0])))  # noqa: PTH100  links are kept
 
         sys.addaudithook(see)
@@ -202,7 +216,9 @@ class KitCapture:
                     continue
             key, hashed = (name, size, status.st_mtime_ns), hashed + size
             if key not in self._hashed:
-                self._hashed[key] = hash_file(Path(name)) if hashed <= HASHED_BYTES_MAX else FileDigest(size, None)
+                fits = hashed <= HASHED_BYTES_MAX
+                with ignore_reads():  # of the digest cache
+                    self._hashed[key] = hash_input(Path(name), self._notes) if fits else FileDigest(size, None)
             inputs[name] = self._hashed[key]
             is_weights = name in models or not self._loaded.isdisjoint((name, str(Path(name).parent)))
             if inputs[name].digest is None and not (is_weights or self._has_datasets):  # other roots commit to those

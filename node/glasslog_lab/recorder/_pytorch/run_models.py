@@ -19,6 +19,7 @@ from glasslog_lab.recorder._artifact_locations import (
     read_last_write,
 )
 from glasslog_lab.recorder._exit_report import print_warning
+from glasslog_lab.recorder._kit_capture import ignore_reads
 from glasslog_lab.recorder._pytorch.loaded_weights import (
     LoadedWeights,
     Sample,
@@ -127,7 +128,8 @@ class ModelFinder:
         """Store the ``given`` inputs of a run that has just begun, together with the models that are found."""
         recorder = training.get_recorder()
         try:
-            found = self._find_inputs(training, recorder, given)
+            with ignore_reads():
+                found = self._find_inputs(training, recorder, given)
         except Exception as error:  # noqa: BLE001  the run is recorded whatever the script has loaded
             print_warning(
                 f"RECORD-22 the models that the script loaded were not noted: {type(error).__name__}: {error}"
