@@ -14,6 +14,8 @@ from collections.abc import Generator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
+from glasslog_host.files.locks import lock_file
+
 if sys.platform != "win32":
     import fcntl
 
@@ -63,7 +65,7 @@ def _lock(folder: Path, stack: ExitStack) -> None:
     finally:
         os.close(opened)
     with suppress(OSError):  # on a file system without locks, no other start gets one either
-        fcntl.flock(inherited, fcntl.LOCK_EX)
+        lock_file(inherited, wait=True)
 
 
 def _remove_leftovers(parent: Path) -> None:
@@ -73,9 +75,8 @@ def _remove_leftovers(parent: Path) -> None:
     for folder in parent.glob(f"{_PREFIX}*"):
         with suppress(OSError), ExitStack() as stack:
             stack.callback(os.close, opened := os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW))
-            if os.fstat(opened).st_uid != os.geteuid():
+            if os.fstat(opened).st_uid != os.geteuid() or not lock_file(opened):
                 continue
-            fcntl.flock(opened, fcntl.LOCK_EX | fcntl.LOCK_NB)
             # A launcher may have closed its descriptors, started a server, and ended.
             environments = _read_environments() if environments is None else environments
             if os.fsencode(folder) not in environments:

@@ -18,7 +18,7 @@ from typing import Any, NamedTuple, TypeAlias, cast
 
 from glasslog.text.pasted_text import clean_value
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files.file_io import cannot_write, hold_lock, make_private_folder, read_small, write_private
+from glasslog_host.files.file_io import cannot_write, make_private_folder, read_small, write_private
 from glasslog_host.node_address import UNIX_PREFIX, ConfiguredNode
 from glasslog_host.text_files import TextError, parse_table, plain_lines, quote
 
@@ -307,6 +307,8 @@ def edit_contexts() -> Generator[Contexts]:
     Raises:
         OperatingError: as ``read_contexts``; CONTEXT-06, there is no configuration folder; FILE-08.
     """
+    from glasslog_host.files.locks import hold_lock  # a verdict needs no code that writes
+
     path = find_contexts_file()
     if path is None:
         refuse("CONTEXT-06", "contexts cannot be saved: neither XDG_CONFIG_HOME nor HOME is an absolute path")

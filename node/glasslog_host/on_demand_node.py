@@ -25,6 +25,7 @@ from typing import Any, BinaryIO
 from glasslog_host.contexts import ADDRESS_PREFIXES, find_selected, resolve_explicit
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_write
+from glasslog_host.files.locks import lock_file
 from glasslog_host.files.node_owner import open_or_create
 from glasslog_host.node_address import ConfiguredNode
 from glasslog_host.shell_commands import format_command
@@ -306,10 +307,7 @@ def _open_lock(data: Path, purpose: str) -> BinaryIO:
 
 
 def _lock(file: BinaryIO, *, is_shared: bool = False, wait: bool = False) -> bool:
-    import fcntl  # Windows has none, and runs no node
-
     try:
-        fcntl.flock(file, (fcntl.LOCK_SH if is_shared else fcntl.LOCK_EX) | (0 if wait else fcntl.LOCK_NB))
-    except BlockingIOError:
-        return False
-    return True
+        return lock_file(file, shared=is_shared, wait=wait)
+    except OSError as error:
+        raise cannot_write(file.name, error, "move the log's folder to a local disk") from error

@@ -23,7 +23,8 @@ from glasslog.crypto.tiles import join_entries, split_entries
 from glasslog.ledger.block import Ref
 from glasslog.rule_versions import ONLINE_CHANGES_FROM
 from glasslog_host.errors import StoreError
-from glasslog_host.files.file_io import hold_lock, sync_folder
+from glasslog_host.files.file_io import sync_folder
+from glasslog_host.files.locks import hold_lock
 from glasslog_host.files.node_owner import give_to_node_owner, make_folder
 from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_store import schema

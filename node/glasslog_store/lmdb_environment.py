@@ -19,7 +19,8 @@ from lmdb import _Database as Handle
 
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import StoreError
-from glasslog_host.files.file_io import is_held
+from glasslog_host.files.file_io import PLAIN
+from glasslog_host.files.locks import is_held, lock_file
 from glasslog_host.files.node_owner import give_to_node_owner, make_folder, share_owner
 from glasslog_store import schema
 from glasslog_store.map_size import choose_map_bytes, read_address_space_limit
@@ -185,7 +186,7 @@ def open_environment(
         if create:
             make_folder(path, 0o700)
         with ExitStack() as stack:
-            with suppress(OSError, ImportError):  # without folder locks, archiving cannot replace the file either
+            with suppress(OSError):  # without folder locks, archiving cannot replace the file either
                 stack.enter_context(_lock_folder(path, is_shared=True))
             data_lock = None if not readonly or follows else _lock_copy(path, on_failure)
             is_suspect = is_untrusted and _check_before_mapping(path)
@@ -260,15 +261,10 @@ def _lock_data(path: Path, stack: ExitStack, *, is_writer: bool) -> BinaryIO | N
     A writer and the readers without a slot exclude each other by this lock, which works on a read-only mount too.
     """
     file = stack.enter_context((path / DATA_FILE).open("r+b" if is_writer else "rb"))
-    try:
-        import fcntl
-
-        fcntl.flock(file, (fcntl.LOCK_EX if is_writer else fcntl.LOCK_SH) | fcntl.LOCK_NB)
-    except BlockingIOError:
-        file.close()
-        return None
-    except (OSError, ImportError):  # no node runs on a system or file system without locks
-        pass
+    with suppress(OSError):  # no node runs on a system or file system without locks
+        if not lock_file(file, shared=not is_writer):
+            file.close()
+            return None
     return file
 
 
@@ -298,11 +294,9 @@ def lock_unopened(path: Path) -> Generator[None]:
 
 @contextmanager
 def _lock_folder(path: Path, *, is_shared: bool) -> Generator[None]:
-    import fcntl  # Unix only, like nodes; stores can be read on any system
-
-    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    descriptor = os.open(path, os.O_RDONLY | PLAIN)
     try:
-        fcntl.flock(descriptor, fcntl.LOCK_SH if is_shared else fcntl.LOCK_EX)
+        lock_file(descriptor, shared=is_shared, wait=True)
         yield
     finally:
         os.close(descriptor)

@@ -22,7 +22,7 @@ from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.crypto.identity import Ed25519Key
 from glasslog.reconfiguration.approvals import check_approvals
 from glasslog_host.errors import OperatingError
-from glasslog_host.files.file_io import hold_lock
+from glasslog_host.files.locks import hold_lock
 from glasslog_host.files.reconfiguration_file import load_change, write_change
 from glasslog_host.keys import passphrases
 from glasslog_host.keys.key_files import (

@@ -2,23 +2,25 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import subprocess
 import sys
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.files import file_io
+from glasslog_host.files import file_io, locks
 
 HOLDER = """
 import sys, time
 from pathlib import Path
-from glasslog_host.files import file_io as files
+from glasslog_host.files import locks
 if sys.argv[2] == "sqlite":
-    files._flock = None
-with files.hold_lock(Path(sys.argv[1]), wait=False):
+    locks._HAS_FLOCK = False
+with locks.hold_lock(Path(sys.argv[1]), wait=False):
     print("held", flush=True)
     sys.stdin.read()
 """
@@ -27,24 +29,39 @@ with files.hold_lock(Path(sys.argv[1]), wait=False):
 @pytest.mark.parametrize("way", ["flock", "sqlite"])
 def test_lock_is_one_processs_until_that_ends(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, way: str) -> None:
     if way == "sqlite":
-        monkeypatch.setattr(file_io, "_flock", None)
+        monkeypatch.setattr(locks, "_HAS_FLOCK", False)
     lock = tmp_path / "lock"
     command = [sys.executable, "-c", HOLDER, str(lock), way]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
         assert holder.stdout is not None
         assert holder.stdout.readline() == b"held\n"
-        with pytest.raises(BlockingIOError), file_io.hold_lock(lock, wait=False):
+        with pytest.raises(BlockingIOError), locks.hold_lock(lock, wait=False):
             pass
         holder.kill()
-    with file_io.hold_lock(lock, wait=True):
+    with locks.hold_lock(lock, wait=True):
         assert lock.stat().st_size == 0
 
 
 def test_lock_in_a_folder_that_is_not_there_is_no_held_one(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(file_io, "_flock", None)
-    with pytest.raises(OSError, match="unable to open") as raised, file_io.hold_lock(tmp_path / "none/lock", wait=True):
+    monkeypatch.setattr(locks, "_HAS_FLOCK", False)
+    with pytest.raises(OSError, match="unable to open") as raised, locks.hold_lock(tmp_path / "none/lock", wait=True):
         pass
     assert not isinstance(raised.value, BlockingIOError)
+
+
+@pytest.mark.parametrize("code", [errno.ENOSYS, errno.EOPNOTSUPP, errno.ENOLCK])
+def test_a_file_system_without_locks_is_not_another_holder(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, code: int
+) -> None:
+    from glasslog_store.store import own_store
+
+    monkeypatch.setattr("fcntl.flock", Mock(side_effect=OSError(code, os.strerror(code))))
+    with pytest.raises(locks.NoLocksError), locks.hold_lock(tmp_path / "lock", wait=False):
+        pass
+    assert not locks.is_held(tmp_path / "lock")
+    with pytest.raises(OperatingError, match=r"^STORE-05 .*does not support file locks"):
+        own_store(tmp_path / "store", create=True)
+    file_io.write_atomically(tmp_path / "file", b"needs no lock")
 
 
 def test_any_place_of_a_file_is_read_without_pread(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

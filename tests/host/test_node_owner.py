@@ -4,7 +4,8 @@ import os
 
 import pytest
 
-from glasslog_host.files.file_io import hold_lock, make_private_folder, write_private
+from glasslog_host.files.file_io import make_private_folder, write_private
+from glasslog_host.files.locks import hold_lock
 from glasslog_host.files.static_log_files import LogFolder
 from glasslog_host.node_address import read_config
 

@@ -19,7 +19,8 @@ from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
 from glasslog_artifacts.files.locations import Location, Where, is_url, resolve
 from glasslog_artifacts.weights.model_digests import ModelMeasurement, measure
 from glasslog_host.errors import OperatingError
-from glasslog_host.files.file_io import cannot_write, hold_lock, make_private_folder
+from glasslog_host.files.file_io import cannot_write, make_private_folder
+from glasslog_host.files.locks import hold_lock
 from glasslog_lab._dataset_input import DatasetInput
 from glasslog_lab.recorder._artifact_locations import BaseInput, OtherModel, RunInputs
 

@@ -23,7 +23,8 @@ from glasslog_api.monitor.ownership import Prepared
 from glasslog_api.monitor.sinks import Delivery, Sink
 from glasslog_api.monitor.watchlist import Watchlist
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files.file_io import cannot_write, hold_lock, make_private_folder
+from glasslog_host.files.file_io import cannot_write, make_private_folder
+from glasslog_host.files.locks import hold_lock
 from glasslog_host.on_demand_node import is_own_current_store
 from glasslog_reader._auditing.auditor import measure_software
 

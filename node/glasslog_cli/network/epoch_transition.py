@@ -21,7 +21,7 @@ from glasslog_cli.node.client import NodeClient, connect_admin, find_policy
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_result
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.files.file_io import is_held
+from glasslog_host.files.locks import is_held
 from glasslog_host.files.reconfiguration_file import is_expired, join_file, load_change, require_unexpired, write_change
 from glasslog_host.http.client_errors import ClientError
 from glasslog_host.shell_commands import format_command

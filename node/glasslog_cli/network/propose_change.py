@@ -25,7 +25,7 @@ from glasslog_cli.node.client import connect_admin
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_error, print_line, print_result
 from glasslog_host.errors import as_operating, refuse
-from glasslog_host.files.file_io import is_held
+from glasslog_host.files.locks import is_held
 from glasslog_host.files.reconfiguration_file import is_expired, join_file, load_change, write_change
 from glasslog_host.keys.governance_key import Governance, describe_token_key, open_governance
 from glasslog_host.keys.key_files import Purpose, key_path

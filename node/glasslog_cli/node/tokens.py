@@ -18,7 +18,8 @@ from glasslog_cli.expiry import parse_expiry
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_result, print_text
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files.file_io import cannot_write, hold_lock, write_atomically, write_private
+from glasslog_host.files.file_io import cannot_write, write_atomically, write_private
+from glasslog_host.files.locks import hold_lock
 from glasslog_host.node_address import parse_config_file, read_config_file
 from glasslog_host.shell_commands import format_command
 from glasslog_node.api.token_store import FRESH_SECONDS, hash_token

@@ -19,6 +19,9 @@ from glasslog_artifacts.progress import show_stages
 from glasslog_cli.options import location_option, with_headings
 from glasslog_cli.output import print_error
 from glasslog_host.errors import OperatingError
+from glasslog_host.files.file_io import describe_os_error
+from glasslog_host.files.locks import NoLocksError, lock_file
+from glasslog_host.files.temporary_files import temporary_file
 from glasslog_lab.recorder import Recorder
 from glasslog_lab.recorder._artifact_locations import OtherModel, RunInputs
 from glasslog_lab.recorder._environment import DATASETS
@@ -28,6 +31,7 @@ from glasslog_lab.recorder._recorder_options import check_dataset_count
 from glasslog_lab.recorder._resume_words import parse_resume_words
 
 _ENVIRONMENT_BYTES = 1_200  # kept free in the start record for what the training process adds
+_PROBE_BYTES = 1 << 16  # more than a file system stores in an inode, which a full one still can
 _NOTES_MAX = 3  # of one kind
 
 _BudgetOption = Annotated[
@@ -134,6 +138,7 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     _check_start(folder, name, options | _make_data_options(roots, data_order))
     check_command(command)
     resume_words = None if resume_with is None else parse_resume_words(resume_with, command)
+    _check_folder(folder)
     models, inputs = _resolve_models(teacher or (), evaluator or ()), RunInputs()
     if base is not None or data:
         from glasslog_api.attest.run_input_hashing import measure_inputs
@@ -259,6 +264,30 @@ def _make_data_options(declared: Sequence[str], order: str | None, measured: Seq
     elif roots:
         found["dataset"] = roots[0]
     return found
+
+
+def _check_folder(folder: Path) -> None:
+    """Raise RECORD-06 if a journal cannot be written and locked in the folder, which is created.
+
+    Each rank of a job may do this at the same time, so the test uses a file of its own. Without locks, a starting job
+    could not tell the journal of a running job from that of a killed one, and two jobs would append to one file.
+    """
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+        with temporary_file(folder) as (_, descriptor), os.fdopen(descriptor, "wb") as file:
+            lock_file(file, wait=True)
+            file.write(os.urandom(_PROBE_BYTES))
+            file.flush()
+            os.fsync(descriptor)  # a network file system reports a full disk or quota only now
+    except OSError as error:
+        cause = describe_os_error(error)
+        step = "give --folder with a folder that you can write to, and that has free space"
+        if isinstance(error, NoLocksError):
+            step = "give --folder on another file system, or mount this one with locks (on Lustre: -o flock)"
+        elif isinstance(error, FileExistsError):
+            cause = "it is not a folder"
+        fact = f"cannot record into {folder}: {cause}; the command was not started"
+        raise OperatingError("RECORD-06", fact, step) from error
 
 
 def _check_start(folder: Path, name: str, options: dict[str, Any]) -> None:

@@ -23,7 +23,7 @@ from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_json, print_line
 from glasslog_cli.stop_signals import cancel_when_stopped
 from glasslog_host.errors import OperatingError
-from glasslog_host.files.file_io import hold_lock
+from glasslog_host.files.locks import hold_lock
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.shell_commands import format_command
 from glasslog_trials.testnet import TestnetNode, load_testnet, new_testnet

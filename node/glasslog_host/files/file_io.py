@@ -1,4 +1,4 @@
-"""Portable file helpers: size-limited reads, atomic writes and locks. They also work on Windows.
+"""Portable file helpers: size-limited reads and atomic writes. They also work on Windows.
 
 Every command reports operating system errors with the same codes: FILE-01 for reading and FILE-08 for writing.
 """
@@ -10,40 +10,18 @@ import os
 import stat
 import sys
 import time
-from collections.abc import Generator, Iterable
-from contextlib import ExitStack, closing, contextmanager, suppress
+from collections.abc import Iterable
+from contextlib import suppress
 from hashlib import file_digest
 from io import BufferedReader
 from pathlib import Path
 from threading import Lock
-from typing import Protocol
 
 from glasslog_host.errors import OperatingError
 
 _CHUNK_BYTES = 1 << 20
-_FOREVER_SECONDS = 2e6  # seconds; SQLite counts milliseconds in 31 bits
 _REPLACE_PAUSES = (0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0)  # seconds
 _position = Lock()
-
-
-class _Flock(Protocol):
-    def __call__(self, descriptor: int, *, shared: bool = False, wait: bool = False) -> None: ...
-
-
-def _find_flock() -> _Flock | None:
-    """Return a function that locks an open file; None on Windows."""
-    try:
-        import fcntl
-    except ImportError:
-        return None
-
-    def flock(descriptor: int, *, shared: bool = False, wait: bool = False) -> None:
-        fcntl.flock(descriptor, (fcntl.LOCK_SH if shared else fcntl.LOCK_EX) | (0 if wait else fcntl.LOCK_NB))
-
-    return flock
-
-
-_flock = _find_flock()
 
 
 def _flag(*names: str) -> int:
@@ -238,62 +216,6 @@ def destroy(path: Path) -> bool:
     except OSError as error:
         raise cannot_write(path, error) from error
     return True
-
-
-@contextmanager
-def hold_lock(path: Path, *, wait: bool) -> Generator[None]:
-    """Hold an exclusive lock on a file, creating it if needed. The lock is released even if the process dies.
-
-    Raises:
-        BlockingIOError: another process holds it and ``wait`` is false.
-        OSError: the file cannot be created.
-    """
-    from glasslog_host.files.node_owner import open_or_create  # a verdict needs no code that writes
-
-    if _flock is None:
-        with _hold_by_sqlite(path, wait=wait):
-            yield
-        return
-    descriptor = open_or_create(path, os.O_RDWR | PLAIN, 0o644)
-    try:
-        _flock(descriptor, wait=wait)
-        yield
-    finally:
-        os.close(descriptor)
-
-
-@contextmanager
-def _hold_by_sqlite(path: Path, *, wait: bool) -> Generator[None]:
-    """Lock a file through SQLite, which has portable locking. The file stays empty."""
-    import sqlite3  # needed only on Windows
-
-    with ExitStack() as stack:
-        try:
-            timeout = _FOREVER_SECONDS if wait else 0
-            database = stack.enter_context(closing(sqlite3.connect(path, timeout=timeout, isolation_level=None)))
-            database.execute("BEGIN EXCLUSIVE")
-        except sqlite3.OperationalError as error:
-            if error.sqlite_errorcode == sqlite3.SQLITE_BUSY:
-                raise BlockingIOError(errno.EAGAIN, str(error), str(path)) from error
-            raise OSError(errno.EACCES, str(error), str(path)) from error
-        yield
-
-
-def is_held(path: Path) -> bool:
-    """Return whether a running process holds a lock file; False if the file is missing."""
-    if _flock is None:
-        return False  # only nodes' locks are queried, and nodes do not run on this system
-    try:
-        descriptor = os.open(path, os.O_RDONLY | PLAIN)
-    except OSError:
-        return False
-    try:
-        _flock(descriptor, shared=True)
-    except OSError:
-        return True
-    finally:
-        os.close(descriptor)
-    return False
 
 
 def sync_folder(path: Path) -> None:

@@ -11,7 +11,8 @@ from glasslog.crypto.checkpoint import Checkpoint
 from glasslog.crypto.signed_note import NOTE_BYTES_MAX, Note
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import StoreError
-from glasslog_host.files.file_io import describe_os_error, hold_lock, replace_file, sync_folder
+from glasslog_host.files.file_io import describe_os_error, replace_file, sync_folder
+from glasslog_host.files.locks import hold_lock
 from glasslog_host.files.node_owner import make_folder, open_or_create, share_owner
 
 _LOCK = ".mirror.lock"

@@ -17,6 +17,7 @@ from functools import cache
 from hashlib import sha256
 from pathlib import Path
 
+from glasslog_host.files.locks import lock_file
 from glasslog_host.files.node_owner import find_node_owner, make_folder, open_or_create
 
 _PREFIX = ".glasslog-partial-"
@@ -46,8 +47,8 @@ def temporary_file(parent: Path, mode: int = 0o600) -> Generator[tuple[Path, int
             path = parent / f"{_PREFIX}{_identify_kernel()}-{os.urandom(8).hex()}"
             descriptor = open_or_create(path, flags, mode)
             stack.callback(path.unlink, missing_ok=True)
-            with suppress(OSError, ImportError):  # without locks, nobody can take the file for a leftover either
-                _lock(descriptor, is_holder=True)
+            with suppress(OSError):  # without locks, nobody can take the file for a leftover either
+                lock_file(descriptor, wait=True)
                 stack.callback(os.close, os.dup(descriptor))
             if os.path.lexists(path):
                 break
@@ -99,7 +100,7 @@ def _remove_leftovers(parent: Path) -> None:
         _crowded.add(parent)
     for name in names:
         if found := _NAME.fullmatch(name):
-            with suppress(OSError, ImportError):  # it is in use, or this system cannot tell
+            with suppress(OSError):  # without locks, it may be in use
                 _remove_if_abandoned(parent / name, is_local=found["kernel"] == _identify_kernel())
 
 
@@ -114,17 +115,11 @@ def _remove_if_abandoned(path: Path, *, is_local: bool) -> None:
         return
     descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
     try:
-        _lock(descriptor, is_holder=False)
-        _remove_folder(path.with_name(path.name + _FOLDER_SUFFIX))
-        path.unlink()
+        if lock_file(descriptor, shared=True):
+            _remove_folder(path.with_name(path.name + _FOLDER_SUFFIX))
+            path.unlink()
     finally:
         os.close(descriptor)
-
-
-def _lock(descriptor: int, *, is_holder: bool) -> None:
-    import fcntl  # Windows has none
-
-    fcntl.flock(descriptor, fcntl.LOCK_EX if is_holder else fcntl.LOCK_SH | fcntl.LOCK_NB)
 
 
 @cache

@@ -24,7 +24,8 @@ from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.reconfiguration.approvals import Approval, ChangeTerms, Stopped, approval_bytes
 from glasslog.reconfiguration.messages import Change
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files.file_io import HAS_MODES, cannot_write, hold_lock, write_private
+from glasslog_host.files.file_io import HAS_MODES, cannot_write, write_private
+from glasslog_host.files.locks import hold_lock
 from glasslog_host.keys.governance_key import Governance
 from glasslog_host.keys.key_files import Purpose, SecretKey, check_private_folder, read_private_file
 from glasslog_host.keys.membership_requests import find_key, read_owner, signing_key

@@ -11,6 +11,8 @@ from pathlib import Path
 
 from glasslog.custody import EventKind, Record, RunStart
 from glasslog_host.errors import OperatingError
+from glasslog_host.files.file_io import cannot_write
+from glasslog_host.files.locks import NoLocksError, lock_file
 from glasslog_lab._derivation.run_states import Run
 from glasslog_lab.recorder._environment import SAME_RUN
 from glasslog_lab.recorder._journal import BOUNDARY, frame, read_start
@@ -118,18 +120,21 @@ def ensure_segment(run: Run, root: bytes, *, dry_run: bool) -> bool:
     The boundary is appended to the journal, so that a replay, the follower and a later resume all see the segment
     that is attested. Its time is that of the journal's last write, so a dry run gives the same attestation.
     The result is False if the weights are in the open segment of a job that is still running.
-    """
-    import fcntl
 
+    Raises:
+        OperatingError: FILE-08 without locks, a job that is still running cannot be told from a killed one.
+    """
     journal = run.journal
     if not journal.open_records or any(root in data for _, records in journal.segments for data in records):
         return True
     is_written = not dry_run and os.access(run.path, os.W_OK)  # nothing can resume a read-only journal
     with run.path.open("r+b" if is_written else "rb") as file:
         try:
-            fcntl.flock(file, (fcntl.LOCK_EX if is_written else fcntl.LOCK_SH) | fcntl.LOCK_NB)
-        except BlockingIOError:
-            return False
+            if not lock_file(file, shared=not is_written):
+                return False
+        except NoLocksError as error:
+            step = "when the job has ended, copy the records folder to a local disk, and give the copy with --run"
+            raise cannot_write(run.path, error, step) from error
         status = os.fstat(file.fileno())
         if status.st_size != journal.size + journal.torn:
             return False

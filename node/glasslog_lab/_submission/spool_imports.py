@@ -16,7 +16,8 @@ from hashlib import sha256
 from pathlib import Path
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.files.file_io import hold_lock, write_durably
+from glasslog_host.files.file_io import write_durably
+from glasslog_host.files.locks import hold_lock
 from glasslog_host.submission_reader import BATCH_STATEMENTS_MAX, SUFFIXES, split_items
 from glasslog_lab._submission.spool_files import (
     SUBMISSION_NAME,

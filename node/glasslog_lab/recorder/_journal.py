@@ -7,6 +7,7 @@ records and segment boundaries. A torn last frame is dropped. A crash cannot dam
 from __future__ import annotations
 
 import contextlib
+import errno
 import os
 from collections.abc import Generator, Iterator
 from contextvars import ContextVar
@@ -18,6 +19,7 @@ from zlib import crc32
 from glasslog.custody import Chain, Counts, EventKind, RunEnd, RunStart, Segment, count_event, end_of
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import OperatingError, refuse
+from glasslog_host.files.locks import lock_file
 
 MAGIC = b"glasslog journal v1\n"
 FRAME_BYTES_MAX = 65_535
@@ -231,12 +233,11 @@ class JournalFile:
         Raises:
             OSError: The file cannot be opened or written; BlockingIOError if another process has locked it.
         """
-        import fcntl
-
         head = MAGIC + frame(START, start.encode())  # first, so that an invalid start creates no file
         descriptor = os.open(self.path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
         try:
-            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            if not lock_file(descriptor):
+                raise BlockingIOError(errno.EAGAIN, "another process is writing it", str(self.path))
             found = os.fstat(descriptor).st_size
             if (self._size == 0 and found > 0) or (not self._torn and found != self._size):
                 raise FileExistsError(17, "it holds another run", str(self.path))

@@ -11,6 +11,7 @@ from typing import TypeAlias
 
 from glasslog.custody import Chain, RunStart
 from glasslog_host.errors import OperatingError
+from glasslog_host.files.locks import is_held
 from glasslog_lab.recorder._environment import DATASETS, WEIGHTS, is_same_model
 from glasslog_lab.recorder._journal import Journal, JournalFile, read_start
 from glasslog_lab.recorder._journal_cache import JournalCache
@@ -73,7 +74,7 @@ def _find(
             if _is_same(start, path) and (journal := _load(path, cache, start.initial_params, accepts)) is not None:
                 return path, cache, journal
         except OperatingError as error:
-            if not _is_locked(path):  # otherwise another process is creating it
+            if not is_held(path):  # otherwise another process is creating it
                 on_damage(error)
 
 
@@ -90,14 +91,14 @@ def _is_same(start: RunStart, path: Path) -> bool:
 def _load(path: Path, cache: JournalCache, root: bytes | None, accepts: _WeightsTest | None) -> Journal | None:
     """Return a journal to resume from the parameters ``root``; None if the test fails or another process writes it."""
     if accepts is None:
-        return None if _is_locked(path) else cache.load(is_resumed=True)
+        return None if is_held(path) else cache.load(is_resumed=True)
     found = path.stat()
     version = found.st_size, found.st_mtime_ns
     known_version, chain = _passed_over.get(path, (None, None))
-    if chain is not None and known_version == version and (not accepts(chain, root) or _is_locked(path)):
+    if chain is not None and known_version == version and (not accepts(chain, root) or is_held(path)):
         return None
     journal = cache.load(is_resumed=False)
-    if accepts(journal.chain, root) and not _is_locked(path):
+    if accepts(journal.chain, root) and not is_held(path):
         return cache.prepare_resuming(journal)
     _passed_over[path] = version, journal.chain
     return None
@@ -126,14 +127,3 @@ def _list_datasets(start: RunStart) -> set[str]:
 @lru_cache(10_000)
 def _read_start(path: Path, _size: int, _changed: int) -> RunStart:
     return read_start(path)
-
-
-def _is_locked(path: Path) -> bool:
-    import fcntl
-
-    try:
-        with path.open("rb") as stream:
-            fcntl.flock(stream, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except OSError:
-        return True
-    return False

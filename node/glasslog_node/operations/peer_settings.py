@@ -12,7 +12,8 @@ from typing import Any
 
 from glasslog.reconfiguration.bootstrap import Card
 from glasslog_host.errors import refuse
-from glasslog_host.files.file_io import cannot_write, hold_lock, write_atomically
+from glasslog_host.files.file_io import cannot_write, write_atomically
+from glasslog_host.files.locks import hold_lock
 from glasslog_host.node_address import parse_config_file, read_config_file
 from glasslog_node.config import parse_config
 

@@ -6,7 +6,7 @@ import os
 from pathlib import Path
 from typing import NamedTuple
 
-from glasslog_host.files.file_io import is_held
+from glasslog_host.files.locks import is_held
 
 
 class LogCopy(NamedTuple):

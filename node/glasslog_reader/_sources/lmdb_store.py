@@ -18,8 +18,8 @@ from glasslog.crypto.tiles import Edge
 from glasslog.ledger.date_list import DateList
 from glasslog.ledger.ledger import Tip
 from glasslog_host.errors import StoreError
-from glasslog_host.files.file_io import is_held
 from glasslog_host.files.last_checkpoint import read_last_size
+from glasslog_host.files.locks import is_held
 from glasslog_host.node_address import ConfiguredNode
 from glasslog_host.on_demand_node import find_own_node
 from glasslog_host.shell_commands import format_command

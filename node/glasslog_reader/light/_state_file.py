@@ -8,7 +8,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from glasslog.light.trusted_state import TRUSTED_BYTES_MAX
-from glasslog_host.files.file_io import hold_lock, write_atomically
+from glasslog_host.files.file_io import write_atomically
+from glasslog_host.files.locks import hold_lock
 from glasslog_reader.light._trust_root import translate_file_errors
 
 

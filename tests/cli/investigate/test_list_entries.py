@@ -24,7 +24,7 @@ from glasslog.ledger.entry import HeaderLeaf, HeightEnd, SealedEntry, StatementE
 from glasslog_cli.command_dispatch import build_app
 from glasslog_cli.investigate.log.list_entries import ENTRY_COLUMNS, WORDS, name_type, to_row, write_csv
 from glasslog_host.errors import OperatingError
-from glasslog_host.files.file_io import hold_lock
+from glasslog_host.files.locks import hold_lock
 from glasslog_reader._entry_listing import EntryFilter, ListedEntry, list_entries, open_listing, read_followers
 from glasslog_reader._sources import open_source
 from glasslog_store import SearchIndex, Store, create_guard, default_guard_path

@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from hashlib import sha256
 from pathlib import Path
 
@@ -37,6 +38,12 @@ TRAIN = """
 from glasslog_lab.recorder import Recorder
 with Recorder("own records").begin(bytes(32)) as recorder:
     recorder.step(bytes(range(32)))
+"""
+FAILING_CALL = """
+import errno, fcntl, os
+def fail(*arguments, **options):
+    raise OSError(errno.{code}, os.strerror(errno.{code}))
+{call} = fail
 """
 WEIGHTS = make_raw_safetensors({"w": {"dtype": "F32", "shape": [1], "data_offsets": [0, 4]}}, bytes(4))
 SHOW_OPTIONS = [sys.executable, "-c", "import os; print(os.environ['GLASSLOG_RECORD'])"]
@@ -70,6 +77,37 @@ def test_a_command_that_records_nothing_gets_one_warning_and_keeps_its_status(
     assert f"glasslog recorded nothing: {cause}" in done.stderr
     assert "\nNext: " in done.stderr
     assert "glasslog publish" not in done.stderr
+    assert not any((tmp_path / "glasslog-records").iterdir())
+
+
+@pytest.mark.parametrize(
+    ("call", "code", "cause"),
+    [
+        ("fcntl.flock", "ENOSYS", "the file system does not support file locks"),
+        ("fcntl.flock", "EOPNOTSUPP", "the file system does not support file locks"),
+        ("fcntl.flock", "ENOLCK", "the file system does not support file locks"),
+        ("os.mkdir", "EROFS", "read-only file system"),
+        ("os.open", "EACCES", "permission denied"),
+        ("os.fsync", "ENOSPC", "no space left on device"),
+    ],
+)
+def test_a_folder_that_cannot_have_a_journal_is_refused_before_the_command_starts(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, call: str, code: str, cause: str
+) -> None:
+    (tmp_path / "sitecustomize.py").write_text(FAILING_CALL.format(call=call, code=code))
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=os.pathsep)
+    done = record(tmp_path, "--folder", "records", "--", "touch", "started")
+    assert done.returncode == 2
+    assert f"cannot record into records: {cause}" in done.stderr
+    assert "--folder" in done.stderr
+    assert not (tmp_path / "started").exists()
+    assert not list(tmp_path.glob("records/*"))
+
+
+def test_each_rank_can_start_its_own_record_on_one_new_folder(tmp_path: Path) -> None:
+    with ThreadPoolExecutor() as pool:
+        ranks = list(pool.map(lambda rank: record(tmp_path, "--", "touch", f"rank-{rank}"), range(3)))
+    assert [done.returncode for done in ranks] == [0, 0, 0]
     assert not any((tmp_path / "glasslog-records").iterdir())
 
 

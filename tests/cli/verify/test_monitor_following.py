@@ -16,7 +16,7 @@ from glasslog.crypto.checkpoint import Checkpoint
 from glasslog.crypto.tiles import entries_path
 from glasslog.ledger.entry import number_entry
 from glasslog_api.monitor import following, sinks
-from glasslog_host.files.file_io import hold_lock
+from glasslog_host.files.locks import hold_lock
 from support.audit_ledger import LAB, ORIGIN, OTHER_LAB, flip, make_author, make_statement, make_validator
 from support.claims_ledger import root
 from support.command_line import run_cli

@@ -8,7 +8,6 @@ checksum, and work resumes from the last valid line.
 
 from __future__ import annotations
 
-import errno
 import json
 import os
 import stat
@@ -28,7 +27,8 @@ from glasslog_artifacts.datasets.options import ReaderNotes, ReadPlan
 from glasslog_artifacts.datasets.readers.source_files import OnRead
 from glasslog_artifacts.datasets.record_schema import ShapeCollector
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files.file_io import HAS_MODES, NOFOLLOW, PLAIN, cannot_write, hold_lock, replace_file
+from glasslog_host.files.file_io import HAS_MODES, NOFOLLOW, PLAIN, cannot_write, replace_file
+from glasslog_host.files.locks import NoLocksError, hold_lock
 from glasslog_host.files.output_files import check_output
 from glasslog_host.text_files import quote
 
@@ -318,9 +318,8 @@ def _lock_folder(folder: Path, stack: ExitStack) -> None:
             f"cannot write {folder}: another command is using it",
             "wait for that command to finish, or name another --index",
         )
-    except OSError as error:
-        if error.errno not in {errno.ENOLCK, errno.ENOSYS, errno.EOPNOTSUPP}:  # as on Lustre and NFS without locks
-            raise
+    except NoLocksError:  # as on some Lustre and NFS mounts
+        pass
     found = folder.stat()
     if HAS_MODES and (found.st_uid != os.geteuid() or found.st_mode & (stat.S_IRWXG | stat.S_IRWXO)):
         with suppress(PermissionError):  # a file system without modes

@@ -25,7 +25,7 @@ from glasslog_cli.output import print_error, print_result
 from glasslog_cli.publish.beacon import TESTNET_LOCK, list_beacons, open_own_log
 from glasslog_cli.publish.destination import Destination, NodeAddress, TokenFile, check_destination
 from glasslog_host.errors import refuse
-from glasslog_host.files.file_io import is_held
+from glasslog_host.files.locks import is_held
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote

@@ -15,7 +15,8 @@ from pathlib import Path
 from typing import Any
 
 from glasslog_host.errors import OperatingError
-from glasslog_host.files.file_io import cannot_write, hold_lock
+from glasslog_host.files.file_io import cannot_write
+from glasslog_host.files.locks import hold_lock
 from glasslog_lab.spool import MEDIA_TYPES, cut_items
 
 _SCHEMA = """

@@ -18,7 +18,7 @@ from glasslog_artifacts.datasets.dataset_digests import ExecutionOptions, measur
 from glasslog_artifacts.datasets.execution import resume
 from glasslog_artifacts.datasets.execution.scheduler import TaskResult
 from glasslog_artifacts.datasets.index import sorting
-from glasslog_host.files.file_io import hold_lock
+from glasslog_host.files.locks import hold_lock
 from glasslog_lab._formats.croissant_input import open_croissant
 from support.chunked_datasets import make_lines, measure_all, shrink, write_folder
 
@@ -194,9 +194,7 @@ def test_second_command_does_not_touch_the_work_of_the_first(runs: Runs) -> None
 
 def test_file_system_without_locks_does(runs: Runs, monkeypatch: pytest.MonkeyPatch) -> None:
     expected = runs.finish()
-    monkeypatch.setattr(
-        "glasslog_host.files.file_io._flock", Mock(side_effect=OSError(errno.ENOSYS, "not implemented"))
-    )
+    monkeypatch.setattr("fcntl.flock", Mock(side_effect=OSError(errno.ENOSYS, "not implemented")))
     assert runs.finish() == expected
 
 

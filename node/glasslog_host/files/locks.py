@@ -1,0 +1,106 @@
+"""Advisory locks on files. The kernel releases a lock when its holder dies.
+
+Some file systems have no locks, such as Lustre that is mounted without ``flock``, or NFS without its lock service.
+That is ``NoLocksError``, and never a lock that another process holds. Each caller decides whether it can do without.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+from collections.abc import Generator
+from contextlib import ExitStack, closing, contextmanager, suppress
+from pathlib import Path
+from typing import IO
+
+from glasslog_host.files.file_io import PLAIN
+from glasslog_host.files.node_owner import open_or_create
+
+try:
+    import fcntl
+except ImportError:  # Windows
+    _HAS_FLOCK = False
+else:
+    _HAS_FLOCK = True
+
+_FOREVER_SECONDS = 2e6  # seconds; SQLite counts milliseconds in 31 bits
+_UNSUPPORTED = frozenset({errno.ENOSYS, errno.EOPNOTSUPP, errno.ENOTSUP, errno.ENOLCK})
+
+
+class NoLocksError(OSError):
+    """The system or the file system cannot lock files."""
+
+
+def lock_file(file: int | IO[bytes], *, shared: bool = False, wait: bool = False) -> bool:
+    """Lock an open file until it is closed. Return False if another holder prevents that and ``wait`` is false.
+
+    On NFS, an exclusive lock needs a file that is open for writing.
+
+    Raises:
+        NoLocksError: the file system has no locks.
+        OSError: any other failure.
+    """
+    if not _HAS_FLOCK:
+        raise NoLocksError(errno.ENOSYS, "this system does not support file locks")
+    operation = fcntl.LOCK_SH if shared else fcntl.LOCK_EX
+    if not wait:
+        operation |= fcntl.LOCK_NB
+    try:
+        fcntl.flock(file, operation)
+    except BlockingIOError:
+        return False
+    except OSError as error:
+        if error.errno not in _UNSUPPORTED:
+            raise
+        cause = f"the file system does not support file locks ({error.strerror})"
+        raise NoLocksError(error.errno, cause) from error
+    return True
+
+
+@contextmanager
+def hold_lock(path: Path, *, wait: bool) -> Generator[None]:
+    """Hold an exclusive lock on a file, creating it if needed. This also works on Windows.
+
+    Raises:
+        BlockingIOError: another process holds it and ``wait`` is false.
+        NoLocksError: the file system has no locks.
+        OSError: the file cannot be created.
+    """
+    if not _HAS_FLOCK:
+        with _hold_by_sqlite(path, wait=wait):
+            yield
+        return
+    descriptor = open_or_create(path, os.O_RDWR | PLAIN, 0o644)
+    try:
+        if not lock_file(descriptor, wait=wait):
+            raise BlockingIOError(errno.EAGAIN, "another process has locked it", str(path))
+        yield
+    finally:
+        os.close(descriptor)
+
+
+@contextmanager
+def _hold_by_sqlite(path: Path, *, wait: bool) -> Generator[None]:
+    """Lock a file through SQLite, which has portable locking. The file stays empty."""
+    import sqlite3  # needed only on Windows
+
+    with ExitStack() as stack:
+        try:
+            timeout = _FOREVER_SECONDS if wait else 0
+            database = stack.enter_context(closing(sqlite3.connect(path, timeout=timeout, isolation_level=None)))
+            database.execute("BEGIN EXCLUSIVE")
+        except sqlite3.OperationalError as error:
+            if error.sqlite_errorcode == sqlite3.SQLITE_BUSY:
+                raise BlockingIOError(errno.EAGAIN, str(error), str(path)) from error
+            raise OSError(errno.EACCES, str(error), str(path)) from error
+        yield
+
+
+def is_held(path: Path) -> bool:
+    """Return whether a running process holds an exclusive lock on a file.
+
+    The result is False if the file cannot be opened, or if nobody can lock it because there are no locks.
+    """
+    with suppress(OSError), path.open("rb") as file:
+        return not lock_file(file, shared=True)
+    return False
