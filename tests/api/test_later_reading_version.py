@@ -19,10 +19,10 @@ from glasslog_artifacts.files.locations import as_location
 from glasslog_artifacts.weights.hashing import job
 from support.approved_models import ApprovedModels, cite, codes
 from support.audit_ledger import LAB, OTHER_LAB
+from support.later_reading_version import EXPORTED, FOLDERS, MODEL, save, upgraded, wrap
 from support.monitored_log import withdraw
 from support.published_models import save_model
 from support.reading_records import write_files
-from support.reading_version_3 import EXPORTED, FOLDERS, MODEL, save, upgraded, wrap
 from support.weights_files import make_given, make_npz
 
 LOG = {"policy": "policy", "log": "site"}
@@ -96,7 +96,7 @@ def test_another_root_is_recorded_with_its_version_and_the_root_of_version_2(log
     before = list_roots(make_pin())
     with upgraded():
         model, release, pin = *plan_release(), make_pin()
-    assert (Model.read(model).reading, Pin.read(pin).reading) == (3, 3)
+    assert (Model.read(model).reading, Pin.read(pin).reading) == (4, 4)
     root = Model.read(model).content_root.digest[TENSORS]
     assert root not in before
     assert list_roots(model) == list_roots(release) == list_roots(pin) == [root, *before]

@@ -3,7 +3,7 @@
 import pytest
 
 import glasslog
-from support.reading_version_3 import save, upgraded
+from support.later_reading_version import save, upgraded
 from support.single_operator import OPERATOR, init_log
 
 RELEASE = {"license": "MIT", "run": False, "fingerprint": False}
@@ -53,6 +53,6 @@ def test_an_upgrade_does_not_repeat_a_pin_and_a_new_pin_verifies(case):
     with upgraded():
         (again,) = glasslog.pin("model", source="https://models.example/first").models
         (later,) = glasslog.pin("later", source="https://models.example/later").models
-        assert (again.log_index, later.statement["predicate"]["reading"]) == (first.log_index, 3)
+        assert (again.log_index, later.statement["predicate"]["reading"]) == (first.log_index, 4)
         roots = [glasslog.verify(name, pinned_by=OPERATOR).pin.content_root for name in ("model", "later")]
     assert roots == [first.content_root, later.content_root]

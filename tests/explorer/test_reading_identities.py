@@ -10,8 +10,8 @@ from explorer.page_content import tell
 from glasslog.encoding.statement import from_json
 from glasslog_api.model_argument_resolution import identify_weights
 from support.audit_ledger import LAB, OTHER_LAB
+from support.later_reading_version import save, upgraded
 from support.publisher_log import PublisherLog
-from support.reading_version_3 import save, upgraded
 
 
 def release(log, author):

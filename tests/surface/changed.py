@@ -59,14 +59,21 @@ IN_0_4: Mapping[str, str] = {
         "it is None for a pin, which a call that names only publishers never accepts; such a call still type-checks"
     ),
 }
+IN_0_8: Mapping[str, str] = dict.fromkeys(
+    (
+        "commands > attest model > options > --reading > default: was 2, is 3",
+        "modules > glasslog > attest_model > parameters > reading > default: was 2, is 3",
+    ),
+    "version 3 reads more checkpoints; the attestation of a model that version 2 could read is unchanged",
+)
 CHANGED = {
     "0c148d4": {**IN_0_2, **IN_0_3, **IN_0_4},
     "ee276615": {**IN_0_3, **IN_0_4},
-    "c7b202f3": IN_0_4,
-    "669f0611": {},
-    "1ad9c754": {},
-    "b969210c": {},
-    "cbe8cbc0": {},
+    "c7b202f3": {**IN_0_4, **IN_0_8},
+    "669f0611": IN_0_8,
+    "1ad9c754": IN_0_8,
+    "b969210c": IN_0_8,
+    "cbe8cbc0": IN_0_8,
 }
 """For each release, by the line with which the comparison reports it, or how such lines begin: why."""
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Callable, Generator, Iterator, Mapping
-from contextlib import ExitStack, contextmanager, suppress
+from collections.abc import Callable, Generator, Mapping
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -37,9 +37,8 @@ Progress = Callable[[int], None]  # called with each count of bytes read, from a
 
 _T = TypeVar("_T")
 _IGNORED = ".git"  # top level only: not part of the model, and with Git LFS as large again
-_CHUNK_BYTES = 1 << 20
-_ZIP = b"PK\x03\x04"
-_COMPRESSIONS = {b"\x1f\x8b": ".gz", b"\x28\xb5": ".zst"}
+ZIP_START = b"PK\x03\x04"
+COMPRESSIONS = {b"\x1f\x8b": ".gz", b"\x28\xb5": ".zst"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -312,32 +311,9 @@ def _changed(name: str) -> OperatingError:
     return OperatingError("FILE-05", f"{quote(name)} changed while it was read")
 
 
-class _Beginning(NamedTuple):
-    """An archive member's size and first bytes."""
-
-    size: int
-    data: bytes
-
-    def read_at(self, offset: int, count: int) -> bytes:
-        return self.data[offset : offset + count]
-
-
-class _Stream:
-    """A sequential view of a file, for the tar reader."""
-
-    def __init__(self, window: Window) -> None:
-        self._window = window
-        self.size = 0
-
-    def read(self, size: int = _CHUNK_BYTES) -> bytes:
-        data = self._window.read_at(self.size, size)
-        self.size += len(data)
-        return data
-
-
 def is_archive(head: bytes) -> bool:
     """Return whether these first bytes may start an archive whose members can be checked."""
-    return head.startswith(_ZIP) or head[257:262] == b"ustar" or head[:2] in _COMPRESSIONS
+    return head.startswith(ZIP_START) or head[257:262] == b"ustar" or head[:2] in COMPRESSIONS
 
 
 def check_members(name: str, window: Window) -> None:
@@ -345,21 +321,8 @@ def check_members(name: str, window: Window) -> None:
 
     Files that are not archives, and unusual archives, are skipped.
     """
-    for member, beginning in _list_members(name, window):
-        check_fetched(f"{name}/{member}", beginning)
+    if is_archive(head := window.read_at(0, 512)):
+        from glasslog_artifacts.weights.archive_members import list_members
 
-
-def _list_members(name: str, window: Window) -> Iterator[tuple[str, _Beginning]]:
-    head = window.read_at(0, 512)
-    with suppress(OperatingError):  # not an archive of regular files, so its members cannot be checked
-        if head.startswith(_ZIP):
-            from glasslog_artifacts.weights.readers.zip_archive import inflate, read_directory
-
-            for member in read_directory(window).values():
-                yield member.name, _Beginning(member.size, next(inflate(window, member), b"")[:HEAD_BYTES])
-        elif is_archive(head):
-            from glasslog_artifacts.datasets.readers.tar import open_tar
-
-            reader = open_tar(name, _COMPRESSIONS.get(head[:2], ""), _Stream(window))
-            for packed, size in reader.members():
-                yield packed, _Beginning(size, reader.read(HEAD_BYTES))
+        for member, beginning in list_members(name, window, head):
+            check_fetched(f"{name}/{member}", beginning)

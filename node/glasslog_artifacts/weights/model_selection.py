@@ -25,7 +25,7 @@ from glasslog_artifacts.weights.model_files import HashedFile, HashedTensor, ope
 from glasslog_artifacts.weights.readers.dispatch import Formats
 from glasslog_artifacts.weights.readers.tensor_layout import AVERAGES, BOOKKEEPING, DISTRIBUTED, WEIGHTS, Hints, Owner
 from glasslog_artifacts.weights.readers.value_types import is_dict, is_list
-from glasslog_artifacts.weights.unread_weights import Gap
+from glasslog_artifacts.weights.unread_weights import SHARDING, Gap
 from glasslog_host.errors import refuse
 from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import quote
@@ -281,6 +281,18 @@ class Selection:
         files = tuple(file for model in models.values() for file in model.files)
         note = f"the content root covers {', '.join(quote(model.files[0]) for model in models.values())}"
         return FoundModel((index, *files), models[components[0]].format, tensors, note=note)
+
+
+class SelectionByOffsets(Selection):
+    """The choice of reading version 3, which checks whether the tensors of PyTorch's safetensors shards are whole."""
+
+    @cached_property
+    def _parts(self) -> dict[str, str]:
+        if not self.has_digests or not any(SHARDING in file.metadata for file in self.files):
+            return super()._parts
+        from glasslog_artifacts.weights.sharded_safetensors import find_parts_by_offsets
+
+        return find_parts_by_offsets(self.location, self._models, self._by_name, self.places)
 
 
 class SelectionByName(Selection):

@@ -24,12 +24,13 @@ from glasslog_artifacts.weights.model_files import HashedFile
 from glasslog_artifacts.weights.model_selection import (
     Selection,
     SelectionByName,
+    SelectionByOffsets,
     SelectionRules,
     drop_bookkeeping,
     drop_unnamed,
 )
-from glasslog_artifacts.weights.readers.dispatch import FORMATS_2, Formats
-from glasslog_artifacts.weights.unread_weights import find_parts, list_gaps, may_be_weights
+from glasslog_artifacts.weights.readers.dispatch import FORMATS_2, FORMATS_3, Formats
+from glasslog_artifacts.weights.unread_weights import find_parts, list_gaps, list_gaps_3, may_be_weights
 
 _EXPORT_NAMES = re.compile(
     r"(?P<framework>tf|flax|rust)_model\.(?:h5|msgpack|ot)|diffusion_flax_model\.msgpack"
@@ -85,8 +86,9 @@ VERSION_2 = ReadingVersion(
 VERSION_1 = replace(
     VERSION_2, number=1, drop_non_weights=drop_unnamed, match_shard=match_shard_1, selection=SelectionByName
 )
+VERSION_3 = replace(VERSION_2, number=3, formats=FORMATS_3, selection=SelectionByOffsets, list_gaps=list_gaps_3)
 
-VERSIONS: dict[int, ReadingVersion] = {version.number: version for version in (VERSION_1, VERSION_2)}
+VERSIONS: dict[int, ReadingVersion] = {version.number: version for version in (VERSION_1, VERSION_2, VERSION_3)}
 
 
 def list_versions() -> list[ReadingVersion]:

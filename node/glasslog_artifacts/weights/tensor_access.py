@@ -89,7 +89,12 @@ def _find_tensors(
             files.append(HashedFile(name, FileKey(0, 0, find_size(place), 0, 0), None, None))
             continue
         with open_file(name, place) as file:
-            container = version.formats.read_container(name, file, lambda other: find_size(find_place(other)))
+            container = version.formats.read_container(
+                name,
+                file,
+                lambda other: find_size(find_place(other)),
+                lambda other: open_file(other, find_place(other)),
+            )
             index = read_index(name, file) if is_index(name) else None
         tensors = list[HashedTensor]()
         for tensor in () if container is None else container.tensors:

@@ -15,9 +15,10 @@ from glasslog_artifacts.files.locations import Location
 from glasslog_artifacts.weights.model_file_grouping import FoundModel
 from glasslog_artifacts.weights.model_files import HashedFile, list_siblings
 from glasslog_artifacts.weights.readers.dispatch import UNFINISHED, Formats
-from glasslog_artifacts.weights.readers.tensor_layout import Owner, TensorLocation
+from glasslog_artifacts.weights.readers.tensor_layout import DISTRIBUTED, Owner, TensorLocation
 from glasslog_host.text_files import quote
 
+SHARDING = "DCP_SHARDING_INFO"  # PyTorch's metadata key for the offsets of a safetensors file's tensors
 _CONSOLIDATE = "consolidate the checkpoint into one state dict first"
 _RANK = re.compile(
     r"(?:rank[_-]?|(?:^|/)consolidated\.|(?:^|[/_.-])(?:shard|part|mp|tp|pp)[_-]?|(?:^|/)model(?=\d+-mp))(\d+(?:_\d+)*)",
@@ -79,7 +80,7 @@ def _describe_file(location: Location, file: HashedFile, names: Collection[str])
     is_single = location.path is not None and not location.is_folder
     if f"{file.name}.aria2" in names or (is_single and os.path.lexists(f"{location.path}.aria2")):
         return f"the download of {quote(file.name)} is unfinished: aria2's control file is beside it"
-    if "DCP_SHARDING_INFO" in file.metadata:
+    if SHARDING in file.metadata:
         return f"{quote(file.name)} holds one rank's shards of a distributed checkpoint; {_CONSOLIDATE}"
     if file.hints.unread:
         return f"{quote(file.name)} {file.hints.unread}"
@@ -132,6 +133,20 @@ def list_gaps(location: Location, files: Collection[HashedFile], formats: Format
         if file.hints.arrays and not any(tensor.owner is Owner.MODEL for tensor in file.tensors):
             yield file.name, Gap(_describe_arrays(file), file.size, is_certain=False)
     yield from _list_unfinished(location)
+
+
+def list_gaps_3(location: Location, files: Collection[HashedFile], formats: Formats) -> Iterator[tuple[str, Gap]]:
+    """Like ``list_gaps``, but ignore the empty shard of a rank that had nothing to save.
+
+    A shard that became empty is still noticed, because the metadata lists chunks in it.
+    """
+    has_metadata = {file.name.rpartition("/")[0] for file in files if file.format == DISTRIBUTED}
+    kept = [
+        file
+        for file in files
+        if file.size or not file.name.endswith(".distcp") or file.name.rpartition("/")[0] not in has_metadata
+    ]
+    return list_gaps(location, kept, formats)
 
 
 def may_be_weights(name: str, formats: Formats) -> bool:

@@ -77,8 +77,8 @@ Reading = Annotated[
     int,
     typer.Option(
         min=1,
-        max=2,
-        help="The version of the rules for reading tensors: 1 gives the roots of releases 0.1.0 and 0.2.0.",
+        max=3,
+        help="The version of the rules for reading tensors: 1 gives the roots of 0.1.0 and 0.2.0, 2 those of 0.7.0.",
     ),
 ]
 Manifest = Annotated[
@@ -118,7 +118,7 @@ def attest_model(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
     digest: Digests = None,
     main: Main = None,
     weights: KeptUnder = None,
-    reading: Reading = 2,
+    reading: Reading = 3,
     follow_links: FollowLinks = False,
     as_files: Annotated[bool, typer.Option("--as-files", help="Hash the files without reading their tensors.")] = False,
     manifest: Manifest = None,

@@ -18,9 +18,9 @@ from glasslog_artifacts.weights.reading_versions import VERSION_2, newest_versio
 from glasslog_artifacts.weights.tensor_access import find_tensors
 from glasslog_artifacts.weights.weight_variants import is_weights_file, list_variants
 from support.command_line import run_cli
+from support.later_reading_version import FOLDERS, LATER_VERSION, MODEL, upgraded, wrap
 from support.paths import ROOT
 from support.reading_records import describe_reading, describe_roles, write_files
-from support.reading_version_3 import FOLDERS, MODEL, VERSION_3, upgraded, wrap
 from support.weights_files import Given, tensors_of
 
 RECORDED = json.loads(lzma.decompress((ROOT / "tests/vectors/released/reading-2.json.xz").read_bytes()))
@@ -42,7 +42,7 @@ def test_versions_1_and_2_give_what_0_4_0_recorded(tmp_path, name):
 def test_the_names_of_weights_files_belong_to_a_version():
     with upgraded():
         assert describe_roles(list_variants(RECORDED["names"], VERSION_2)) == RECORDED["roles"]
-        assert (is_weights_file("net.pte", VERSION_2), is_weights_file("net.pte", VERSION_3)) == (False, True)
+        assert (is_weights_file("net.pte", VERSION_2), is_weights_file("net.pte", LATER_VERSION)) == (False, True)
 
 
 def test_the_command_and_the_function_default_to_the_newest_version(tmp_path):
@@ -63,7 +63,7 @@ def test_a_model_is_referred_to_by_its_oldest_root(tmp_path):
     with upgraded():
         assert (measure(counter).roots, measure(joblib).roots) == ([before, root], [root])
         assert "step" in find_tensors(counter)
-        assert find_tensors(counter, reading=3).keys() == find_tensors(joblib).keys() == MODEL.keys()
+        assert find_tensors(counter, reading=4).keys() == find_tensors(joblib).keys() == MODEL.keys()
 
 
 def test_the_digest_cache_is_keyed_by_version(tmp_path, monkeypatch):
@@ -75,6 +75,6 @@ def test_the_digest_cache_is_keyed_by_version(tmp_path, monkeypatch):
     if not read().reused:
         pytest.skip("the cache does not trust this file system")
     with upgraded():
-        found = [read(reading=number) for number in (3, 3, 2)]
+        found = [read(reading=number) for number in (4, 4, 2)]
     root = content_root(tensors_of(model))
     assert [(each.content_root, each.reused) for each in found] == [(root, 0), (root, 1), (None, 1)]

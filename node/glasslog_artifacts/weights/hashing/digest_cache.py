@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Iterable
 from contextlib import suppress
@@ -51,6 +52,8 @@ class DigestCache:
 
     def keep(self, file: HashedFile, digests: Iterable[str], reading: int) -> None:
         """Cache a file's digests, if the file is large enough and ``prepare`` flushed it."""
+        if reading > DEFAULT_READING and re.search(r"__\d+\.metadata$", file.name):
+            return  # the result also depends on which further ranks' files do not exist
         size = file.size + sum(key.size for _, key in file.beside if file.name.endswith(".metadata"))
         if size >= KEPT_BYTES_MIN and self.may_keep(file):
             self.cache.store(_name_record(file.key, reading), _dump(file) | {"digests": sorted(digests)})

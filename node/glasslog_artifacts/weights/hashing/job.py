@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Generator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from threading import Event
 from typing import TYPE_CHECKING, TypeAlias
@@ -55,6 +55,7 @@ _SMALL_OBJECT_BYTES = 4 << 20
 
 HashedFiles: TypeAlias = dict[str, dict[int, HashedFile]]
 """The files that have been read so far, by name and then by reading version."""
+_Beside: TypeAlias = set[tuple[str, FileKey]]  # the sibling files that were read, with their state at that time
 
 
 class _StoppedError(Exception):
@@ -186,12 +187,22 @@ class HashingJob:
                 self.cache.keep(hashed, self.digests, number)
         return by_version
 
-    def _look_into(self, name: str, file: OpenFile, version: ReadingVersion) -> Container | None:
+    @contextmanager
+    def _open_sibling(self, beside: _Beside, name: str) -> Generator[OpenFile]:
+        """Open another file of the model, and add it to ``beside``."""
+        place = self.places[self.spellings.find(name)]
+        if self.cache is not None:
+            self.cache.prepare(place)
+        with open_file(name, place) as other:
+            beside.add((name, other.key))
+            yield other
+
+    def _look_into(self, name: str, file: OpenFile, version: ReadingVersion, beside: _Beside) -> Container | None:
         """Locate a file's tensors; if it has none, check whether it is an archive of placeholders (LFS pointers)."""
         if "tensors" not in self.digests:
             return None
         try:
-            container = version.formats.read_container(name, file, self._find_size)
+            container = version.formats.read_container(name, file, self._find_size, partial(self._open_sibling, beside))
         except OperatingError:
             check_members(name, file)
             raise
@@ -218,10 +229,11 @@ class HashingJob:
 
     def _read(self, name: str, file: OpenFile) -> dict[int, HashedFile]:
         """Digest a file, and in the same pass the tensors that any of the versions finds in it."""
-        containers = {self.version.number: self._look_into(name, file, self.version)}
+        opened: dict[int, _Beside] = {version.number: set() for version in (self.version, *self.others)}
+        containers = {self.version.number: self._look_into(name, file, self.version, opened[self.version.number])}
         for other in self.others:
             with suppress(OperatingError):  # it concerns only that version, whose own job will raise it
-                containers[other.number] = self._look_into(name, file, other)
+                containers[other.number] = self._look_into(name, file, other, opened[other.number])
         sources = {tensor.source for container in containers.values() if container for tensor in container.tensors}
         spans = [source for source in sources if isinstance(source, Span) and source.file == file.name]
         watchers = {(source.begin, source.end): self.watchers[source] for source in spans if source in self.watchers}
@@ -237,6 +249,9 @@ class HashingJob:
             except OperatingError:
                 if number == self.version.number:
                     raise
+        for number, hashed in by_version.items():
+            if opened[number]:
+                by_version[number] = replace(hashed, beside=tuple(sorted(opened[number].union(hashed.beside))))
         return by_version
 
     def _add_tensors(
@@ -244,7 +259,7 @@ class HashingJob:
     ) -> HashedFile:
         if container is None:
             return hashed
-        beside = set[tuple[str, FileKey]]()
+        beside: _Beside = set()
         try:
             contents = self._digest_all({tensor.source for tensor in container.tensors}, file, runs, beside)
         except OperatingError as error:
@@ -271,19 +286,10 @@ class HashingJob:
         sources: Collection[TensorBytes],
         file: OpenFile,
         runs: Mapping[ByteRun, bytes],
-        beside: set[tuple[str, FileKey]],
+        beside: _Beside,
     ) -> dict[TensorBytes, bytes | None]:
         """Return the digest of each tensor's bytes, and add the sibling files that were read to ``beside``."""
-
-        @contextmanager
-        def open_other(name: str) -> Generator[OpenFile]:
-            place = self.places[self.spellings.find(name)]
-            if self.cache is not None:
-                self.cache.prepare(place)
-            with open_file(name, place) as other:
-                beside.add((name, other.key))
-                yield other
-
+        open_other = partial(self._open_sibling, beside)
         contents: dict[TensorBytes, bytes | None] = {}
         for name in sorted({source.file for source in sources}):
             with nullcontext(file) if name == file.name else open_other(name) as opened:

@@ -38,12 +38,14 @@ class Reader(NamedTuple):
         function: Its name.
         is_guessed: The format also holds other data, or has weak magic bytes, so a failure to read it proves nothing.
         reads_siblings: The tensors may be in other files, so the function also takes a ``FindSize``.
+        opens_siblings: It takes a ``FindSize`` and an ``Opener``, because other files say where the tensors are.
     """
 
     module: str
     function: str
     is_guessed: bool = False
     reads_siblings: bool = False
+    opens_siblings: bool = False
 
 
 _READERS = {
@@ -55,11 +57,11 @@ _READERS = {
     ".msgpack": Reader(".flax", "read_flax", is_guessed=True),
     **dict.fromkeys((".h5", ".hdf5", ".keras"), Reader(".hdf5", "read_hdf5", is_guessed=True)),
     **dict.fromkeys(
-        (".pt", ".pth", ".bin", ".ckpt", ".jit", ".ptl", ".torchscript"), Reader(".pytorch", "read_pytorch")
+        (".pt", ".pth", ".bin", ".ckpt", ".jit", ".ptl", ".torchscript"), Reader(".pytorch", "read_pytorch_2")
     ),
 }
 _FLAX_NAME = re.compile(r"checkpoint_\d+")  # Flax's name for a training step's file
-_DISTRIBUTED = Reader(".distributed", "read_metadata", reads_siblings=True)
+_DISTRIBUTED = Reader(".distributed", "read_metadata_2", reads_siblings=True)
 HEAD_BYTES = 512
 UNFINISHED = re.compile(r"(?:\.(?:incomplete|part|partial|crdownload|download|aria2)|-partial(?:-\d+)?)$")
 _APPLE_DOUBLE = b"\x00\x05\x16\x07"
@@ -138,10 +140,13 @@ class Formats:
         reader = next((reader for signature, reader in self.signatures if signature.match(head)), None)
         return None if reader is None or UNFINISHED.search(name) or name.endswith(".distcp") else reader
 
-    def read_container(self, name: str, window: Window, find_size: FindSize) -> Container | None:
+    def read_container(
+        self, name: str, window: Window, find_size: FindSize, opener: Opener | None = None
+    ) -> Container | None:
         """Locate the tensors in a file; return None if neither its name nor its first bytes indicate any.
 
         ``find_size`` returns the size of a sibling file, where ONNX and distributed checkpoints keep tensors.
+        Some distributed checkpoints can be read only with an ``opener`` for such files.
         Unreadable weights in a file that is not refused give a container with ``hints.unread``.
 
         Raises:
@@ -155,11 +160,13 @@ class Formats:
         failure = None
         if named is not None:
             try:
-                if (container := _read(named, name, window, find_size)) is not None:
+                if (container := _read(named, name, window, find_size, opener)) is not None:
                     return container
             except OperatingError as error:
                 failure = OperatingError(error.code, f"{name}: {error.fact}", error.next_step)
-        container = None if found is None or found == named else _read_by_content(found, name, window, find_size)
+        container = (
+            None if found is None or found == named else _read_by_content(found, name, window, find_size, opener)
+        )
         if failure is not None and (container is None or not container.format):
             raise failure
         return container
@@ -199,6 +206,15 @@ class Formats:
 
 FORMATS_2 = Formats(_READERS, _SIGNATURES, _SUFFIXES, _NAMES)
 """The formats of reading version 2. Logged roots depend on them, so a new format belongs to a new version."""
+_READERS_3 = {
+    _READERS[".pt"]: Reader(".pytorch", "read_pytorch"),
+    _DISTRIBUTED: Reader(".distributed", "read_metadata", opens_siblings=True),
+}
+FORMATS_3 = replace(
+    FORMATS_2,
+    readers={suffix: _READERS_3.get(reader, reader) for suffix, reader in _READERS.items()},
+    signatures=[(start, _READERS_3.get(reader, reader)) for start, reader in _SIGNATURES],
+)
 
 
 def is_apple_double(name: str, window: Window) -> bool:
@@ -206,20 +222,22 @@ def is_apple_double(name: str, window: Window) -> bool:
     return split_suffix(name)[0].startswith("._") and window.read_at(0, 4) == _APPLE_DOUBLE
 
 
-def _read_by_content(reader: Reader, name: str, window: Window, find_size: FindSize) -> Container | None:
+def _read_by_content(
+    reader: Reader, name: str, window: Window, find_size: FindSize, opener: Opener | None
+) -> Container | None:
     try:
-        container = _read(reader, name, window, find_size)
+        container = _read(reader, name, window, find_size, opener)
     except OperatingError as error:
         if reader.is_guessed and not is_transient(error):
             return None
-        return as_unread(error, DISTRIBUTED if reader == _DISTRIBUTED else reader.module.rpartition(".")[2])
+        return as_unread(error, DISTRIBUTED if reader.module == ".distributed" else reader.module.rpartition(".")[2])
     return container and replace(container, hints=container.hints._replace(by_content=True))
 
 
 def read_tensor_bytes(source: TensorBytes, window: Window, open_shard: Opener) -> Iterator[bytes]:
     """Yield a tensor's canonical bytes from ``window``, or from the shards of a distributed checkpoint."""
     if isinstance(source, ChunkedBytes):
-        from glasslog_artifacts.weights.readers.distributed import read_chunked
+        from glasslog_artifacts.weights.readers.shard_chunks import read_chunked
 
         return read_chunked(source, open_shard)
     from glasslog_artifacts.weights.readers.tensor_bytes import read_source
@@ -228,8 +246,8 @@ def read_tensor_bytes(source: TensorBytes, window: Window, open_shard: Opener) -
 
 
 def is_transient(error: OperatingError) -> bool:
-    """Return whether an error is about access to a file, and not about its content."""
-    return error.code.startswith(("FILE-01", "FILE-05", "LOCATION-"))
+    """Return whether an error is about access to a file or a missing package, and not about its content."""
+    return error.code.startswith(("FILE-01", "FILE-05", "LOCATION-", "EXTRA-"))
 
 
 def as_unread(error: OperatingError, kind: str) -> Container:
@@ -240,10 +258,13 @@ def as_unread(error: OperatingError, kind: str) -> Container:
     return Container("", (), hints=Hints(by_content=True, unread=f"is {what} that cannot be read: {error.fact}"))
 
 
-def _read(reader: Reader, name: str, window: Window, find_size: FindSize) -> Container | None:
+def _read(reader: Reader, name: str, window: Window, find_size: FindSize, opener: Opener | None) -> Container | None:
     read: Callable[..., Container | None] = getattr(import_module(reader.module, __package__), reader.function)
     try:
-        container = read(name, window, find_size) if reader.reads_siblings else read(name, window)
+        if reader.opens_siblings:
+            container = read(name, window, find_size, opener)
+        else:
+            container = read(name, window, find_size) if reader.reads_siblings else read(name, window)
     except AbsentWeightsError as error:
         return Container("", (), hints=Hints(unread=error.fact))
     if container is not None:

@@ -17,10 +17,14 @@ SAFETENSORS_BITS = {
     "F4": 4, "F6_E2M3": 6, "F6_E3M2": 6, "F8_E4M3": 8, "F8_E5M2": 8, "F8_E8M0": 8, "F8_E4M3FNUZ": 8, "F8_E5M2FNUZ": 8,
     "F16": 16, "BF16": 16, "F32": 32, "F64": 64, "C64": 64,
 }  # fmt: skip
-BITS = {**SAFETENSORS_BITS, "C128": 128, "I4": 4, "U4": 4, "I2": 2, "U2": 2}
+# PyTorch's types that safetensors lacks, under their own names in upper case. Reading version 3 added them.
+LATER_TORCH_BITS = {
+    "COMPLEX32": 32, "FLOAT4_E2M1FN_X2": 8, "BITS16": 16, "BITS8": 8, "BITS4X2": 8, "BITS2X4": 8, "BITS1X8": 8,
+}  # fmt: skip
+BITS = {**SAFETENSORS_BITS, **LATER_TORCH_BITS, "C128": 128, "I4": 4, "U4": 4, "I2": 2, "U2": 2}
 
 # The byte-swap width of big-endian complex types, which is half an element.
-SWAP = {"C64": 4, "C128": 8}
+SWAP = {"COMPLEX32": 2, "C64": 4, "C128": 8}
 
 TORCH_STORAGES = {
     "DoubleStorage": "F64",

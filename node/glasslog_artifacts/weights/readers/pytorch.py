@@ -26,7 +26,13 @@ from glasslog_artifacts.weights.readers.tensor_layout import (
     TensorBytes,
     TensorLocation,
 )
-from glasslog_artifacts.weights.readers.torch_tensors import Storage, TensorValue, read_storage
+from glasslog_artifacts.weights.readers.torch_tensors import (
+    Storage,
+    TensorValue,
+    read_storage,
+    refuse_later_dtypes,
+    unpack_type,
+)
 from glasslog_artifacts.weights.readers.value_types import is_dict, is_list
 from glasslog_artifacts.weights.readers.zip_archive import DEFLATED, ZipEntry, read_directory, read_member
 from glasslog_host.errors import refuse
@@ -54,6 +60,14 @@ def read_pytorch(name: str, window: Window) -> Container | None:
     if head.startswith(b"PK\x03\x04"):
         return _read_zip(name, window)
     return _read_legacy(name, window) if _LEGACY_START.match(head) else None
+
+
+def read_pytorch_2(name: str, window: Window) -> Container | None:
+    """Like ``read_pytorch``, with only the dtypes of reading version 2."""
+    container = read_pytorch(name, window)
+    if container is not None:
+        refuse_later_dtypes(container)
+    return container
 
 
 def read_saved_object(window: Window) -> Value:
@@ -173,7 +187,8 @@ def _place(
     placed = list[TensorLocation]()
     for title, tensor, owner in tensors:
         source = _make_source(name, tensor, find(tensor.storage), swapped=swapped)
-        placed.append(TensorLocation(title, tensor.dtype, tensor.shape, source, owner))
+        dtype, shape = unpack_type(tensor.dtype, tensor.shape)
+        placed.append(TensorLocation(title, dtype, shape, source, owner))
     return placed
 
 

@@ -115,23 +115,31 @@ class ScatteredBytes:
 
 
 class ShardChunk(NamedTuple):
-    """A rectangular block of a tensor, saved by ``torch.save`` into bytes ``[begin, end)`` of a shard."""
+    """A rectangular block of a tensor in bytes ``[begin, end)`` of a shard.
+
+    ``encoding`` is ``torch`` for the output of ``torch.save``, ``zstd`` if that is compressed, or ``raw``.
+    """
 
     offsets: tuple[int, ...]
     sizes: tuple[int, ...]
     file: str
     begin: int
     end: int
+    encoding: str
 
 
 @dataclass(frozen=True, slots=True)
 class ChunkedBytes:
-    """A tensor of a distributed checkpoint: ``file`` lists its chunks, which are in other files."""
+    """A tensor of a distributed checkpoint: ``file`` lists its chunks, which are in other files.
+
+    ``copies`` are chunks that several ranks have saved. Each must equal the chunk with its offsets.
+    """
 
     file: str
     dtype: str
     shape: tuple[int, ...]
     chunks: tuple[ShardChunk, ...]
+    copies: tuple[ShardChunk, ...] = ()
 
     @property
     def length(self) -> int:

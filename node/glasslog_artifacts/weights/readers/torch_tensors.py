@@ -8,13 +8,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Any
 
-from glasslog_artifacts.weights.readers.dtypes import BITS, TORCH_DTYPES, TORCH_STORAGES
+from glasslog_artifacts.weights.readers.dtypes import BITS, LATER_TORCH_BITS, TORCH_DTYPES, TORCH_STORAGES
 from glasslog_artifacts.weights.readers.safe_pickle import Global, PersistentId, PickledCall, is_tuple
-from glasslog_artifacts.weights.readers.tensor_layout import AbsentWeightsError, check_shape
+from glasslog_artifacts.weights.readers.tensor_layout import AbsentWeightsError, Container, check_shape
 from glasslog_artifacts.weights.readers.value_types import is_list
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 
+PICKLED_DTYPES = TORCH_DTYPES | {dtype.lower(): dtype for dtype in LATER_TORCH_BITS}
 _BAD = "WEIGHTS-33"
 _UNSUPPORTED = "WEIGHTS-16"
 _PLAIN = ("_rebuild_tensor", "_rebuild_tensor_v2", "_rebuild_tensor_v3")  # the last has an explicit dtype
@@ -67,6 +68,21 @@ def read_tensor(value: PickledCall) -> TensorValue | None:
         made_by = quote(f"{maker.module}.{maker.name}")
         refuse(_UNSUPPORTED, f"holds a tensor of {made_by}, which is not a dense tensor")
     return _read(value.args, is_typed=maker.name == _PLAIN[-1])
+
+
+def unpack_type(dtype: str, shape: tuple[int, ...]) -> tuple[str, tuple[int, ...]]:
+    """Return a tensor's dtype and shape as safetensors has them: PyTorch counts two 4-bit floats as one element."""
+    if dtype != "FLOAT4_E2M1FN_X2":
+        return dtype, shape
+    *outer, pairs = shape or (1,)
+    return "F4", (*outer, 2 * pairs)
+
+
+def refuse_later_dtypes(container: Container) -> None:
+    """Raise OperatingError WEIGHTS-16 if a PyTorch file has a dtype that reading version 2 does not know."""
+    for tensor in container.tensors:
+        if tensor.dtype == "F4" or tensor.dtype in LATER_TORCH_BITS:
+            refuse(_UNSUPPORTED, f"the tensor {quote(tensor.name)} has a dtype that needs reading version 3")
 
 
 def _check_present(value: PickledCall, maker: Global) -> None:
@@ -130,10 +146,10 @@ def _read(args: Any, *, is_typed: bool) -> TensorValue:  # noqa: ANN401 - an unt
     dtype, room = storage.dtype, storage.count
     if is_typed:
         match more:
-            case [Global(module="torch", name=str(kind)), *more] if kind in TORCH_DTYPES:
+            case [Global(module="torch", name=str(kind)), *more] if kind in PICKLED_DTYPES:
                 if dtype is not None:
                     refuse(_BAD, "a tensor declares a dtype although its storage already has one")
-                dtype = TORCH_DTYPES[kind]
+                dtype = PICKLED_DTYPES[kind]
                 room //= BITS[dtype] // 8
             case _:
                 refuse(_UNSUPPORTED, "holds a tensor of an unknown dtype")

@@ -1,6 +1,6 @@
 """A reading version that no release has. It reads `.tflite` and `.joblib`, and leaves a counter out of `.npz` files.
 
-Its two new formats are a prefix followed by safetensors, which version 2 cannot read.
+Its two new formats are a prefix followed by safetensors, which no release can read.
 """
 
 from contextlib import contextmanager
@@ -12,7 +12,7 @@ from glasslog_artifacts.weights.readers.dispatch import Reader
 from glasslog_artifacts.weights.readers.random_access import MemoryWindow
 from glasslog_artifacts.weights.readers.safetensors import read_safetensors
 from glasslog_artifacts.weights.readers.tensor_layout import Owner, Span
-from glasslog_artifacts.weights.reading_versions import VERSION_2, VERSIONS
+from glasslog_artifacts.weights.reading_versions import VERSION_3, VERSIONS
 from glasslog_host.errors import refuse
 from support.reading_records import write_files
 from support.weights_files import make_given, make_npz, make_safetensors
@@ -39,7 +39,7 @@ def read_wrapped(name, window):
 
 
 def drop_counter(file):
-    file = VERSION_2.drop_non_weights(file)
+    file = VERSION_3.drop_non_weights(file)
     if file.format != "numpy":
         return file
     tensors = [replace(each, owner=Owner.OPTIMIZER) if each.tensor.name == "step" else each for each in file.tensors]
@@ -47,10 +47,10 @@ def drop_counter(file):
 
 
 NEW_READERS = dict.fromkeys((".tflite", ".joblib", ".pte"), Reader(__name__, "read_wrapped"))
-VERSION_3 = replace(
-    VERSION_2,
-    number=3,
-    formats=replace(VERSION_2.formats, readers={**VERSION_2.formats.readers, **NEW_READERS}),
+LATER_VERSION = replace(
+    VERSION_3,
+    number=4,
+    formats=replace(VERSION_3.formats, readers={**VERSION_3.formats.readers, **NEW_READERS}),
     drop_non_weights=drop_counter,
 )
 
@@ -71,6 +71,6 @@ def save(case, name="model", readme="A model."):
 
 @contextmanager
 def upgraded():
-    """Have version 3 in the table, as a later release would."""
-    with patch.dict(VERSIONS, {3: VERSION_3}):
+    """Have version 4 in the table, as a later release would."""
+    with patch.dict(VERSIONS, {4: LATER_VERSION}):
         yield
