@@ -40,6 +40,7 @@ def main(folder: Path, rank: int) -> None:
     }
     for name, state in layouts.items():
         dcp.save(state, storage_writer=dcp.FileSystemWriter(folder / name, sync_files=False))
+    save_with_options(folder, rank, {"model": weights, "epoch": 3}, columns)
     (folder / "ranks").mkdir(exist_ok=True)
     torch.save(weights, folder / "ranks" / f"part_{'abc'[rank]}.pt")
     if not rank:
@@ -49,6 +50,32 @@ def main(folder: Path, rank: int) -> None:
             import_module("safetensors.torch").save_file(dense, folder / f"{name}.safetensors")
     torch.distributed.barrier()
     torch.distributed.destroy_process_group()
+
+
+def save_with_options(folder: Path, rank: int, state: dict[str, Any], columns: dict[str, Any]) -> None:
+    torch: Any = import_module("torch")
+    dcp: Any = import_module("torch.distributed.checkpoint")
+    zstd = {"_extensions": [import_module("torch.distributed.checkpoint._extension").ZStandard()]}
+    safetensors = {"serialization_format": dcp.filesystem.SerializationFormat.SAFETENSORS}
+
+    def save(name: str, saved: dict[str, Any], *, collectives: bool = True, **options: Any) -> None:
+        writer = dcp.FileSystemWriter(folder / name, sync_files=False, **options)
+        dcp.save(saved, storage_writer=writer, use_collectives=collectives)
+
+    save("plain-zstd", state, **zstd)
+    save("plain-safetensors", state, **safetensors)
+    save("plain-by-rank", state, collectives=False)
+    save("plain-by-rank-safetensors", state, collectives=False, **safetensors)
+    save("own-state", {**state, "rng": torch.full((2,), rank), "loss": torch.tensor(rank)}, collectives=False)
+    save("columns-zstd", columns, **zstd)
+    save("both", state, **zstd, **safetensors)
+    save("differing", {"w": torch.full((2,), rank)}, collectives=False)
+    save("stages", {f"layer{rank}.weight": torch.ones(2)}, collectives=False)
+    save("idle-ranks", {"w": torch.ones(2), "epoch": 3})
+
+    writer, weights = dcp.HuggingFaceStorageWriter, state["model"]
+    dcp.save(weights, storage_writer=writer(folder / "plain-hf", save_distributed=True, enable_consolidation=True))
+    dcp.save(weights, storage_writer=writer(folder / "hf-shards", save_distributed=True))
 
 
 if __name__ == "__main__":

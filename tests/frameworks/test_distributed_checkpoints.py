@@ -14,6 +14,7 @@ from typing import Any
 
 import pytest
 
+import glasslog
 from glasslog_artifacts.files import digest_cache as cache_module
 from glasslog_artifacts.files.digest_cache import Cache
 from glasslog_artifacts.weights.model_digests import measure
@@ -52,6 +53,80 @@ def test_root_is_that_of_the_gathered_state(saved: Path, layout: str) -> None:
     found = measure(saved / layout)
     assert (found.format, found.tensors) == ("pytorch-distributed", measure(saved / "full.safetensors").tensors)
     assert bool(found.optimizer) != layout.startswith("plain")
+
+
+@pytest.mark.parametrize(
+    "layout", ["plain-zstd", "plain-safetensors", "plain-by-rank", "plain-by-rank-safetensors", "own-state", "plain-hf"]
+)
+def test_the_options_of_the_writer_do_not_change_the_root(saved: Path, layout: str) -> None:
+    expected = glasslog.attest_model(saved / "full.safetensors").content_root
+    assert glasslog.attest_model(saved / layout).content_root == expected
+    sharded, whole = (find_tensors(saved / name)["0.weight"] for name in (layout, "full.safetensors"))
+    assert b"".join(sharded.read_bytes()) == b"".join(whole.read_bytes())
+
+
+@pytest.mark.parametrize("layout", ["plain-zstd", "plain-safetensors", "plain-by-rank"])
+def test_a_root_that_earlier_releases_cannot_compute_names_its_reading_version(saved: Path, layout: str) -> None:
+    assert glasslog.attest_model(saved / layout).statement["predicate"]["reading"] == 3
+    assert glasslog.attest_model(saved / layout, reading=2).content_root is None
+    assert "reading" not in glasslog.attest_model(saved / "plain").statement["predicate"]
+
+
+def test_large_compressed_chunks_are_read(saved: Path) -> None:
+    assert measure(saved / "columns-zstd").tensors == measure(saved / "wide.safetensors").tensors
+
+
+def test_ranks_that_saved_no_tensor_are_no_damage(saved: Path) -> None:
+    assert [tensor.name for tensor in measure(saved / "idle-ranks").tensors] == ["w"]
+
+
+@pytest.mark.parametrize(
+    ("layout", "removed", "reason"),
+    [
+        ("plain-by-rank", "__0*", "'__0.metadata' is missing"),
+        ("plain-by-rank", "__1*", "do not add up"),
+        ("plain-by-rank", "__2*", "do not add up"),
+        ("plain-by-rank", "__2_0.distcp", "'__2_0.distcp' is missing"),
+        ("plain-safetensors", "__1_0.distcp", "'__1_0.distcp' is missing"),
+        ("differing", "none", "different values for one tensor"),
+        ("stages", "__2*", "lists other weights than rank 0"),
+        ("both", "none", "combines ZStandard with safetensors"),
+        ("hf-shards", "none", "one rank's shards"),
+        ("hf-shards", "shard-0000[23]*", "one rank's shards"),
+    ],
+)
+def test_ranks_that_may_not_add_up_to_one_model_give_no_root(
+    saved: Path, tmp_path: Path, layout: str, removed: str, reason: str
+) -> None:
+    folder = shutil.copytree(saved / layout, tmp_path / "model")
+    for path in folder.glob(removed):
+        path.unlink()
+    found = measure(folder)
+    assert found.content_root is None
+    assert reason in found.no_root
+
+
+def test_every_dtype_has_one_root_in_all_containers(tmp_path: Path) -> None:
+    dcp: Any = import_module("torch.distributed.checkpoint")
+    writers = {
+        "model.pt": torch.save,
+        "model.safetensors": import_module("safetensors.torch").save_file,
+        "distributed": lambda state, path: dcp.save(state, checkpoint_id=path, no_dist=True),
+    }
+    dtypes = {value for value in vars(torch).values() if isinstance(value, torch.dtype)}
+    roots = dict[str, set[bytes | None]]()
+    for dtype in (dtype for dtype in dtypes if not str(dtype).startswith("torch.q")):  # quantized tensors are not dense
+        state = {"w": (torch.arange(64) % 2).to(torch.uint8).view(2, 32).view(dtype)}
+        for name, write in writers.items():
+            path = tmp_path / f"{dtype}-{name}"
+            try:
+                write(state, path)
+            except (Exception, dcp.CheckpointException):  # noqa: BLE001  PyTorch cannot write this combination
+                continue
+            roots.setdefault(str(dtype), set()).add(measure(path).content_root)
+    assert roots.keys() >= {"torch.float4_e2m1fn_x2", "torch.complex32", "torch.bits8", "torch.uint64"}
+    assert {dtype: found for dtype, found in roots.items() if len(found) != 1 or None in found} == {}
+    assert len(set.union(*roots.values())) == len(roots)
 
 
 def test_column_shards_are_interleaved(saved: Path) -> None:
