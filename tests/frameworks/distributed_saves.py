@@ -73,8 +73,11 @@ def save_with_options(folder: Path, rank: int, state: dict[str, Any], columns: d
     save("stages", {f"layer{rank}.weight": torch.ones(2)}, collectives=False)
     save("idle-ranks", {"w": torch.ones(2), "epoch": 3})
 
-    writer, weights = dcp.HuggingFaceStorageWriter, state["model"]
-    dcp.save(weights, storage_writer=writer(folder / "plain-hf", save_distributed=True, enable_consolidation=True))
+    writer = dcp.HuggingFaceStorageWriter
+    weights = {name: value for name, value in state["model"].items() if name.startswith("0.")}
+    dcp.save(
+        weights, storage_writer=writer(folder / "hf-consolidated", save_distributed=True, enable_consolidation=True)
+    )
     dcp.save(weights, storage_writer=writer(folder / "hf-shards", save_distributed=True))
 
 

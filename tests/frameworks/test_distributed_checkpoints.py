@@ -56,7 +56,7 @@ def test_root_is_that_of_the_gathered_state(saved: Path, layout: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "layout", ["plain-zstd", "plain-safetensors", "plain-by-rank", "plain-by-rank-safetensors", "own-state", "plain-hf"]
+    "layout", ["plain-zstd", "plain-safetensors", "plain-by-rank", "plain-by-rank-safetensors", "own-state"]
 )
 def test_the_options_of_the_writer_do_not_change_the_root(saved: Path, layout: str) -> None:
     expected = glasslog.attest_model(saved / "full.safetensors").content_root
@@ -70,6 +70,11 @@ def test_a_root_that_earlier_releases_cannot_compute_names_its_reading_version(s
     assert glasslog.attest_model(saved / layout).statement["predicate"]["reading"] == 3
     assert glasslog.attest_model(saved / layout, reading=2).content_root is None
     assert "reading" not in glasslog.attest_model(saved / "plain").statement["predicate"]
+
+
+def test_consolidated_files_of_the_hugging_face_writer_have_the_root(saved: Path) -> None:
+    first_layer = [tensor for tensor in measure(saved / "full.safetensors").tensors if tensor.name.startswith("0.")]
+    assert list(measure(saved / "hf-consolidated").tensors) == first_layer
 
 
 def test_large_compressed_chunks_are_read(saved: Path) -> None:
