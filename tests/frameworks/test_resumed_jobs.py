@@ -179,7 +179,10 @@ def test_a_run_with_two_optimizers_is_exact_today_and_not_accused_by_0_7(release
 
     journal = read_journal(records / "run.journal")
     beacon = next(one for one in (number.to_bytes(32) for number in range(99)) if draw_sample(journal, one, 1) == (0,))
-    words = "replay", str(records), "--beacon", beacon.hex(), "--no-sandbox"
+    wrapper = tmp_path / "with-release"  # the replayed command would otherwise import the installed recorder
+    wrapper.write_text(f'#!/bin/sh\nPYTHONPATH="$PYTHONPATH:{release}/protocol:{release}/node" exec "$@"\n')
+    wrapper.chmod(0o700)
+    words = "replay", str(records), "--beacon", beacon.hex(), "--sandbox", str(wrapper)
     (digest,) = re.findall(r"(?m)^digest +(\w+)", run_cli(*words).stderr)
     done = run(tmp_path, "-m", "glasslog_cli", *words, "--run-code", digest, release=release)
     assert re.findall(r'"outcome": "(\w+)"', done.stdout)[:1] == ["unable"], done.stderr
