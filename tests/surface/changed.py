@@ -62,7 +62,7 @@ IN_0_4: Mapping[str, str] = {
 IN_0_8: Mapping[str, str] = dict.fromkeys(
     (
         "commands > attest model > options > --reading > default: was 2, is 3",
-        "modules > glasslog > attest_model > parameters > reading > default: was 2, is 3",
+        "modules > glasslog > attest_model > parameters > reading > default: was '2', is '3'",
     ),
     "version 3 reads more checkpoints; the attestation of a model that version 2 could read is unchanged",
 )

@@ -181,8 +181,10 @@ def measure(path: Where, *, reading: int | None = None, **options: Unpack[Measur
     with_root = [measured for measured in found if measured.read]
     if failures and not with_root:
         raise failures[-1]
-    chosen = with_root[0] if with_root else found[-1]
-    return replace(chosen, other_roots={each.reading: each.content_root for each in found if each is not chosen})
+    # Without a root, the oldest version still has version 1's, and the newest knows the reason best.
+    chosen = with_root[0] if with_root else replace(found[0], no_root=found[-1].no_root)
+    other_roots = {each.reading: each.content_root for each in found if each.reading != chosen.reading}
+    return replace(chosen, other_roots=other_roots)
 
 
 def measure_as(
