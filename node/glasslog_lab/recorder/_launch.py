@@ -18,12 +18,11 @@ from contextlib import suppress
 from functools import partial
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
+from importlib.util import find_spec
 from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, NoReturn
 
-import glasslog
-import glasslog_lab
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder._artifact_locations import RunInputs
 from glasslog_lab.recorder._exit_report import NOTES, note, open_notes, report, take_notes, watch
@@ -36,6 +35,7 @@ if TYPE_CHECKING:
 
 OPTIONS = "GLASSLOG_RECORD"
 SEARCH = "GLASSLOG_RECORD_PATH"
+_RECORDER_PACKAGES = "glasslog", "glasslog_lab", "glasslog_kernel", "blake3"  # glasslog's others are beside these
 _HUGGING_FACE = "transformers.trainer_callback", "transformers.modeling_utils", "peft.peft_model"
 _SAVERS = (
     "safetensors.torch",
@@ -93,18 +93,18 @@ def _name_process() -> str:
 
 
 def launch_environment(environment: Mapping[str, str], options: Mapping[str, Any]) -> dict[str, str]:
-    """Return environment variables that make every Python process load the recorder."""
-    import blake3
+    """Return environment variables that make every Python process load the recorder.
 
-    own = {
-        Path(file).resolve().parents[1] for file in (glasslog.__file__, glasslog_lab.__file__, blake3.__file__) if file
-    }
+    ``SEARCH`` has the folders in which ``sitecustomize`` finds the recorder's packages, and nothing else.
+    """
+    specs = filter(None, map(find_spec, _RECORDER_PACKAGES))
+    folders = dict.fromkeys(str(Path(spec.origin).resolve().parents[1]) for spec in specs if spec.origin)
     injected = str(Path(__file__).resolve().parent / "injected")
     before = [injected, *filter(None, [environment.get("PYTHONPATH")])]
     return {
         **environment,
         "PYTHONPATH": os.pathsep.join(before),
-        SEARCH: os.pathsep.join(sorted(str(root) for root in own)),
+        SEARCH: os.pathsep.join(folders),
         OPTIONS: json.dumps(dict(options)),
     }
 
