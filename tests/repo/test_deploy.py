@@ -77,10 +77,11 @@ def test_every_declared_requirement_is_locked_to_a_version_it_allows() -> None:
             assert requirement.specifier.contains(pins[canonicalize_name(requirement.name)]), (name, str(requirement))
 
 
-def test_the_training_stacks_are_locked_to_versions_that_their_group_allows() -> None:
-    pins = read_lock("requirements-stacks")
+@pytest.mark.parametrize("group", ["stacks", "separate-stacks"])
+def test_the_training_stacks_are_locked_to_versions_that_their_group_allows(group: str) -> None:
+    pins = read_lock(f"requirements-{group}")
     for requirement in map(
-        Requirement, tomllib.loads((ROOT / "pyproject.toml").read_text())["dependency-groups"]["stacks"]
+        Requirement, tomllib.loads((ROOT / "pyproject.toml").read_text())["dependency-groups"][group]
     ):
         assert requirement.specifier.contains(pins[requirement.name])
 

@@ -13,6 +13,7 @@ from glasslog_node.config import load_config
 from support.waiting import PATIENCE, wait_until
 
 OPERATOR = "acme.example"
+GLASSLOG = sys.executable, "-m", "glasslog_cli"
 
 
 @dataclass(frozen=True)
@@ -42,11 +43,11 @@ class OwnLog:
     def variables(self):
         return {f"XDG_{kind}_HOME": str(self.top / "home" / kind.lower()) for kind in ("CONFIG", "DATA", "CACHE")}
 
-    def start(self, *words):
+    def start(self, *words, program=GLASSLOG):
         """Start `glasslog WORDS` as a process whose standard error goes to its standard output."""
         inherited = {name: value for name, value in os.environ.items() if name != "GLASSLOG_CONTEXT"}
         return subprocess.Popen(
-            [sys.executable, "-m", "glasslog_cli", *map(str, words)],
+            [*program, *map(str, words)],
             cwd=self.top,
             env=inherited | self.variables,
             stdin=subprocess.DEVNULL,
@@ -55,9 +56,9 @@ class OwnLog:
             text=True,
         )
 
-    def run(self, *words, status=0):
+    def run(self, *words, status=0, program=GLASSLOG):
         """Run `glasslog WORDS`, check its exit status, and return its output."""
-        with self.start(*words) as process:
+        with self.start(*words, program=program) as process:
             output, _ = process.communicate(timeout=3 * PATIENCE)
         assert process.returncode == status, output
         return output
