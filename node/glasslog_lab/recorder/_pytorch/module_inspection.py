@@ -15,6 +15,7 @@ from itertools import compress
 from typing import Any
 
 from glasslog_artifacts.weights.readers.dtypes import TORCH_DTYPES
+from glasslog_artifacts.weights.readers.torch_tensors import unpack_type
 from glasslog_lab.recorder._digests import Memory, new_hasher
 from glasslog_lab.recorder._pytorch import deepspeed
 
@@ -58,7 +59,8 @@ def list_tensors(named: Mapping[str, Any], *, whole: bool = False) -> Iterator[M
             dtype = str(tensor.dtype).partition(".")[2]
             size = tensor.numel() * tensor.element_size()
             memory = _memory(tensor, size) if size else memoryview(b"")
-            yield Memory(name, TORCH_DTYPES.get(dtype, dtype.upper()), tuple(tensor.shape), memory)
+            stored_type, shape = unpack_type(TORCH_DTYPES.get(dtype, dtype.upper()), tuple(tensor.shape))
+            yield Memory(name, stored_type, shape, memory)
 
 
 def _memory(tensor: Any, size: int) -> memoryview:
