@@ -7,7 +7,7 @@ import shutil
 import struct
 import subprocess
 import time
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
@@ -94,9 +94,19 @@ class Project:
         self.jobs = []
         self._published = set()
 
-    def copy(self, name):
-        """Return a project that continues from a copy of this one's files, with its records folder."""
-        return Project(shutil.copytree(self.folder, self.folder.with_name(name)), self.stack, self.record)
+    @contextmanager
+    def branch(self, name):
+        """Yield a project whose jobs run in this one's folder. Then move their results away, and restore this one.
+
+        Data at another path would get another root, so a job in a copy of the folder would begin a new run.
+        """
+        kept = shutil.copytree(self.folder, self.folder.with_name(f"{self.folder.name}-kept"))
+        other = Project(self.folder, self.stack, self.record)
+        try:
+            yield other
+        finally:
+            other.folder = self.folder.rename(self.folder.with_name(name))
+            kept.rename(self.folder)
 
     def checkpoint(self, stage, step):
         return f"{stage}/{self.stack.checkpoint.format(step)}"

@@ -73,11 +73,16 @@ def straight(start_project):
 
 
 @pytest.fixture(scope="module")
-def killed(start_project):
-    """Two projects with the same killed job: one for its honest continuation, and one for foreign weights."""
+def killed(start_project, train_unrecorded):
+    """Two projects with the same killed job. In the second, the next job has loaded a checkpoint of other training."""
     project = start_project("resumed")
     project.train("first", is_killed=True)
-    return project, project.copy("foreign")
+    other = train_unrecorded(project.stack)
+    with project.branch("foreign") as foreign:
+        checkpoint = foreign.checkpoint("elsewhere", SAVED)
+        shutil.copytree(other.folder / other.checkpoint("second", SAVED), foreign.folder / checkpoint)
+        foreign.train("first", "--resume", checkpoint)
+    return project, foreign
 
 
 @pytest.fixture(scope="module")
@@ -123,12 +128,8 @@ def test_the_second_stage_has_the_first_in_its_lineage(resumed):
     assert stages[0]["digest"] == first["digest"]
 
 
-def test_foreign_weights_never_meet_require_run(killed, train_unrecorded):
+def test_foreign_weights_never_meet_require_run(killed):
     _, project = killed
-    other = train_unrecorded(project.stack)
-    foreign = project.checkpoint("elsewhere", SAVED)
-    shutil.copytree(other.folder / other.checkpoint("second", SAVED), project.folder / foreign)
-    project.train("first", "--resume", foreign)
     (job,) = project.jobs
     assert (job.steps[0], job.steps[-1]) == (SAVED + 1, LAST)
 

@@ -106,14 +106,25 @@ class LoadedWeights:
             loaded = original(*args, **kwargs)
             with suppress(Exception):  # the script gets its weights whatever happens here
                 first = args[0] if args else kwargs[argument]
-                if argument == "state_dict":  # a distributed checkpoint is loaded in place
-                    self._note(first, kwargs.get("checkpoint_id"))
-                else:
-                    self._note(loaded, getattr(first, "name", None) if hasattr(first, "read") else first)
+                self._note(loaded, getattr(first, "name", None) if hasattr(first, "read") else first)
             return loaded
 
-        watched.__module__ = module.__name__  # pickle finds it there, as for ``Pool.map(torch.load, files)``
-        setattr(module, function, watched)
+        @wraps(original)
+        def watched_in_place(*args: Any, **kwargs: Any) -> Any:
+            """Watch the load of a distributed checkpoint. A ``Stateful`` in it calls ``load_state_dict`` meanwhile."""
+            folder = kwargs.get("checkpoint_id") or getattr(kwargs.get("storage_reader"), "path", None)
+            self._loading.distributed = [folder]
+            try:
+                loaded = original(*args, **kwargs)
+            finally:
+                self._loading.distributed = None
+            with suppress(Exception):  # as above
+                self._note(args[0] if args else kwargs[argument], folder)
+            return loaded
+
+        wrapper = watched_in_place if argument == "state_dict" else watched
+        wrapper.__module__ = module.__name__  # pickle finds it there, as for ``Pool.map(torch.load, files)``
+        setattr(module, function, wrapper)
         if module.__name__ == "torch":
             self._watch_state_dicts(module.nn.Module)
 
@@ -154,8 +165,10 @@ class LoadedWeights:
         @wraps(original)
         def load_state_dict(module: Any, state_dict: Any, *args: Any, **kwargs: Any) -> Any:
             is_seen = hasattr(state_dict, "_metadata")  # it is another module's, or ``torch.load`` read it
-            if not is_seen and not self._is_training:
-                with suppress(Exception):
+            with suppress(Exception):
+                if distributed := getattr(self._loading, "distributed", None):
+                    self._note(state_dict, distributed[0])
+                elif not is_seen and not self._is_training:
                     self._note(state_dict, None)
             return original(module, state_dict, *args, **kwargs)
 

@@ -140,8 +140,10 @@ class ModelFinder:
             found = replace(given, models=given.models or None)
         recorder.add_inputs(found)
 
-    def make_origin_test(self, training: Training, given: RunInputs) -> OriginTest | None:
+    def make_origin_test(self, training: Training, given: RunInputs, *, says_it_resumes: bool) -> OriginTest | None:
         """Return the test of whether a job that is about to begin loaded a checkpoint; None if no loading is seen."""
+        if says_it_resumes:
+            return lambda _: True
         if self._loaded is None:
             return None
         sources = self._loaded.list_sources()

@@ -41,6 +41,7 @@ if TYPE_CHECKING:
 
 _EARLIER_MAX = 4  # checkpoints of earlier steps whose renames are followed, as after an asynchronous save
 _POLL_SECONDS = 0.05
+_MARKER_SECONDS = 0.5  # after an asynchronous save, in which the script may mark its folder as complete
 _FAILURES = OSError, ValueError, OperatingError, LostError
 
 
@@ -90,6 +91,7 @@ class _Saved:
 
     path: Path
     marks: set[Mark]
+    is_folder: bool = False
     stamps: dict[Path, Stamp] | None = None
     error: BaseException | None = None
 
@@ -282,7 +284,7 @@ class SavedCheckpoints:
         return wanted or None, mark_tensors(tensors, {shape for shape, _, _ in wanted})
 
     def _note(self, save: Save, path: Path, marks: set[Mark]) -> _Saved:
-        saved = _Saved(path, marks)
+        saved = _Saved(path, marks, is_folder=save.is_collective)
         self._saved = [*(other for other in self._saved if other.path != path), saved]
         with suppress(OSError):  # an asynchronous save may not have created its folder yet
             self._folders.after_save(path)
@@ -305,6 +307,8 @@ class SavedCheckpoints:
         """Return the step's other saves in the same folder, apart from other copies of the model."""
         copies = {holder for one in self._checkpoints if one.state is not None for holder in one.holders}
         others = (other for other in self._saved if other is not saved and other not in copies)
+        if saved.is_folder:  # the trainer's own state may be in a folder beside it, as with OLMo-core
+            return [other for other in others if saved.path.parent in (other.path.parent, other.path.parent.parent)]
         return [other for other in others if other.path.parent == saved.path.parent]
 
     def _hash_step(self) -> tuple[State | None, bytes | None]:
@@ -345,10 +349,10 @@ class SavedCheckpoints:
         recorder, files = self._get_recorder(), None
         with suppress(*_FAILURES):  # reported when the files are hashed
             folder, path = checkpoint.holders[0].path.parent, recorder.path
-            if not (len(checkpoint.members) == 1 and checkpoint.holders[0].path.is_dir()):
+            if not (len(checkpoint.members) == 1 and checkpoint.holders[0].is_folder):
                 protected = [Path.cwd(), *([path.absolute()] if path else [])]
                 is_own = folder == checkpoint.own_folder or self._folders.is_own(folder, protected)
-                checkpoint.own_folder = folder if is_own and _are_written(checkpoint) else None
+                checkpoint.own_folder = folder if is_own else None
             files = checkpoint.list_files() if _are_written(checkpoint) else None
         listed = files or [member.path for member in checkpoint.members]
         if listed == checkpoint.listed or (files is None and checkpoint.is_recorded):
@@ -439,9 +443,12 @@ class SavedCheckpoints:
         if checkpoint.samples is not None and checkpoint.holders[0].path.is_dir():
             with suppress(LostError):  # raised again if it matters; the other ranks keep only their latest messages
                 checkpoint.samples[1]()
+        was_written = _are_written(checkpoint)
         while not _are_written(checkpoint):
             check()
             time.sleep(_POLL_SECONDS)
+        if checkpoint.own_folder is not None and not was_written:
+            time.sleep(_MARKER_SECONDS)
         folder, stamps = checkpoint.list_files()
         self._bytes = 2 * sum(stamp.size for stamp in stamps.values())
         state = checkpoint.state
