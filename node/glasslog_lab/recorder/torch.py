@@ -526,7 +526,7 @@ class Attached:
         if training.unwatched and not recorder.start.rank:
             warn_of_sharding(training.model, training.unwatched)
         is_numbered = self._only is not None or not recorder.level  # otherwise the weights identify the step
-        says_it_resumes = self.first_step is not None
+        says_it_resumes = self.first_step is not None or self.step_hooks.has_restored_state
         origin_test = self._model_finder.make_origin_test(training, self.inputs, says_it_resumes=says_it_resumes)
         recorder._has_loaded_foreign = origin_test  # noqa: SLF001  no part of the public interface
         training.begin(recorder, self.first_step if is_numbered else None, self._names, self.forms.loaded)

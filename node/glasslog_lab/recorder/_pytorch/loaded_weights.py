@@ -28,7 +28,7 @@ from glasslog_lab.recorder._exit_report import note
 LOADERS = {  # by module: the function that loads weights, and the name of its first argument
     "torch": ("load", "f"),
     "safetensors.torch": ("load_file", "filename"),
-    "torch.distributed.checkpoint": ("load", "state_dict"),
+    "torch.distributed.checkpoint.state_dict_loader": ("load", "state_dict"),
 }
 PRETRAINED = {  # by module: the class with ``from_pretrained``. PEFT reads its adapters with the functions above.
     "transformers.modeling_utils": "PreTrainedModel",

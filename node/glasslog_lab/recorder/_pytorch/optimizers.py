@@ -54,6 +54,7 @@ class StepHooks:
         before_partition: Called during an update by DeepSpeed, before its wrapped optimizer updates master weights.
         finds_idle_calls: False to report every call as an update, as releases up to 0.7.0 did.
         optimizers: All optimizers that exist, also those that were not called yet.
+        has_restored_state: Whether the script has loaded an optimizer's state, as only a resuming one does.
         created: The number of optimizers that were ever added to ``optimizers``.
     """
 
@@ -66,6 +67,7 @@ class StepHooks:
         self.before_partition = list[Listener]()
         self.finds_idle_calls = True
         self.optimizers = weakref.WeakSet[Any]()
+        self.has_restored_state = False
         self.created = 0
         self._undo = ExitStack()
         self._running = threading.local()
@@ -80,6 +82,7 @@ class StepHooks:
         self._undo.enter_context(optimizers.register_optimizer_step_pre_hook(outside_compiler(self._before)))
         self._undo.enter_context(optimizers.register_optimizer_step_post_hook(outside_compiler(self._after)))
         self._undo.callback(patch(optimizers.Optimizer, "__init__", self._wrap_creation))
+        self._undo.callback(patch(optimizers.Optimizer, "load_state_dict", self._wrap_loading))
         for optimizer in find_instances(optimizers.Optimizer):
             self._add(optimizer)
         self._undo.callback(patch(import_module("torch").amp.GradScaler, "step", self._wrap_scaler))
@@ -174,6 +177,13 @@ class StepHooks:
             add(optimizer)
 
         return create
+
+    def _wrap_loading(self, original: Callable[..., None]) -> Callable[..., None]:
+        def load_state_dict(optimizer: Any, *args: Any, **kwargs: Any) -> None:
+            original(optimizer, *args, **kwargs)
+            self.has_restored_state |= bool(optimizer.state)  # Accelerate loads the empty state of a new one
+
+        return load_state_dict
 
     def _wrap_scaler(self, original: Callable[..., Any]) -> Callable[..., Any]:
         @outside_compiler
