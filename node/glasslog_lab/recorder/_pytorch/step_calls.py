@@ -9,11 +9,13 @@ from __future__ import annotations
 import weakref
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, TypeAlias
 
-from glasslog_lab.recorder._digests import Later, State
+from glasslog_lab.recorder._digests import State
 from glasslog_lab.recorder._pytorch.module_inspection import find_ids, list_parameters
 from glasslog_lab.recorder._pytorch.step_hooks import HOOKS
+
+_Value: TypeAlias = float | Callable[[], float | None]
 
 
 @dataclass
@@ -31,7 +33,7 @@ class OpenStep:
 
     last_pass: int
     batch: Callable[[], bytes | None] | None = None
-    values: dict[str, Later[float | None]] = field(default_factory=dict[str, Later[float | None]])
+    values: dict[str, _Value] = field(default_factory=dict[str, _Value])
     optimizers: weakref.WeakSet[Any] = field(default_factory=weakref.WeakSet[Any])
     parameters: set[int] = field(default_factory=set[int])
     gradients: list[State] = field(default_factory=list[State])
