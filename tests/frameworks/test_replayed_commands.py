@@ -19,7 +19,7 @@ from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._kit import kit_path, read_kit
 from glasslog_lab.recorder._replay.command import CommandReplay
 from glasslog_lab.recorder._replay.job_kits import JobKits, JobSetup
-from glasslog_lab.recorder._replay.segments import draw_sample
+from glasslog_lab.recorder._replay.segments import draw_sample, list_eligible
 from support.bubblewrap import find_obstacle
 from support.command_line import run_cli
 from support.waiting import PATIENCE
@@ -125,10 +125,11 @@ def record(folder: Path, script: str, *words: str) -> Path:
 
 
 def replay(path: Path, *words: object, segment: int = 0) -> dict[str, Any]:
-    """Replay with a beacon that draws ``segment`` first, and return the attestation's predicate."""
+    """Replay with a beacon that draws this one of the segments with steps, and return the attestation's predicate."""
     journal = read_journal(path)
     beacons = (number.to_bytes(32) for number in range(1_000))
-    beacon = next(beacon for beacon in beacons if draw_sample(journal, beacon, 1) == (segment,))
+    wanted = list_eligible(journal)[segment]
+    beacon = next(beacon for beacon in beacons if draw_sample(journal, beacon, 1) == (wanted,))
     sandbox = ("--no-sandbox",) if find_obstacle() else ("--sandbox", "bubblewrap")
     consent = "--run-code", journal.chain.start.environment["kit"], *sandbox
     done = run_cli("replay", path.parent, "--beacon", beacon.hex(), *consent, *words)
