@@ -1,6 +1,7 @@
 """A recorded step is one update of the weights, however the script calls its optimizers (C9)."""
 
 import copy
+import io
 import os
 import pickle
 import signal
@@ -11,6 +12,7 @@ import pytest
 from glasslog.custody import EventKind, Record
 from glasslog_lab.recorder._digests import content_root
 from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder._pytorch.saved_checkpoints import SavedCheckpoints
 from glasslog_lab.recorder.torch import attach, list_tensors
 
 torch = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
@@ -294,6 +296,18 @@ def test_half_a_step_is_not_recorded_as_a_step(tmp_path, cause):
     journal = read_journal(tmp_path / "run.journal")
     assert journal.end.last_step == 1
     assert "changed by something other than a recorded step" in "".join(journal.unrecorded)
+
+
+def test_pickled_tensors_are_not_compared_with_the_model_one_by_one(tmp_path, monkeypatch):
+    saves = []
+    monkeypatch.setattr(SavedCheckpoints, "after_save", lambda _, save: saves.append(save))
+    model = make_model()
+    with recording(tmp_path):
+        list(muon_beside_adamw(model))
+        pickle.dumps(model.state_dict())
+        assert not saves
+        torch.save(model.state_dict(), io.BytesIO())
+        assert len(saves) == 1
 
 
 @pytest.mark.parametrize("compiled", ["optimizer", "whole-step"])

@@ -259,8 +259,10 @@ def _wrap_saver(module: str, listeners: Listeners, original: Callable[..., Any])
         with suppress(Exception):
             path = _to_path(file) or _to_path(getattr(file, "name", None))
             is_part = getattr(_saving, "is_inside", False) or (path is not None and path.suffix == ".distcp")
-            if module != "torch.onnx" and not is_part:
-                save = Save(path, _list_saved(saved), buffer=file if isinstance(file, io.BytesIO) else None)
+            if module == "torch.onnx" or is_part:
+                return result
+            save = Save(path, _list_saved(saved), buffer=file if isinstance(file, io.BytesIO) else None)
+            if path is not None or save.tensors:  # pickle saves the storage of each tensor to a buffer
                 for listener in listeners():
                     listener.after_save(save)
         return result
