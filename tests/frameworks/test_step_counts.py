@@ -193,6 +193,22 @@ def warm_up_from_a_rate_of_zero(model):
         yield
 
 
+def closures(model):
+    optimizers = [torch.optim.Adam(layer.parameters()) for layer in model]
+
+    def closure():
+        model.zero_grad()
+        find_loss(model, 0).backward()
+
+    closure()  # only a forward pass before the first call shows which module takes the batches
+    for _ in range(STEPS):
+        optimizers[0].step(closure)
+        yield
+        optimizers[1].step(closure)
+        optimizers[2].step()
+        yield
+
+
 LOOPS = [
     muon_beside_adamw,
     second_optimizer_at_every_other_step,
@@ -206,6 +222,7 @@ LOOPS = [
     no_gradients_at_all,
     state_taken_by_pytorchs_recipe,
     warm_up_from_a_rate_of_zero,
+    closures,
 ]
 
 
@@ -308,6 +325,15 @@ def test_pickled_tensors_are_not_compared_with_the_model_one_by_one(tmp_path, mo
         assert not saves
         torch.save(model.state_dict(), io.BytesIO())
         assert len(saves) == 1
+
+
+def test_closures_are_separate_steps_in_evaluation_mode_too(tmp_path):
+    model = make_model().eval()
+    with recording(tmp_path):
+        roots = [find_root(model), *(find_root(model) for _ in closures(model))]
+    journal = read_journal(tmp_path / "run.journal")
+    assert (journal.end.last_step, journal.counts.gaps) == (len(roots) - 1, 0)
+    assert all(commitment.root == roots[commitment.step] for commitment in journal.commitments)
 
 
 @pytest.mark.parametrize("compiled", ["optimizer", "whole-step"])

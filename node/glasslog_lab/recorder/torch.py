@@ -295,10 +295,12 @@ class Attached:
         self._do_after(optimizer, is_skipped=True)
 
     def _after_backward(self) -> None:
-        """Record the steps whose optimizers were all called during the backward pass."""
+        """Record the steps whose optimizers were all called during the backward pass, or before its closure."""
         for training in list(self._open):
             if training.open_step is not None and training.open_step.last_pass == HOOKS.last_pass:
                 self._guarded(partial(self._record_if_complete, training))
+            elif training.is_in_call and self.step_hooks.is_in_closure:  # its forward pass was not seen
+                self._guarded(partial(self._end_steps, [training]))
 
     def _record_if_complete(self, training: Training) -> None:
         if training.open_step is not None and not training.keep_step_open(self.step_hooks):
@@ -314,6 +316,9 @@ class Attached:
                 self._abandon_step(training)
             else:
                 self._record_step(training)
+            if training.is_in_call:
+                training.begin_step_in_closure()
+                self.forms.before_step(training)
 
     def _end_steps_of(self, module: Any) -> None:
         """End the open step of the model that ``module`` belongs to."""

@@ -314,6 +314,13 @@ class Training:
             hashed = {key.decode() for state in earlier for key in state.form}
             self._hash_gradients({name: one for name, one in self.weights.state().items() if name not in hashed})
 
+    def begin_step_in_closure(self) -> None:
+        """Give the call in progress to a new step, because its closure has ended the step that it seemed to join."""
+        self.saves.settle()
+        self.weights.before_update()
+        self.is_updating = True
+        self.weights.unmark(set())
+
     def before_partition(self, optimizer: Any) -> None:
         """Hash the gradients of the master weights that DeepSpeed updates next; the model's own are gone by then."""
         if "gradients" in self._commits:
