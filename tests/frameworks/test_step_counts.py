@@ -209,6 +209,17 @@ def closures(model):
         yield
 
 
+def state_taken_by_an_optimizers_hook(model):
+    muon, adamw = split_optimizers(model)
+    adamw.register_step_post_hook(lambda *_: model.state_dict())
+    for step in range(STEPS):
+        find_loss(model, step).backward()
+        muon.step()
+        adamw.step()
+        model.zero_grad()
+        yield
+
+
 LOOPS = [
     muon_beside_adamw,
     second_optimizer_at_every_other_step,
@@ -223,6 +234,7 @@ LOOPS = [
     state_taken_by_pytorchs_recipe,
     warm_up_from_a_rate_of_zero,
     closures,
+    state_taken_by_an_optimizers_hook,
 ]
 
 

@@ -190,7 +190,8 @@ class Attached:
     def checkpoint(self) -> None:
         """Record that a checkpoint of the current state was saved."""
         self.begin()
-        self._end_steps(self.trainings)
+        if os.getpid() == self._pid:
+            self._guarded(lambda: self._end_steps(self.trainings))
         for training in self.trainings:
             if training.recorder is not None and training.alive:
                 training.checkpoint()
@@ -320,12 +321,12 @@ class Attached:
                 training.begin_step_in_closure()
                 self.forms.before_step(training)
 
-    def _end_steps_of(self, module: Any) -> None:
-        """End the open step of the model that ``module`` belongs to."""
+    def _list_open(self, module: Any) -> list[Training]:
+        """Return the trainings whose open step ends if the script now uses ``module``."""
         if HOOKS.is_in_backward:  # activation checkpointing repeats forward passes
-            return
+            return []
         ids = set(map(id, module.parameters()))
-        self._end_steps([training for training in self._open if not ids.isdisjoint(training.list_ids())])
+        return [training for training in self._open if not ids.isdisjoint(training.list_ids())]
 
     def _abandon_step(self, training: Training) -> None:
         self._open = [other for other in self._open if other is not training]
@@ -344,7 +345,7 @@ class Attached:
         if not (self.enabled and module.training):
             return
         if self._open:  # the forward pass may change the buffers
-            self._guarded(partial(self._end_steps_of, module))
+            self._guarded(lambda: self._end_steps(self._list_open(module)))
         if self._only is None and module not in self._known:
             self._guarded(lambda: self._do_before_call(module))
         if module in self._called:
@@ -423,7 +424,9 @@ class Attached:
     def _before_method(self, method: str, module: Any) -> None:
         # With `--gather`, recording a step is a collective call, and only this rank may be here.
         if self._open and not self._gather:
-            self._end_steps_of(module)
+            # An optimizer's own hook, or another thread, may take the state while a call is in progress.
+            ending = [training for training in self._list_open(module) if not training.is_in_call]
+            self._end_steps(ending)
         for training in self.trainings:
             if method != "load_state_dict" and training.open_step is None:
                 training.before_method(method, module)
