@@ -220,6 +220,18 @@ def state_taken_by_an_optimizers_hook(model):
         yield
 
 
+def state_taken_of_an_unused_optimizer(model):
+    from torch.distributed.checkpoint.state_dict import get_state_dict
+
+    optimizers = torch.optim.Adam(model[:2].parameters()), torch.optim.Adam(model[2].parameters())
+    for step in range(STEPS):
+        find_loss(model, step).backward()
+        optimizers[0].step()
+        model.zero_grad()
+        yield
+        get_state_dict(model, optimizers)
+
+
 LOOPS = [
     muon_beside_adamw,
     second_optimizer_at_every_other_step,
@@ -235,6 +247,7 @@ LOOPS = [
     warm_up_from_a_rate_of_zero,
     closures,
     state_taken_by_an_optimizers_hook,
+    state_taken_of_an_unused_optimizer,
 ]
 
 
@@ -346,6 +359,24 @@ def test_closures_are_separate_steps_in_evaluation_mode_too(tmp_path):
     journal = read_journal(tmp_path / "run.journal")
     assert (journal.end.last_step, journal.counts.gaps) == (len(roots) - 1, 0)
     assert all(commitment.root == roots[commitment.step] for commitment in journal.commitments)
+
+
+@BUDGETS
+def test_a_run_begins_with_the_weights_that_were_loaded_after_a_dry_run(tmp_path, budget):
+    from torch.distributed.checkpoint.state_dict import get_state_dict
+
+    parent = make_model()
+    model = make_model()
+    with recording(tmp_path, budget=budget):
+        optimizer = torch.optim.AdamW(model.parameters())
+        find_loss(model, 0).backward()
+        optimizer.zero_grad()
+        get_state_dict(model, optimizer)
+        model.load_state_dict(parent.state_dict())
+        find_loss(model, 0).backward()
+        optimizer.step()
+    journal = read_journal(tmp_path / "run.journal")
+    assert (journal.chain.start.initial_params, journal.end.last_step) == (find_root(parent), 1)
 
 
 @pytest.mark.parametrize("compiled", ["optimizer", "whole-step"])

@@ -255,6 +255,8 @@ class Attached:
     def _after_idle(self, optimizer: Any) -> None:
         for training in self._find_trainings(optimizer):
             training.after_idle_call()
+            if training.needs_look and (model := training.model) is not None:
+                self._known.difference_update(model.modules())
 
     def _starts_over(self, training: Training, optimizer: Any) -> bool:
         """Declare a change of the weights since the last step, unless it begins a new run; return whether it does."""
@@ -376,12 +378,13 @@ class Attached:
         self._known.update(module.modules())
         self._known.update(model.modules())
         known = next((training for training in self.trainings if training.model is model), None)
-        if known is not None and known.recorder is not None:
+        if known is not None and not known.needs_look:
             return
         training = known or self._new_training(model)  # an idle call may have come first
         with suppress(Exception):  # a model on the meta device is not training; the first step reports other errors
             training.look()
-            self._called[module] = training.inputs
+            if training.inputs not in self._called.values():
+                self._called[module] = training.inputs
             if known is None:
                 self._add(training)
 

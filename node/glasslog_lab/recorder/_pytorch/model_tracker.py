@@ -120,6 +120,11 @@ class Training:
         """Whether the weights are sharded, and all ranks hash them together or each commits only to its shards."""
         return self.weights.is_gathered and (self._gather or self._local)
 
+    @property
+    def needs_look(self) -> bool:
+        """Whether the initial state is still to be hashed, before the next forward pass."""
+        return self.recorder is None and self._first is None
+
     def state(self) -> dict[str, Any]:
         """Return the tensors to hash: the model's state, named as in its checkpoints, or the loose tensors."""
         return dict(self.weights.state())

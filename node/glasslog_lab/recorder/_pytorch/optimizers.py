@@ -161,6 +161,8 @@ class StepHooks:
     def _may_be_idle(self, optimizer: Any) -> bool:
         if not self.finds_idle_calls or is_capturing():
             return False
+        if _is_allocating_state():  # whatever backward passes came before, it has replaced the gradients by zeros
+            return True
         if HOOKS.last_pass != self._consumed.get(optimizer, 0) or HOOKS.is_in_backward:
             return False
         if optimizer not in self._gradient_free:
@@ -231,6 +233,14 @@ def _find_step() -> FrameType | None:
     while frame is not None and frame.f_globals.get("__name__") != _MODULE:
         frame = frame.f_back
     return frame
+
+
+def _is_allocating_state() -> bool:
+    """Return whether PyTorch's ``get_state_dict`` or ``set_state_dict`` makes the optimizer's call."""
+    frame = currentframe()
+    while frame is not None and frame.f_code.co_name != "_init_optim_state":
+        frame = frame.f_back
+    return frame is not None
 
 
 def _is_within(outer: int, step: FrameType | None) -> bool:
