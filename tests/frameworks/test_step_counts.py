@@ -1,6 +1,7 @@
 """A recorded step is one update of the weights, however the script calls its optimizers (C9)."""
 
 import copy
+import gc
 import io
 import os
 import pickle
@@ -232,6 +233,17 @@ def state_taken_of_an_unused_optimizer(model):
         get_state_dict(model, optimizers)
 
 
+def copied_optimizers(model):
+    optimizers = copy.deepcopy(split_optimizers(model), {id(value): value for value in model.parameters()})
+    gc.collect()  # the originals
+    for step in range(STEPS):
+        find_loss(model, step).backward()
+        for optimizer in optimizers:
+            optimizer.step()
+        model.zero_grad()
+        yield
+
+
 LOOPS = [
     muon_beside_adamw,
     second_optimizer_at_every_other_step,
@@ -248,6 +260,7 @@ LOOPS = [
     closures,
     state_taken_by_an_optimizers_hook,
     state_taken_of_an_unused_optimizer,
+    copied_optimizers,
 ]
 
 

@@ -81,7 +81,8 @@ class StepHooks:
 
         self._undo.enter_context(optimizers.register_optimizer_step_pre_hook(outside_compiler(self._before)))
         self._undo.enter_context(optimizers.register_optimizer_step_post_hook(outside_compiler(self._after)))
-        self._undo.callback(patch(optimizers.Optimizer, "__init__", self._wrap_creation))
+        for method in ("__init__", "__setstate__"):  # a copied or unpickled optimizer is created by the second
+            self._undo.callback(patch(optimizers.Optimizer, method, self._wrap_creation))
         self._undo.callback(patch(optimizers.Optimizer, "load_state_dict", self._wrap_loading))
         for optimizer in find_instances(optimizers.Optimizer):
             self._add(optimizer)
@@ -103,6 +104,8 @@ class StepHooks:
 
     def _add(self, optimizer: Any) -> None:
         with suppress(TypeError):  # a subclass that cannot be hashed
+            if optimizer in self.optimizers:
+                return
             self.optimizers.add(optimizer)
             self._consumed[optimizer] = HOOKS.last_pass
             self.created += 1
@@ -144,8 +147,7 @@ class StepHooks:
         self._running.is_called = True
         is_idle = False
         with suppress(Exception):  # as above
-            if optimizer not in self.optimizers:  # a copy
-                self._add(optimizer)
+            self._add(optimizer)  # a subclass may not have called its superclass
             self._consumed[optimizer] = HOOKS.last_pass
             if call.root is not None:
                 is_idle = call.root == _hash_parameters(optimizer)
