@@ -392,6 +392,23 @@ def test_a_run_begins_with_the_weights_that_were_loaded_after_a_dry_run(tmp_path
     assert (journal.chain.start.initial_params, journal.end.last_step) == (find_root(parent), 1)
 
 
+# In these tests, the GAN's other optimizer has gradients after each step, which is therefore recorded late.
+
+
+def test_averages_that_are_swapped_in_for_an_evaluation_are_no_gap(tmp_path):
+    model = make_model()
+    with recording(tmp_path):
+        for _ in gan_with_two_backward_passes(model):
+            model.eval()
+            with torch.no_grad():
+                model[0].weight.neg_()
+                model.state_dict()
+                model[0].weight.neg_()
+            model.train()
+    journal = read_journal(tmp_path / "run.journal")
+    assert (journal.end.last_step, journal.counts.gaps, journal.end.params) == (2 * STEPS, 0, find_root(model))
+
+
 @pytest.mark.parametrize("compiled", ["optimizer", "whole-step"])
 def test_a_compiled_step_has_the_same_weights_and_graphs_and_is_recorded(tmp_path, compiled):
     from torch._dynamo.utils import counters

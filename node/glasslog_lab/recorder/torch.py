@@ -146,7 +146,7 @@ class Attached:
         self._undo.append(self._forward.close)
         self._undo.append(watch_training(before, after, self._only and self._only.model))
         self._undo.append(watch_graph_replays(lambda optimizers: self._guarded(partial(self._miss_steps, optimizers))))
-        for method in ("_apply", "state_dict", "load_state_dict"):  # ``to`` and ``half`` go through the first
+        for method in ("_apply", "state_dict", "load_state_dict", "eval"):  # ``to`` and ``half`` use the first
             self._undo.append(patch(torch.nn.Module, method, partial(self._wrap_method, method)))
         HOOKS.after_backward.append(self._after_backward)
         self._undo.append(partial(HOOKS.after_backward.remove, self._after_backward))
@@ -431,7 +431,7 @@ class Attached:
             ending = [training for training in self._list_open(module) if not training.is_in_call]
             self._end_steps(ending)
         for training in self.trainings:
-            if method != "load_state_dict" and training.open_step is None:
+            if method in ("_apply", "state_dict") and training.open_step is None:
                 training.before_method(method, module)
 
     def _miss_steps(self, optimizers: list[Any]) -> None:
