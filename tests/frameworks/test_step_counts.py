@@ -409,6 +409,31 @@ def test_averages_that_are_swapped_in_for_an_evaluation_are_no_gap(tmp_path):
     assert (journal.end.last_step, journal.counts.gaps, journal.end.params) == (2 * STEPS, 0, find_root(model))
 
 
+def test_a_write_through_data_after_a_steps_call_is_a_gap_in_a_small_model(tmp_path):
+    model = make_model()
+    with recording(tmp_path):
+        for step, _ in enumerate(gan_with_two_backward_passes(model)):
+            if step == 2:
+                model[0].weight.data.normal_()
+    assert read_journal(tmp_path / "run.journal").counts.gaps == 1
+
+
+def test_averages_that_are_swapped_in_through_data_for_a_save_are_not_the_steps_weights(tmp_path, capfd):
+    model = make_model()
+    with recording(tmp_path, budget=0.01):
+        roots = [find_root(model)]
+        for _ in gan_with_two_backward_passes(model):
+            roots.append(find_root(model))
+            if len(roots) == 4:
+                model[0].weight.data.neg_()
+                model.state_dict()
+                model[0].weight.data.neg_()
+    journal = read_journal(tmp_path / "run.journal")
+    assert (journal.end.last_step, journal.counts.gaps) == (2 * STEPS, 0)
+    assert all(commitment.root == roots[commitment.step] for commitment in journal.commitments)
+    assert "RECORD-17" in capfd.readouterr().err
+
+
 @pytest.mark.parametrize("compiled", ["optimizer", "whole-step"])
 def test_a_compiled_step_has_the_same_weights_and_graphs_and_is_recorded(tmp_path, compiled):
     from torch._dynamo.utils import counters

@@ -429,6 +429,9 @@ class Attached:
         if self._open and not self._gather:
             # An optimizer's own hook, or another thread, may take the state while a call is in progress.
             ending = [training for training in self._list_open(module) if not training.is_in_call]
+            if method == "state_dict":
+                for training in ending:
+                    training.check_overwritten()
             self._end_steps(ending)
         for training in self.trainings:
             if method in ("_apply", "state_dict") and training.open_step is None:

@@ -384,6 +384,8 @@ class Training:
         if self.is_updating and self.is_watched and not step.is_marked:
             self.weights.mark()
             step.is_marked = True
+            if self.get_recorder().level and self.weights.is_small and not self.weights.is_gathered:
+                step.hashed = read_state(self.weights.list_memories(self.weights.parameters()))
         return True
 
     def _check_open_step(self) -> None:
@@ -392,8 +394,29 @@ class Training:
         if step is None or not step.is_marked:
             return
         step.is_marked = False
-        if self.changed_before is None and (moved := self.weights.list_moved()):
-            self.get_recorder().declare_gap(describe_change(moved))
+        if self.changed_before is not None:  # a gradient-free call has changed them since
+            return
+        weights = self.weights
+        if step.hashed is None:
+            changed = weights.list_moved()
+        else:
+            changed = step.hashed.list_changed(weights.list_memories(weights.parameters()))
+        if changed:
+            self.get_recorder().declare_gap(describe_change(changed))
+
+    def check_overwritten(self) -> None:
+        """Find out whether other weights were swapped in since the open step's latest call. This waits for a device."""
+        step, recorder = self.open_step, self.get_recorder()
+        if step is None or not step.is_marked or step.hashed is not None:
+            return
+        written = self.weights.list_written()
+        if not written:
+            return
+        step.is_marked = False
+        if recorder.level:
+            recorder.declare_gap(describe_change(written))
+        else:
+            step.is_overwritten = True
 
     def record_step(self) -> bool:
         """Record the step in progress. Return False if it is a skip, because the gradients overflowed."""
@@ -410,7 +433,7 @@ class Training:
                 self._mark()
             return False
         try:
-            params = self._commit(recorder)
+            params = self._commit(recorder, may_hash=not step.is_overwritten)
             optimizer = self.hash_optimizers() if "optimizer" in self._commits else None
         except Exception as error:  # noqa: BLE001  as in ``add_call``
             recorder.fault(error)
@@ -430,7 +453,8 @@ class Training:
                 epoch=step.epoch,
                 overflowed=None if step.is_applied else step.has_overflowed,
             )
-        self._mark()  # only now, so that an update which Ctrl-C keeps from its record counts as a change
+        if not step.is_overwritten:  # otherwise the marks of its latest call stay
+            self._mark()  # only now, so that an update which Ctrl-C keeps from its record counts as a change
         self._offer_head()
         self.saves.after_step([value for one in step.optimizers for value in list_parameters(one)])
         return True
@@ -581,7 +605,7 @@ class Training:
             raise RuntimeError("the run has not begun")
         return self.recorder
 
-    def _commit(self, recorder: Recorder) -> Later[State | None]:
+    def _commit(self, recorder: Recorder, *, may_hash: bool) -> Later[State | None]:
         """Return the weights' state after a step, or None if this step does not commit to them."""
         weights, budget = self.weights, recorder.budget
         weights.step += 1
@@ -590,7 +614,7 @@ class Training:
         due = budget.allows_commitment()
         if self.ranks is not None:
             due = self.ranks.count_step(due)
-        if not (due and self.is_watched):
+        if not (due and self.is_watched and may_hash):
             return None
         (every, seconds), (step, trained) = recorder.segment_limits, weights.read_at
         ends_segment = weights.ranks is None and (weights.step - step >= every or budget.trained - trained >= seconds)

@@ -28,6 +28,8 @@ class OpenStep:
         is_applied: Whether some call is known to have updated the weights.
         overflows: For each call on a device, the function that tells whether it was skipped.
         is_marked: Whether the weights' stamps are those after its latest call.
+        hashed: The parameters after its latest call, if the model is compared by content (C2).
+        is_overwritten: Whether its weights were replaced before it was recorded, so that it cannot commit to them.
         has_fault: Whether the recorder failed to note one of its calls.
     """
 
@@ -44,6 +46,8 @@ class OpenStep:
     is_applied: bool = False
     overflows: list[Callable[[], Any]] = field(default_factory=list[Callable[[], Any]])
     is_marked: bool = False
+    hashed: State | None = None
+    is_overwritten: bool = False
     has_fault: bool = False
 
     def takes(self, optimizer: Any) -> bool:
