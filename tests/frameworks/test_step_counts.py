@@ -434,6 +434,21 @@ def test_averages_that_are_swapped_in_through_data_for_a_save_are_not_the_steps_
     assert "RECORD-17" in capfd.readouterr().err
 
 
+@BUDGETS
+def test_a_complete_step_is_kept_if_the_script_saves_after_an_exception(tmp_path, budget):
+    model = make_model()
+    with recording(tmp_path, budget=budget):
+        loop = gan_with_two_backward_passes(model)
+        try:
+            for step, _ in enumerate(loop, 1):
+                if step == 6:
+                    raise KeyboardInterrupt  # noqa: TRY301  as by Ctrl-C
+        except KeyboardInterrupt:
+            model.state_dict()
+    journal = read_journal(tmp_path / "run.journal")
+    assert (journal.end.last_step, journal.end.params) == (6, find_root(model))
+
+
 @pytest.mark.parametrize("compiled", ["optimizer", "whole-step"])
 def test_a_compiled_step_has_the_same_weights_and_graphs_and_is_recorded(tmp_path, compiled):
     from torch._dynamo.utils import counters

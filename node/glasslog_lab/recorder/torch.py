@@ -315,7 +315,7 @@ class Attached:
         """Record the open steps of these trainings, because the script has gone on without the other optimizers."""
         for training in [training for training in self._open if training in trainings]:
             has_failed_call = training.is_in_call and not self.step_hooks.is_in_closure
-            if has_failed_call or training.get_recorder()._is_interrupted():  # noqa: SLF001  not public
+            if has_failed_call or training.is_cut_short():
                 self._abandon_step(training)
             else:
                 self._record_step(training)

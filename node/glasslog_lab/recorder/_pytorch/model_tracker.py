@@ -459,6 +459,13 @@ class Training:
         self.saves.after_step([value for one in step.optimizers for value in list_parameters(one)])
         return True
 
+    def is_cut_short(self) -> bool:
+        """Return whether an exception or a signal may have come between the calls of the open step."""
+        step = self.open_step
+        if step is None or (self._model_optimizers.is_usual(step) and not self.is_in_call):
+            return False
+        return self.get_recorder()._is_interrupted()  # noqa: SLF001  not public
+
     def abandon_step(self) -> None:
         """Drop a step that was interrupted in or between its calls. What they did counts as a change outside a step."""
         if self.is_updating:

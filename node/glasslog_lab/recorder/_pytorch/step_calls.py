@@ -7,6 +7,7 @@ it may still apply, as AdamW has after Muon's call.
 from __future__ import annotations
 
 import weakref
+from collections import deque
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, field
 from typing import Any, TypeAlias
@@ -16,6 +17,7 @@ from glasslog_lab.recorder._pytorch.module_inspection import find_ids, list_para
 from glasslog_lab.recorder._pytorch.step_hooks import HOOKS
 
 _Value: TypeAlias = float | Callable[[], float | None]
+_PATTERNS_MAX = 16  # a script may create new optimizers all the time
 
 
 @dataclass
@@ -66,6 +68,7 @@ class ModelOptimizers:
         self._all = weakref.WeakSet[Any]()
         self._created = -1
         self._last_called: weakref.WeakSet[Any] | None = None
+        self._patterns = deque[frozenset[int]](maxlen=_PATTERNS_MAX)  # the ids of the optimizers of earlier steps
 
     def update(self, optimizers: Iterable[Any], created: int, list_ids: Callable[[], Collection[int]]) -> None:
         """Choose the model's among the process's ``optimizers``, if any were ``created`` since the last time."""
@@ -79,6 +82,14 @@ class ModelOptimizers:
     def note_recorded(self, step: OpenStep) -> None:
         """Note which optimizers a complete step called."""
         self._last_called = step.optimizers
+        called = frozenset(map(id, step.optimizers))
+        if called not in self._patterns:
+            self._patterns.append(called)
+
+    def is_usual(self, step: OpenStep) -> bool:
+        """Return whether an earlier step called just this step's optimizers, and none called further ones with them."""
+        called = frozenset(map(id, step.optimizers))
+        return called in self._patterns and not any(called < pattern for pattern in self._patterns)
 
     def may_continue(self, step: OpenStep) -> bool:
         """Return whether an optimizer that the step has not called yet has gradients to apply."""
