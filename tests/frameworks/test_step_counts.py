@@ -6,6 +6,7 @@ import io
 import os
 import pickle
 import signal
+import weakref
 from contextlib import contextmanager, suppress
 
 import pytest
@@ -447,6 +448,20 @@ def test_a_complete_step_is_kept_if_the_script_saves_after_an_exception(tmp_path
             model.state_dict()
     journal = read_journal(tmp_path / "run.journal")
     assert (journal.end.last_step, journal.end.params) == (6, find_root(model))
+
+
+@BUDGETS
+def test_a_freed_models_weights_are_released_before_the_next_model_computes(tmp_path, budget):
+    with recording(tmp_path, budget=budget):
+        model = make_model()
+        list(gan_with_two_backward_passes(model))
+        root, weight = find_root(model), weakref.ref(model[0].weight)
+        model = make_model()
+        gc.collect()
+        find_loss(model, 0)
+        assert weight() is None
+    journal = read_journal(tmp_path / "run.journal")
+    assert (journal.end.last_step, journal.end.params) == (2 * STEPS, root)
 
 
 @pytest.mark.parametrize("compiled", ["optimizer", "whole-step"])

@@ -322,13 +322,15 @@ class Attached:
             if training.is_in_call:
                 training.begin_step_in_closure()
                 self.forms.before_step(training)
+            elif not training.alive:
+                training.on_freed()
 
     def _list_open(self, module: Any) -> list[Training]:
-        """Return the trainings whose open step ends if the script now uses ``module``."""
+        """Return the trainings whose open step ends if the script now uses ``module``, or whose model is freed."""
         if HOOKS.is_in_backward:  # activation checkpointing repeats forward passes
             return []
         ids = set(map(id, module.parameters()))
-        return [training for training in self._open if not ids.isdisjoint(training.list_ids())]
+        return [training for training in self._open if not (training.alive and ids.isdisjoint(training.list_ids()))]
 
     def _abandon_step(self, training: Training) -> None:
         self._open = [other for other in self._open if other is not training]

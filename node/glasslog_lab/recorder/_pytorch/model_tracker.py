@@ -88,7 +88,7 @@ class Training:
         self._was_marked = False  # no stamp had moved before the gradient-free call in progress
         self._changed_at = -2  # the last step after which the weights changed outside a step
         self._calls = dict[str, tuple[int, int]]()  # by method: the last step it followed, and how many in a row
-        self._finalizer = None if model is None else weakref.finalize(model, self._on_freed)
+        self._finalizer = None if model is None else weakref.finalize(model, self.on_freed)
         if self._finalizer is not None:
             self._finalizer.atexit = False
 
@@ -665,11 +665,11 @@ class Training:
             recorder.declare_gap(state.gap)
         return replace(state, gap="")
 
-    def _on_freed(self) -> None:
+    def on_freed(self) -> None:
         """Hash the weights for the close while they still exist. Any thread may call this, so it waits for nothing."""
         recorder, weights = self.recorder, self.weights
         if self.open_step is not None:
-            return  # that step's record needs the weights, which are freed when the run ends
+            return  # that step's record needs the weights, so this is called again after it
         with suppress(Exception):  # the close then says which step was last committed
             is_needed = recorder is not None and (not recorder.level or weights.reuses)
             if (
