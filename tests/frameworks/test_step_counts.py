@@ -1,9 +1,12 @@
 """A recorded step is one update of the weights, however the script calls its optimizers (C9)."""
 
 import copy
+import gc
+import io
 import os
 import pickle
 import signal
+import weakref
 from contextlib import contextmanager, suppress
 
 import pytest
@@ -11,6 +14,7 @@ import pytest
 from glasslog.custody import EventKind, Record
 from glasslog_lab.recorder._digests import content_root
 from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder._pytorch.saved_checkpoints import SavedCheckpoints
 from glasslog_lab.recorder.torch import attach, list_tensors
 
 torch = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
@@ -191,6 +195,56 @@ def warm_up_from_a_rate_of_zero(model):
         yield
 
 
+def closures(model):
+    optimizers = [torch.optim.Adam(layer.parameters()) for layer in model]
+
+    def closure():
+        model.zero_grad()
+        find_loss(model, 0).backward()
+
+    closure()  # only a forward pass before the first call shows which module takes the batches
+    for _ in range(STEPS):
+        optimizers[0].step(closure)
+        yield
+        optimizers[1].step(closure)
+        optimizers[2].step()
+        yield
+
+
+def state_taken_by_an_optimizers_hook(model):
+    muon, adamw = split_optimizers(model)
+    adamw.register_step_post_hook(lambda *_: model.state_dict())
+    for step in range(STEPS):
+        find_loss(model, step).backward()
+        muon.step()
+        adamw.step()
+        model.zero_grad()
+        yield
+
+
+def state_taken_of_an_unused_optimizer(model):
+    from torch.distributed.checkpoint.state_dict import get_state_dict
+
+    optimizers = torch.optim.Adam(model[:2].parameters()), torch.optim.Adam(model[2].parameters())
+    for step in range(STEPS):
+        find_loss(model, step).backward()
+        optimizers[0].step()
+        model.zero_grad()
+        yield
+        get_state_dict(model, optimizers)
+
+
+def copied_optimizers(model):
+    optimizers = copy.deepcopy(split_optimizers(model), {id(value): value for value in model.parameters()})
+    gc.collect()  # the originals
+    for step in range(STEPS):
+        find_loss(model, step).backward()
+        for optimizer in optimizers:
+            optimizer.step()
+        model.zero_grad()
+        yield
+
+
 LOOPS = [
     muon_beside_adamw,
     second_optimizer_at_every_other_step,
@@ -204,6 +258,10 @@ LOOPS = [
     no_gradients_at_all,
     state_taken_by_pytorchs_recipe,
     warm_up_from_a_rate_of_zero,
+    closures,
+    state_taken_by_an_optimizers_hook,
+    state_taken_of_an_unused_optimizer,
+    copied_optimizers,
 ]
 
 
@@ -294,6 +352,116 @@ def test_half_a_step_is_not_recorded_as_a_step(tmp_path, cause):
     journal = read_journal(tmp_path / "run.journal")
     assert journal.end.last_step == 1
     assert "changed by something other than a recorded step" in "".join(journal.unrecorded)
+
+
+def test_pickled_tensors_are_not_compared_with_the_model_one_by_one(tmp_path, monkeypatch):
+    saves = []
+    monkeypatch.setattr(SavedCheckpoints, "after_save", lambda _, save: saves.append(save))
+    model = make_model()
+    with recording(tmp_path):
+        list(muon_beside_adamw(model))
+        pickle.dumps(model.state_dict())
+        assert not saves
+        torch.save(model.state_dict(), io.BytesIO())
+        assert len(saves) == 1
+
+
+def test_closures_are_separate_steps_in_evaluation_mode_too(tmp_path):
+    model = make_model().eval()
+    with recording(tmp_path):
+        roots = [find_root(model), *(find_root(model) for _ in closures(model))]
+    journal = read_journal(tmp_path / "run.journal")
+    assert (journal.end.last_step, journal.counts.gaps) == (len(roots) - 1, 0)
+    assert all(commitment.root == roots[commitment.step] for commitment in journal.commitments)
+
+
+@BUDGETS
+def test_a_run_begins_with_the_weights_that_were_loaded_after_a_dry_run(tmp_path, budget):
+    from torch.distributed.checkpoint.state_dict import get_state_dict
+
+    parent = make_model()
+    model = make_model()
+    with recording(tmp_path, budget=budget):
+        optimizer = torch.optim.AdamW(model.parameters())
+        find_loss(model, 0).backward()
+        optimizer.zero_grad()
+        get_state_dict(model, optimizer)
+        model.load_state_dict(parent.state_dict())
+        find_loss(model, 0).backward()
+        optimizer.step()
+    journal = read_journal(tmp_path / "run.journal")
+    assert (journal.chain.start.initial_params, journal.end.last_step) == (find_root(parent), 1)
+
+
+# In these tests, the GAN's other optimizer has gradients after each step, which is therefore recorded late.
+
+
+def test_averages_that_are_swapped_in_for_an_evaluation_are_no_gap(tmp_path):
+    model = make_model()
+    with recording(tmp_path):
+        for _ in gan_with_two_backward_passes(model):
+            model.eval()
+            with torch.no_grad():
+                model[0].weight.neg_()
+                model.state_dict()
+                model[0].weight.neg_()
+            model.train()
+    journal = read_journal(tmp_path / "run.journal")
+    assert (journal.end.last_step, journal.counts.gaps, journal.end.params) == (2 * STEPS, 0, find_root(model))
+
+
+def test_a_write_through_data_after_a_steps_call_is_a_gap_in_a_small_model(tmp_path):
+    model = make_model()
+    with recording(tmp_path):
+        for step, _ in enumerate(gan_with_two_backward_passes(model)):
+            if step == 2:
+                model[0].weight.data.normal_()
+    assert read_journal(tmp_path / "run.journal").counts.gaps == 1
+
+
+def test_averages_that_are_swapped_in_through_data_for_a_save_are_not_the_steps_weights(tmp_path, capfd):
+    model = make_model()
+    with recording(tmp_path, budget=0.01):
+        roots = [find_root(model)]
+        for _ in gan_with_two_backward_passes(model):
+            roots.append(find_root(model))
+            if len(roots) == 4:
+                model[0].weight.data.neg_()
+                model.state_dict()
+                model[0].weight.data.neg_()
+    journal = read_journal(tmp_path / "run.journal")
+    assert (journal.end.last_step, journal.counts.gaps) == (2 * STEPS, 0)
+    assert all(commitment.root == roots[commitment.step] for commitment in journal.commitments)
+    assert "RECORD-17" in capfd.readouterr().err
+
+
+@BUDGETS
+def test_a_complete_step_is_kept_if_the_script_saves_after_an_exception(tmp_path, budget):
+    model = make_model()
+    with recording(tmp_path, budget=budget):
+        loop = gan_with_two_backward_passes(model)
+        try:
+            for step, _ in enumerate(loop, 1):
+                if step == 6:
+                    raise KeyboardInterrupt  # noqa: TRY301  as by Ctrl-C
+        except KeyboardInterrupt:
+            model.state_dict()
+    journal = read_journal(tmp_path / "run.journal")
+    assert (journal.end.last_step, journal.end.params) == (6, find_root(model))
+
+
+@BUDGETS
+def test_a_freed_models_weights_are_released_before_the_next_model_computes(tmp_path, budget):
+    with recording(tmp_path, budget=budget):
+        model = make_model()
+        list(gan_with_two_backward_passes(model))
+        root, weight = find_root(model), weakref.ref(model[0].weight)
+        model = make_model()
+        gc.collect()
+        find_loss(model, 0)
+        assert weight() is None
+    journal = read_journal(tmp_path / "run.journal")
+    assert (journal.end.last_step, journal.end.params) == (2 * STEPS, root)
 
 
 @pytest.mark.parametrize("compiled", ["optimizer", "whole-step"])

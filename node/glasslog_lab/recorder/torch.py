@@ -146,7 +146,7 @@ class Attached:
         self._undo.append(self._forward.close)
         self._undo.append(watch_training(before, after, self._only and self._only.model))
         self._undo.append(watch_graph_replays(lambda optimizers: self._guarded(partial(self._miss_steps, optimizers))))
-        for method in ("_apply", "state_dict", "load_state_dict"):  # ``to`` and ``half`` go through the first
+        for method in ("_apply", "state_dict", "load_state_dict", "eval"):  # ``to`` and ``half`` use the first
             self._undo.append(patch(torch.nn.Module, method, partial(self._wrap_method, method)))
         HOOKS.after_backward.append(self._after_backward)
         self._undo.append(partial(HOOKS.after_backward.remove, self._after_backward))
@@ -190,7 +190,8 @@ class Attached:
     def checkpoint(self) -> None:
         """Record that a checkpoint of the current state was saved."""
         self.begin()
-        self._end_steps(self.trainings)
+        if os.getpid() == self._pid:
+            self._guarded(lambda: self._end_steps(self.trainings))
         for training in self.trainings:
             if training.recorder is not None and training.alive:
                 training.checkpoint()
@@ -254,6 +255,8 @@ class Attached:
     def _after_idle(self, optimizer: Any) -> None:
         for training in self._find_trainings(optimizer):
             training.after_idle_call()
+            if training.needs_look and (model := training.model) is not None:
+                self._known.difference_update(model.modules())
 
     def _starts_over(self, training: Training, optimizer: Any) -> bool:
         """Declare a change of the weights since the last step, unless it begins a new run; return whether it does."""
@@ -295,10 +298,12 @@ class Attached:
         self._do_after(optimizer, is_skipped=True)
 
     def _after_backward(self) -> None:
-        """Record the steps whose optimizers were all called during the backward pass."""
+        """Record the steps whose optimizers were all called during the backward pass, or before its closure."""
         for training in list(self._open):
             if training.open_step is not None and training.open_step.last_pass == HOOKS.last_pass:
                 self._guarded(partial(self._record_if_complete, training))
+            elif training.is_in_call and self.step_hooks.is_in_closure:  # its forward pass was not seen
+                self._guarded(partial(self._end_steps, [training]))
 
     def _record_if_complete(self, training: Training) -> None:
         if training.open_step is not None and not training.keep_step_open(self.step_hooks):
@@ -310,17 +315,22 @@ class Attached:
         """Record the open steps of these trainings, because the script has gone on without the other optimizers."""
         for training in [training for training in self._open if training in trainings]:
             has_failed_call = training.is_in_call and not self.step_hooks.is_in_closure
-            if has_failed_call or training.get_recorder()._is_interrupted():  # noqa: SLF001  not public
+            if has_failed_call or training.is_cut_short():
                 self._abandon_step(training)
             else:
                 self._record_step(training)
+            if training.is_in_call:
+                training.begin_step_in_closure()
+                self.forms.before_step(training)
+            elif not training.alive:
+                training.on_freed()
 
-    def _end_steps_of(self, module: Any) -> None:
-        """End the open step of the model that ``module`` belongs to."""
+    def _list_open(self, module: Any) -> list[Training]:
+        """Return the trainings whose open step ends if the script now uses ``module``, or whose model is freed."""
         if HOOKS.is_in_backward:  # activation checkpointing repeats forward passes
-            return
+            return []
         ids = set(map(id, module.parameters()))
-        self._end_steps([training for training in self._open if not ids.isdisjoint(training.list_ids())])
+        return [training for training in self._open if not (training.alive and ids.isdisjoint(training.list_ids()))]
 
     def _abandon_step(self, training: Training) -> None:
         self._open = [other for other in self._open if other is not training]
@@ -339,7 +349,7 @@ class Attached:
         if not (self.enabled and module.training):
             return
         if self._open:  # the forward pass may change the buffers
-            self._guarded(partial(self._end_steps_of, module))
+            self._guarded(lambda: self._end_steps(self._list_open(module)))
         if self._only is None and module not in self._known:
             self._guarded(lambda: self._do_before_call(module))
         if module in self._called:
@@ -370,12 +380,13 @@ class Attached:
         self._known.update(module.modules())
         self._known.update(model.modules())
         known = next((training for training in self.trainings if training.model is model), None)
-        if known is not None and known.recorder is not None:
+        if known is not None and not known.needs_look:
             return
         training = known or self._new_training(model)  # an idle call may have come first
         with suppress(Exception):  # a model on the meta device is not training; the first step reports other errors
             training.look()
-            self._called[module] = training.inputs
+            if training.inputs not in self._called.values():
+                self._called[module] = training.inputs
             if known is None:
                 self._add(training)
 
@@ -418,9 +429,14 @@ class Attached:
     def _before_method(self, method: str, module: Any) -> None:
         # With `--gather`, recording a step is a collective call, and only this rank may be here.
         if self._open and not self._gather:
-            self._end_steps_of(module)
+            # An optimizer's own hook, or another thread, may take the state while a call is in progress.
+            ending = [training for training in self._list_open(module) if not training.is_in_call]
+            if method == "state_dict":
+                for training in ending:
+                    training.check_overwritten()
+            self._end_steps(ending)
         for training in self.trainings:
-            if method != "load_state_dict" and training.open_step is None:
+            if method in ("_apply", "state_dict") and training.open_step is None:
                 training.before_method(method, module)
 
     def _miss_steps(self, optimizers: list[Any]) -> None:

@@ -88,7 +88,7 @@ class Training:
         self._was_marked = False  # no stamp had moved before the gradient-free call in progress
         self._changed_at = -2  # the last step after which the weights changed outside a step
         self._calls = dict[str, tuple[int, int]]()  # by method: the last step it followed, and how many in a row
-        self._finalizer = None if model is None else weakref.finalize(model, self._on_freed)
+        self._finalizer = None if model is None else weakref.finalize(model, self.on_freed)
         if self._finalizer is not None:
             self._finalizer.atexit = False
 
@@ -119,6 +119,11 @@ class Training:
     def is_gathered_or_local(self) -> bool:
         """Whether the weights are sharded, and all ranks hash them together or each commits only to its shards."""
         return self.weights.is_gathered and (self._gather or self._local)
+
+    @property
+    def needs_look(self) -> bool:
+        """Whether the initial state is still to be hashed, before the next forward pass."""
+        return self.recorder is None and self._first is None
 
     def state(self) -> dict[str, Any]:
         """Return the tensors to hash: the model's state, named as in its checkpoints, or the loose tensors."""
@@ -314,6 +319,13 @@ class Training:
             hashed = {key.decode() for state in earlier for key in state.form}
             self._hash_gradients({name: one for name, one in self.weights.state().items() if name not in hashed})
 
+    def begin_step_in_closure(self) -> None:
+        """Give the call in progress to a new step, because its closure has ended the step that it seemed to join."""
+        self.saves.settle()
+        self.weights.before_update()
+        self.is_updating = True
+        self.weights.unmark(set())
+
     def before_partition(self, optimizer: Any) -> None:
         """Hash the gradients of the master weights that DeepSpeed updates next; the model's own are gone by then."""
         if "gradients" in self._commits:
@@ -372,6 +384,8 @@ class Training:
         if self.is_updating and self.is_watched and not step.is_marked:
             self.weights.mark()
             step.is_marked = True
+            if self.get_recorder().level and self.weights.is_small and not self.weights.is_gathered:
+                step.hashed = read_state(self.weights.list_memories(self.weights.parameters()))
         return True
 
     def _check_open_step(self) -> None:
@@ -380,8 +394,29 @@ class Training:
         if step is None or not step.is_marked:
             return
         step.is_marked = False
-        if self.changed_before is None and (moved := self.weights.list_moved()):
-            self.get_recorder().declare_gap(describe_change(moved))
+        if self.changed_before is not None:  # a gradient-free call has changed them since
+            return
+        weights = self.weights
+        if step.hashed is None:
+            changed = weights.list_moved()
+        else:
+            changed = step.hashed.list_changed(weights.list_memories(weights.parameters()))
+        if changed:
+            self.get_recorder().declare_gap(describe_change(changed))
+
+    def check_overwritten(self) -> None:
+        """Find out whether other weights were swapped in since the open step's latest call. This waits for a device."""
+        step, recorder = self.open_step, self.get_recorder()
+        if step is None or not step.is_marked or step.hashed is not None:
+            return
+        written = self.weights.list_written()
+        if not written:
+            return
+        step.is_marked = False
+        if recorder.level:
+            recorder.declare_gap(describe_change(written))
+        else:
+            step.is_overwritten = True
 
     def record_step(self) -> bool:
         """Record the step in progress. Return False if it is a skip, because the gradients overflowed."""
@@ -398,7 +433,7 @@ class Training:
                 self._mark()
             return False
         try:
-            params = self._commit(recorder)
+            params = self._commit(recorder, may_hash=not step.is_overwritten)
             optimizer = self.hash_optimizers() if "optimizer" in self._commits else None
         except Exception as error:  # noqa: BLE001  as in ``add_call``
             recorder.fault(error)
@@ -418,10 +453,18 @@ class Training:
                 epoch=step.epoch,
                 overflowed=None if step.is_applied else step.has_overflowed,
             )
-        self._mark()  # only now, so that an update which Ctrl-C keeps from its record counts as a change
+        if not step.is_overwritten:  # otherwise the marks of its latest call stay
+            self._mark()  # only now, so that an update which Ctrl-C keeps from its record counts as a change
         self._offer_head()
         self.saves.after_step([value for one in step.optimizers for value in list_parameters(one)])
         return True
+
+    def is_cut_short(self) -> bool:
+        """Return whether an exception or a signal may have come between the calls of the open step."""
+        step = self.open_step
+        if step is None or (self._model_optimizers.is_usual(step) and not self.is_in_call):
+            return False
+        return self.get_recorder()._is_interrupted()  # noqa: SLF001  not public
 
     def abandon_step(self) -> None:
         """Drop a step that was interrupted in or between its calls. What they did counts as a change outside a step."""
@@ -569,7 +612,7 @@ class Training:
             raise RuntimeError("the run has not begun")
         return self.recorder
 
-    def _commit(self, recorder: Recorder) -> Later[State | None]:
+    def _commit(self, recorder: Recorder, *, may_hash: bool) -> Later[State | None]:
         """Return the weights' state after a step, or None if this step does not commit to them."""
         weights, budget = self.weights, recorder.budget
         weights.step += 1
@@ -578,7 +621,7 @@ class Training:
         due = budget.allows_commitment()
         if self.ranks is not None:
             due = self.ranks.count_step(due)
-        if not (due and self.is_watched):
+        if not (due and self.is_watched and may_hash):
             return None
         (every, seconds), (step, trained) = recorder.segment_limits, weights.read_at
         ends_segment = weights.ranks is None and (weights.step - step >= every or budget.trained - trained >= seconds)
@@ -622,11 +665,11 @@ class Training:
             recorder.declare_gap(state.gap)
         return replace(state, gap="")
 
-    def _on_freed(self) -> None:
+    def on_freed(self) -> None:
         """Hash the weights for the close while they still exist. Any thread may call this, so it waits for nothing."""
         recorder, weights = self.recorder, self.weights
         if self.open_step is not None:
-            return  # that step's record needs the weights, which are freed when the run ends
+            return  # that step's record needs the weights, so this is called again after it
         with suppress(Exception):  # the close then says which step was last committed
             is_needed = recorder is not None and (not recorder.level or weights.reuses)
             if (
