@@ -13,6 +13,7 @@ from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._replay.segments import draw_sample
 from support.command_line import run_cli
 from support.released_sources import unpack_sources
+from support.single_operator import OPERATOR, init_log
 from support.waiting import PATIENCE
 from surface.stored import SINCE_0_7
 
@@ -38,9 +39,10 @@ optimizers = [torch.optim.Adam(layer.parameters(), 0.1) for layer in model]
 if args.backbone:
     model[0].load_state_dict(torch.load(args.backbone))
 if args.load:
-    weights, states, step = torch.load(args.load)
-    model.load_state_dict(weights)
-    for optimizer, state in zip(optimizers, states):
+    saved = torch.load(args.load)
+    model.load_state_dict(saved["model"])
+    step = saved["step"]
+    for optimizer, state in zip(optimizers, saved["optimizers"]):
         optimizer.load_state_dict(state)
 os.makedirs(args.out, exist_ok=True)
 while step < args.steps and not stopping:
@@ -52,10 +54,17 @@ while step < args.steps and not stopping:
     if os.path.exists(f"terminate-at-{step}"):
         os.kill(os.getpid(), signal.SIGTERM)
     if step % 2 == 0 or stopping:
-        torch.save((model.state_dict(), [one.state_dict() for one in optimizers], step), f"{args.out}/{step}.pt")
+        states = [optimizer.state_dict() for optimizer in optimizers]
+        torch.save({"model": model.state_dict(), "optimizers": states, "step": step}, f"{args.out}/{step}.pt")
     if os.path.exists(f"crash-at-{step}"):
         time.sleep(0.5)
         os._exit(0)
+"""
+# A sandbox for a release's replay, whose command would otherwise import the installed recorder.
+WITH_RELEASE = """#!{python}
+import os, sys
+words = [word + {paths!r} if word.startswith("PYTHONPATH=") else word for word in sys.argv[1:]]
+os.execvp(words[0], words)
 """
 BUDGET = "--budget", "0.01"
 SETTINGS = {"every-step": (), "budget": BUDGET}
@@ -118,13 +127,18 @@ def crashed(crashed_once, tmp_path):
     return shutil.copytree(folder, tmp_path / "lab"), options
 
 
-def test_foreign_weights_are_a_gap_and_the_right_checkpoint_still_resumes_the_run(crashed, foreign):
+def test_foreign_weights_are_a_gap_and_the_right_checkpoint_still_gives_a_model_with_its_run(crashed, foreign):
     folder, options = crashed
     assert "RECORD-21" in record(folder, options, 4, "--load", foreign, "--out", "wrong")
     assert read_runs(folder) == [(7, 1, 1)]
 
     assert "RECORD-" not in record(folder, options, 6, "--load", "out/4.pt")
-    assert read_runs(folder) == [(6, 1, 1)]
+    assert read_runs(folder) == [(7, 1, 1), (2, 0, 0)]
+
+    log = init_log(folder.with_name("log"))
+    for name, status in ("out/6.pt", 0), ("wrong/4.pt", 1):
+        log.run("publish", folder / name, "--name", name.replace("/", "@"), "--license", "MIT", "--yes")
+        log.run("verify", folder / name, "--publisher", OPERATOR, "--require", "run", status=status)
 
 
 def test_a_job_that_starts_again_from_other_random_weights_is_a_new_run(crashed):
@@ -179,8 +193,8 @@ def test_a_run_with_two_optimizers_is_exact_today_and_not_accused_by_0_7(release
 
     journal = read_journal(records / "run.journal")
     beacon = next(one for one in (number.to_bytes(32) for number in range(99)) if draw_sample(journal, one, 1) == (0,))
-    wrapper = tmp_path / "with-release"  # the replayed command would otherwise import the installed recorder
-    wrapper.write_text(f'#!/bin/sh\nPYTHONPATH="$PYTHONPATH:{release}/protocol:{release}/node" exec "$@"\n')
+    wrapper = tmp_path / "with-release"
+    wrapper.write_text(WITH_RELEASE.format(python=sys.executable, paths=f":{release}/protocol:{release}/node"))
     wrapper.chmod(0o700)
     words = "replay", str(records), "--beacon", beacon.hex(), "--sandbox", str(wrapper)
     (digest,) = re.findall(r"(?m)^digest +(\w+)", run_cli(*words).stderr)

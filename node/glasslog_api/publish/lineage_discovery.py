@@ -34,6 +34,7 @@ from glasslog_lab.recorder._journal import list_journals, read_start, sharing_jo
 
 _ADAPTER_CONFIG = "adapter_config.json"
 _CONFIG_BYTES_MAX = 1 << 20
+_NEXT_IF_UNREAD = "if they are in an archive, unpack it and publish its files"
 _PARENTS_SEARCHED = 3
 
 
@@ -88,7 +89,9 @@ class ProvenanceFinder:
         journals = self._order_journals(named or nearby, given)
         match = self._try_average(base, adapters) or self._find_run(journals, base, adapters, is_named=bool(given))
         if match is None:
-            if run is None:
+            if run is None and journals and not self.measured.tensors:
+                self.on_note(f"No training run is published: {self._describe_unread()}. Next: {_NEXT_IF_UNREAD}.")
+            elif run is None:
                 where = f"matches no run in {journals[0][0].parent}" if journals else "has no recorded run nearby"
                 self.on_note(f"No training run is published: {self.location} {where}. Give one with --run.")
             return self._without_run(base or self._read_adapter_base(), adapters, is_given=bool(base))
@@ -128,12 +131,17 @@ class ProvenanceFinder:
             step = f"{cause.next_step}; or publish without a run by adding --no-run"
             raise OperatingError(cause.code, cause.fact + self._describe_missing_end(journal), step) from cause
         if expected := own or named:
+            if not self.measured.tensors:
+                refuse("PUBLISH-06", self._describe_unread(), f"{_NEXT_IF_UNREAD}; otherwise add --no-run")
             if missing := self._describe_missing_end(expected[0]):
                 fact = f"{self.location} cannot be linked to the run in {expected[0]}{missing}"
                 refuse("PUBLISH-06", fact, "add --no-run, or name another run with --run")
             fact = f"the weights of {self.location} match no recorded step in {expected[0].parent}"
             refuse("PUBLISH-06", fact, "name its run with --run or its adapter with --adapter, or add --no-run")
         return None
+
+    def _describe_unread(self) -> str:
+        return f"the weights of {self.location} were not read, so they cannot be compared with a run"
 
     def _list_nearby(self) -> list[Path]:
         """Return the journals in the records folders of the current folder and of those above the model."""

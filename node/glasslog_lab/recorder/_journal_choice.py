@@ -15,7 +15,7 @@ from glasslog_host.files.locks import is_held
 from glasslog_lab.recorder._environment import DATASETS, WEIGHTS, is_same_model
 from glasslog_lab.recorder._journal import Journal, JournalFile, read_start
 from glasslog_lab.recorder._journal_cache import JournalCache
-from glasslog_lab.recorder._resume_record import commits_to_saves
+from glasslog_lab.recorder._resume_record import FOREIGN_WEIGHTS, commits_to_saves
 from glasslog_lab.recorder._start_origin import find_earlier_run
 
 _WeightsTest: TypeAlias = Callable[[Path, Chain], bool]
@@ -107,9 +107,11 @@ def _load(path: Path, cache: JournalCache, accepts: _WeightsTest | None) -> Jour
     return None
 
 
-def _has_weights(root: bytes | None, _path: Path, chain: Chain) -> bool:
+def _has_weights(root: bytes | None, path: Path, chain: Chain) -> bool:
     """Return whether a chain has committed to the parameters ``root``, and may be continued from them."""
     known = None if root is None else chain.known.find(root)
+    if known and chain.coverage.gaps and FOREIGN_WEIGHTS.encode() in path.read_bytes():
+        return False  # readers count that gap even if a resume discards it, so a new run takes these weights over
     return bool(known) if _is_finished(chain) else known is not None  # after a finish, step 0 begins a new run
 
 

@@ -33,7 +33,7 @@ def describe_resume(chain: Chain, torn: int, root: bytes | None, first_step: int
         reason += "the process before it was aborted"
     else:
         reason += "after a close" if chain.closed else "the process before it ended without closing"
-    if is_foreign(chain, root):  # no step is discarded, so that the right checkpoint can still resume the run
+    if is_foreign(chain, root):  # these weights belong to no step, so none is repeated
         return Event(kind=EventKind.RESUME, step=chain.step + 1, reason=f"{reason}; {_UNKNOWN}")
     found = None if root is None else chain.known.find(root)
     if first_step is None or (found and chain.known[first_step - 1] != root):  # a script may also count its skips

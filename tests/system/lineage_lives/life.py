@@ -225,7 +225,10 @@ class Life:
         if model.has_objection() and "PUBLISH-04" in done.stderr:
             self.figures[f"runs that {command} refuses"] += 1
             return None
-        if model.broken and done.returncode == 0:
+        stopping = set(model.broken)
+        if model.base is not None and model.base.name in words:  # the manual promises only a warning for a download
+            stopping.discard(("finetune", model.base))
+        if stopping and done.returncode == 0:
             self._report(Promise.TOLD, f"{command} sends a prohibited run", f"{model} breaks {set(model.broken)}")
         self.figures[f"runs that {command} sends"] += 1
         return self._require_success(command, done)
