@@ -329,7 +329,8 @@ def _assemble(
 def _add_warnings(assembled: Assembled, request: PublishRequest, *known: Reason) -> Assembled:
     """Tell the user, before anything is sent, what ``verify`` will say against the release's lineage."""
     known = (*assembled.warnings, *known)
-    own, root = assembled.plan.own, assembled.plan.measured.content_root
+    own = assembled.plan.own
+    root = assembled.plan.measured.content_root
     about_terms = list[Reason]()
     try:
         warnings = list(known)

@@ -75,7 +75,8 @@ def list_named_models(project: Project, teachers: Sequence[str], evaluators: Seq
     Raises:
         OperatingError: PUBLISH-01, a value is empty, or is given in both roles.
     """
-    in_file, in_options = list[NamedModel](), list[NamedModel]()
+    in_file = list[NamedModel]()
+    in_options = list[NamedModel]()
     for role, words in ((ModelRole.TEACHER, teachers), (ModelRole.EVALUATOR, evaluators)):
         in_options += [NamedModel(word, role, is_option=True) for word in words]
         if not words:
@@ -264,7 +265,8 @@ def _names_location(word: str, location: str) -> bool:
         address = word if is_url(word) else f"hf://{word}"  # a script names it without the scheme
         if (find_hub_repository(address) or "").lower() != repository.lower():
             return False
-        named, loaded = parse_hub_url(address), parse_hub_url(location)
+        named = parse_hub_url(address)
+        loaded = parse_hub_url(location)
         return named.below == loaded.below and named.revision in (None, DEFAULT_BRANCH, loaded.revision)
     if is_url(word) or not Path(location).is_absolute():
         return word.rstrip("/") == location.rstrip("/")
@@ -276,7 +278,8 @@ def _choose_references(uses: Sequence[_Use]) -> tuple[list[Resource], list[Citat
     by_model = defaultdict[bytes | str, list[_Use]](list)
     for use in uses:
         by_model[use.citation.key].append(use)
-    references, unnamed = list[Resource](), list[Citation]()
+    references = list[Resource]()
+    unnamed = list[Citation]()
     for same in by_model.values():
         allowed = [use.citation.named if use.role in _NAMED_ROLES else use.citation.public for use in same]
         known = [reference for reference in allowed if reference is not None]
@@ -306,7 +309,8 @@ def _combine(references: Sequence[Resource]) -> Resource:
 
 
 def _name_model(reference: Resource) -> str:
-    pin, root = read_pin(reference), digest_of(reference, TENSORS)
+    pin = read_pin(reference)
+    root = digest_of(reference, TENSORS)
     if pin is not None:
         return f"hf://{pin.repository}@{pin.commit}"
     name = reference.name or reference.uri

@@ -33,7 +33,8 @@ def list_terms_warnings(claims: Claims, root: bytes, own: OwnEntries) -> Iterato
 
 
 def _describe(prohibited: ProhibitedUse, author: str, *, is_sent: bool) -> Reason:
-    use, terms = prohibited.use, prohibited.terms
+    use = prohibited.use
+    terms = prohibited.terms
     source = use.digest.hex()[:16]
     if use.source.attestation is not None:
         source = f"{quote(use.source.attestation.predicate.name)} ({source})"

@@ -86,7 +86,8 @@ def _find_runs(lookup: Lookup, journal: Journal, publisher: str | None) -> list[
 
 def _find_last_segment(lookup: Lookup, journal: Journal, publisher: str | None) -> int:
     """Return the log index of the journal's last segment, if the journal is one complete branch of the logged run."""
-    run, runs = journal.chain.start.run, _find_runs(lookup, journal, publisher)
+    run = journal.chain.start.run
+    runs = _find_runs(lookup, journal, publisher)
     author, first, logged = runs[0].author, dict[bytes, Entry](), set[bytes | None]()
     mentioning = select(lookup.find([run], types=[TrainingSegment], author=author), TrainingSegment)
     segments = [(entry, segment) for entry, segment in mentioning if digest_of(segment.run, HEAD) == run]

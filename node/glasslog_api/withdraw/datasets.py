@@ -101,7 +101,8 @@ class OwnDatasets:
         """Return the attestations that ``NAME[@VERSION]`` can mean."""
         found = list[Claim[Dataset]]()
         for dataset in self._attested:
-            name, version = dataset.predicate.name, dataset.predicate.version
+            name = dataset.predicate.name
+            version = dataset.predicate.version
             if title == name or (version is not None and title == f"{name}@{version}"):
                 found.append(dataset)
         return found

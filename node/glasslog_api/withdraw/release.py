@@ -405,7 +405,8 @@ def _plan_release(search: AuthorSearch, name: str, version: str, request: _Reque
 
 def _plan_datasets(search: AuthorSearch, found: NamedDatasets, request: _Request) -> _Plan:
     """Return the withdrawal of the author's dataset, with the models that used it."""
-    own, targets = search.own, found.targets
+    own = search.own
+    targets = found.targets
     if request.weights:
         refuse("WITHDRAW-01", "--weights is for a release, not for a dataset", "leave it out")
     successor = None if request.successor is None else _find_later_dataset(search, request.successor, targets)

@@ -14,7 +14,8 @@ _ALL_READ = stat.S_IRUSR | stat.S_IRGRP | stat.S_IROTH
 
 def stat_all_readable(places: Iterable[str | Path], local: Collection[int]) -> list[PlainKey | None]:
     """Return ``stat_readable`` for each path, without opening clearly readable files on ``local`` devices."""
-    user, keys = os.geteuid() if local else None, list[PlainKey | None]()
+    user = os.geteuid() if local else None
+    keys = list[PlainKey | None]()
     is_local = False  # assume the previous file's device, to avoid asking a file server twice
     for place in places:
         if is_local:

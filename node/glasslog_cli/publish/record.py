@@ -139,7 +139,8 @@ def record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     check_command(command)
     resume_words = None if resume_with is None else parse_resume_words(resume_with, command)
     _check_folder(folder)
-    models, inputs = _resolve_models(teacher or (), evaluator or ()), RunInputs()
+    models = _resolve_models(teacher or (), evaluator or ())
+    inputs = RunInputs()
     if base is not None or data:
         from glasslog_api.attest.run_input_hashing import measure_inputs
 

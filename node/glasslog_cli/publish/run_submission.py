@@ -202,7 +202,8 @@ class RunSubmitter:
         from glasslog_lab._derivation.run_catalog import RunCatalog
 
         files = list(self._list_followed())
-        catalog, earlier = RunCatalog(files), list[Path]()
+        catalog = RunCatalog(files)
+        earlier = list[Path]()
         for file in files:
             run = catalog.open(file)
             base = read_inputs(file).base

@@ -168,7 +168,8 @@ def list_generators(bom: Bom, run: TrainingRun) -> list[tuple[Resource, str]]:
 
 def _add_sources(bom: Bom, datasets: set[int]) -> set[int]:
     """Return the indexes of some datasets, and of all that they are derived from."""
-    reached, waiting = set(datasets), list(datasets)
+    reached = set(datasets)
+    waiting = list(datasets)
     while waiting:
         for source in bom.datasets[waiting.pop()][1].derived_from:
             if (number := find_dataset(bom, source)) is not None and number not in reached:

@@ -167,7 +167,8 @@ def _other_model(reference: str, used: UsedModel) -> dict[str, object]:
 
 
 def _cited_model(model: Resource, properties: Mapping[str, str]) -> dict[str, object]:
-    digests, uri = hex_digests(model.digest), model.uri
+    digests = hex_digests(model.digest)
+    uri = model.uri
     own = {name: value for name, value in digests.items() if name not in ALGORITHMS}
     is_package = uri is not None and uri.startswith("pkg:")
     fields = {

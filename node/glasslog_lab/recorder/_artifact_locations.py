@@ -287,7 +287,8 @@ def read_last_write(location: str) -> int | None:
 
 def locate_pretrained(name: str, options: Mapping[str, Any]) -> tuple[str, Path] | None:
     """Return the location and the local path that ``from_pretrained`` reads with these options, without the network."""
-    subfolder, cache = options.get("subfolder") or "", options.get("cache_dir")
+    subfolder = options.get("subfolder") or ""
+    cache = options.get("cache_dir")
     if not name:
         return None
     if Path(name).exists():

@@ -69,11 +69,13 @@ class RunHistory:
 
 def read_history(journal_path: Path, *, is_resumed: bool) -> RunHistory:
     """Return the history of a run, from the journals in its records folder. Unreadable ones end the search."""
-    chain, periods = [journal_path], list[tuple[float, float]]()
+    chain = [journal_path]
+    periods = list[tuple[float, float]]()
     own, bases, outputs = RunInputs(), list[str](), list[Path]()
     with suppress(OSError, OperatingError):
         for path in chain:  # grows during the loop
-            start, inputs = read_start(path), read_inputs(path)
+            start = read_start(path)
+            inputs = read_inputs(path)
             if path != journal_path:
                 periods.append((start.started, path.stat().st_mtime + _SAVING_SECONDS))
             elif is_resumed:

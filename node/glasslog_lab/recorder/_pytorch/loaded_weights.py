@@ -282,7 +282,8 @@ def sample_files(path: Path) -> set[Matrix]:
     matrices = set[Matrix]()
     with suppress(Exception):  # the model is then not recognised
         for stored in find_tensors(path, follow=True).values():
-            dtype, shape = stored.placed.dtype, stored.placed.shape
+            dtype = stored.placed.dtype
+            shape = stored.placed.shape
             if dtype in types and len(shape) > 1 and all(shape):
                 data = bytearray(next(stored.read_bytes())[: _ELEMENTS * BITS[dtype] // 8])
                 if (elements := _read_elements(torch.frombuffer(data, dtype=types[dtype]))) is not None:

@@ -226,7 +226,8 @@ class ModelFinder:
             self._trained.update(filter(None, (start, *parts)))
             self._seen[recorder.start.run] = _Seen({*filter(None, [start]), *roles}, start, self._loaded.count)
             if not recorder.start.rank:
-                root, has_base = recorder.start.initial_params, base is not None
+                root = recorder.start.initial_params
+                has_base = base is not None
                 line = "" if recorder.steps else describe_origin(recorder.path, root, loaded_from, has_base=has_base)
                 for text in filter(None, (line, *describe_models(models, history if is_resumed else None))):
                     print_warning(text)
@@ -294,7 +295,8 @@ def _drop_own(
 
 def _add_named(named: Sequence[OtherModel], roles: dict[Source, ModelRole]) -> tuple[OtherModel, ...]:
     """Return the models that the lab named and those that were found, each once."""
-    models, left = list[OtherModel](), dict(roles)
+    models = list[OtherModel]()
+    left = dict(roles)
     for model in named:
         same = next((source for source in left if _is_at(source, model.location)), None)
         is_part = same is not None and left.pop(same) is ModelRole.PART
@@ -316,7 +318,8 @@ def _is_at(source: Source, location: str) -> bool:
         return True
     if source.path is None or not Path(location).is_absolute():
         return False
-    own, other = source.path, Path(location)
+    own = source.path
+    other = Path(location)
     if own.is_file() and other.is_dir():
         # A folder may hold several models, and stands only for the one with a standard name or the only one.
         is_main = own.stem in ("model", "pytorch_model") or len(list(other.glob(f"*{own.suffix}"))) == 1

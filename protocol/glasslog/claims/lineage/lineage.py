@@ -284,7 +284,8 @@ class Lineage:
         for edge in self.edges:
             if edge.key not in TEACHER_RELATIONS:
                 sources[edge.target].append(edge.source)
-        found, waiting = set[bytes](), [self.root]
+        found = set[bytes]()
+        waiting = [self.root]
         while waiting:
             digest = waiting.pop()
             found.add(digest)

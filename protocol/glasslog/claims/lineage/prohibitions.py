@@ -219,7 +219,8 @@ def _list_uses_through(dataset: Use) -> Iterator[Use]:
     """Yield what a run does, by training on a dataset, to the datasets that it derives from and to their generators."""
     if dataset.kind is not Dataset or not dataset.source.binds:
         return
-    claims, run = dataset.claims, dataset.by
+    claims = dataset.claims
+    run = dataset.by
     for link in _list_cited_origins(dataset.source.candidates[0].view, dataset.digest):
         origin = link.source
         # An owner's terms count up to the run, although the data may have been derived long before.
@@ -248,7 +249,8 @@ def list_names(organisation: Organisation | None) -> set[str]:
 
 def _list_terms(view: Claims, use: Claim[Predicate], algorithm: str, digest: bytes) -> Iterator[Claim[Rights]]:
     """Yield the usage terms that apply to the author or operator of a use, on its day."""
-    key, kind = (algorithm, digest), Rights.type_uri()
+    key = (algorithm, digest)
+    kind = Rights.type_uri()
     if not view.store.about(key, kind) and not view.store.mentioning(key, kind):
         return
     operator = use.predicate.operator if isinstance(use.predicate, TrainingRun) else None
