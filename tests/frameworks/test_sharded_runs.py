@@ -87,8 +87,8 @@ def list_events(folder: Path, kind: EventKind) -> list[Event]:
 
 
 def read_last_root(folder: Path) -> bytes | None:
-    """Return the root that the run commits to after its last step; the close repeats none that the step has."""
-    return list_events(folder, EventKind.CLOSE)[0].params or list_events(folder, EventKind.STEP)[-1].params
+    """Return the root that the run commits to after its last step."""
+    return read_journal(folder / "run.journal").end.params
 
 
 def read_root(folder: Path, name: str) -> bytes:
@@ -107,7 +107,11 @@ def read_seen(folder: Path, rank: int = 0) -> Any:
 )
 def test_two_ranks_commit_to_the_root_of_the_saved_file(runs: Path, name: str) -> None:
     folder = runs / name
-    assert [event.params for event in list_events(folder, EventKind.CHECKPOINT)] == [read_root(folder, "checkpoint")]
+    checkpoints = list_events(folder, EventKind.CHECKPOINT)
+    assert [event.params for event in checkpoints if event.optimizer] == [read_root(folder, "checkpoint")]
+    # Under a budget, the other states that the script took are checkpoints too.
+    taken = {read_root(folder, path.stem) for path in folder.glob("*.safetensors")} if "budget" in name else set()
+    assert {event.params for event in checkpoints if not event.optimizer} <= taken
     assert read_last_root(folder) == read_root(folder, "close")
     assert not list_events(folder, EventKind.GAP)
     assert read_seen(folder)["keys"] == []
