@@ -245,7 +245,7 @@ class KitCapture:
 
     def _describe_job(self) -> JobFacts:
         from glasslog_lab.recorder._pytorch.batches import Inputs
-        from glasslog_lab.recorder.torch import find_ranks
+        from glasslog_lab.recorder._pytorch.ranks import find_ranks
 
         callers = (frame.f_globals.get("__name__") for frame, _ in traceback.walk_stack(None))
         return JobFacts(

@@ -36,6 +36,7 @@ from glasslog_lab.recorder._pytorch.module_inspection import (
     unwrap,
 )
 from glasslog_lab.recorder._pytorch.optimizers import StepHooks
+from glasslog_lab.recorder._pytorch.ranks import find_ranks
 from glasslog_lab.recorder._pytorch.run_models import ModelFinder
 from glasslog_lab.recorder._pytorch.saved_forms import SavedForms
 from glasslog_lab.recorder._pytorch.step_hooks import HOOKS, patch
@@ -635,13 +636,3 @@ def gather_roots(root: bytes) -> list[bytes]:
     roots = [b""] * distributed.get_world_size()
     distributed.all_gather_object(roots, bytes(root))  # it uses the backend's device: NCCL refuses CPU tensors
     return roots
-
-
-def find_ranks() -> dict[str, Any]:
-    """Return the world size, rank and run name as ``Recorder`` options; empty outside a distributed job."""
-    distributed: Any = import_module("torch.distributed")
-
-    if not (distributed.is_available() and distributed.is_initialized()):
-        return {}
-    rank = distributed.get_rank()
-    return {"world_size": distributed.get_world_size(), "rank": rank, "name": f"rank{rank}"}

@@ -282,6 +282,16 @@ class Ranks:
                     self._join(share, pieces, messages if all(messages) else [])
 
 
+def find_ranks() -> dict[str, Any]:
+    """Return the world size, rank and run name as ``Recorder`` options; empty outside a distributed job."""
+    distributed: Any = import_module("torch.distributed")
+
+    if not (distributed.is_available() and distributed.is_initialized()):
+        return {}
+    rank = distributed.get_rank()
+    return {"world_size": distributed.get_world_size(), "rank": rank, "name": f"rank{rank}"}
+
+
 def open_ranks(model: Any, *, budgeted: bool) -> Ranks | None:
     """Join the other ranks that train ``model``; None if there are none, or if not even its saves can be hashed."""
     distributed: Any = import_module("torch.distributed")
