@@ -32,7 +32,7 @@ from glasslog_artifacts.weights.attestation import make_model, measure_to_attest
 from glasslog_artifacts.weights.hashing.job import HashedFiles
 from glasslog_artifacts.weights.manifest import MANIFEST_NAME, MANIFEST_TYPE, write_manifest
 from glasslog_artifacts.weights.model_digests import ModelMeasurement, measure
-from glasslog_artifacts.weights.readers.dispatch import is_transient
+from glasslog_artifacts.weights.readers.random_access import is_transient
 from glasslog_artifacts.weights.reading_versions import list_versions
 from glasslog_artifacts.weights.variant_roots import cite_variants
 from glasslog_host.errors import OperatingError, refuse

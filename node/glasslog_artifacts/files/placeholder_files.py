@@ -13,6 +13,8 @@ from typing import NamedTuple, Protocol, cast
 
 POINTER_BYTES_MAX = 1_024
 HEAD_BYTES = 4_096  # bytes inspected; a longer file is not an error message
+ZIP_START = b"PK\x03\x04"  # archives are searched for placeholders too
+COMPRESSIONS = {b"\x1f\x8b": ".gz", b"\x28\xb5": ".zst"}
 _FETCH_AGAIN = "download it again, signing in if required, and check the result"
 
 # Suffixes of files that legitimately contain HTML.

@@ -6,8 +6,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import NamedTuple
 
-from glasslog_artifacts.files.placeholder_files import HEAD_BYTES
-from glasslog_artifacts.weights.model_files import COMPRESSIONS, ZIP_START
+from glasslog_artifacts.files.placeholder_files import COMPRESSIONS, HEAD_BYTES, ZIP_START
 from glasslog_artifacts.weights.readers.random_access import Window
 from glasslog_host.errors import OperatingError
 

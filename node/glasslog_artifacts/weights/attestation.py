@@ -19,7 +19,7 @@ from glasslog.weights.tensors import CONTENT_ROOT
 from glasslog_artifacts.files.locations import Location, Where, as_location
 from glasslog_artifacts.weights.manifest import MANIFEST_NAME, MANIFEST_TYPE, write_manifest
 from glasslog_artifacts.weights.model_digests import MeasureOptions, ModelMeasurement, measure_as
-from glasslog_artifacts.weights.readers.dispatch import is_transient
+from glasslog_artifacts.weights.readers.random_access import is_transient
 from glasslog_artifacts.weights.reading_versions import VERSION_2, VERSIONS, newest_version
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote

@@ -20,7 +20,7 @@ from glasslog_artifacts.weights.model_file_grouping import FILES_FORMAT, FoundMo
 from glasslog_artifacts.weights.model_files import HashedFile, Progress
 from glasslog_artifacts.weights.model_listing import list_model
 from glasslog_artifacts.weights.model_selection import ONLY_STATE
-from glasslog_artifacts.weights.readers.dispatch import is_transient
+from glasslog_artifacts.weights.readers.random_access import is_transient
 from glasslog_artifacts.weights.readers.tensor_layout import TensorBytes
 from glasslog_artifacts.weights.reading_versions import (
     VERSION_1,

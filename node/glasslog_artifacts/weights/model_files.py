@@ -21,7 +21,14 @@ from glasslog_artifacts.files.file_listing import READ_ONLY, FileKey, Place, sta
 from glasslog_artifacts.files.file_listing import find_size as find_size  # noqa: PLC0414  re-exported
 from glasslog_artifacts.files.links import LinkRules
 from glasslog_artifacts.files.locations import Location, Skip, Where, as_location, list_link_targets
-from glasslog_artifacts.files.placeholder_files import HEAD_BYTES, Readable, recognise, recognise_pointer
+from glasslog_artifacts.files.placeholder_files import (
+    COMPRESSIONS,
+    HEAD_BYTES,
+    ZIP_START,
+    Readable,
+    recognise,
+    recognise_pointer,
+)
 from glasslog_artifacts.model_layout import is_download_metadata
 from glasslog_artifacts.weights.readers.random_access import Window
 from glasslog_artifacts.weights.readers.tensor_layout import NO_HINTS, Hints, Owner
@@ -37,8 +44,6 @@ Progress = Callable[[int], None]  # called with each count of bytes read, from a
 
 _T = TypeVar("_T")
 _IGNORED = ".git"  # top level only: not part of the model, and with Git LFS as large again
-ZIP_START = b"PK\x03\x04"
-COMPRESSIONS = {b"\x1f\x8b": ".gz", b"\x28\xb5": ".zst"}
 
 
 @dataclass(frozen=True, slots=True)

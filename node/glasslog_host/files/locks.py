@@ -13,7 +13,6 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import IO
 
-from glasslog_host.files.file_io import PLAIN
 from glasslog_host.files.node_owner import open_or_create
 
 try:
@@ -70,7 +69,7 @@ def hold_lock(path: Path, *, wait: bool) -> Generator[None]:
         with _hold_by_sqlite(path, wait=wait):
             yield
         return
-    descriptor = open_or_create(path, os.O_RDWR | PLAIN, 0o644)
+    descriptor = open_or_create(path, os.O_RDWR | os.O_CLOEXEC, 0o644)
     try:
         if not lock_file(descriptor, wait=wait):
             raise BlockingIOError(errno.EAGAIN, "another process has locked it", str(path))

@@ -13,7 +13,7 @@ from pathlib import PurePosixPath
 from typing import TYPE_CHECKING, NamedTuple
 
 from glasslog_artifacts.file_names import split_suffix
-from glasslog_artifacts.weights.readers.random_access import Opener, Window
+from glasslog_artifacts.weights.readers.random_access import Opener, Window, is_transient
 from glasslog_artifacts.weights.readers.tensor_layout import (
     DISTRIBUTED,
     AbsentWeightsError,
@@ -243,11 +243,6 @@ def read_tensor_bytes(source: TensorBytes, window: Window, open_shard: Opener) -
     from glasslog_artifacts.weights.readers.tensor_bytes import read_source
 
     return read_source(source, window)
-
-
-def is_transient(error: OperatingError) -> bool:
-    """Return whether an error is about access to a file or a missing package, and not about its content."""
-    return error.code.startswith(("FILE-01", "FILE-05", "LOCATION-", "EXTRA-"))
 
 
 def as_unread(error: OperatingError, kind: str) -> Container:

@@ -6,6 +6,8 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from typing import Protocol, TypeAlias
 
+from glasslog_host.errors import OperatingError
+
 
 class Window(Protocol):
     """A random-access source of bytes: a file, or part of one."""
@@ -37,3 +39,8 @@ class MemoryWindow:
     def read_at(self, offset: int, count: int) -> bytes:
         """Read at most ``count`` bytes at an offset."""
         return self._data[offset : offset + count]
+
+
+def is_transient(error: OperatingError) -> bool:
+    """Return whether an error is about access to a file or a missing package, and not about its content."""
+    return error.code.startswith(("FILE-01", "FILE-05", "LOCATION-", "EXTRA-"))

@@ -11,10 +11,9 @@ from typing import TypeAlias, cast
 
 from blake3 import blake3
 
-from glasslog_artifacts.weights.readers.dispatch import is_transient
 from glasslog_artifacts.weights.readers.dtypes import BITS
 from glasslog_artifacts.weights.readers.pytorch import read_pytorch
-from glasslog_artifacts.weights.readers.random_access import Opener, Window
+from glasslog_artifacts.weights.readers.random_access import Opener, Window, is_transient
 from glasslog_artifacts.weights.readers.safetensors import read_safetensors
 from glasslog_artifacts.weights.readers.tensor_bytes import CHUNK_BYTES, read_source
 from glasslog_artifacts.weights.readers.tensor_layout import ChunkedBytes, ShardChunk, Span, TensorLocation
