@@ -174,7 +174,7 @@ class HashingJob:
         with open_file(name, self.places[name], as_file=self.as_files) as file:
             known = self._recall(file)
             if known is not None:
-                self._on_read(file.size)
+                self._on_read(0 if name in self.hashed else file.size)  # another reading version has counted it
                 return {self.version.number: known}
             if self.cache is not None:
                 self.cache.prepare(self.places[name])

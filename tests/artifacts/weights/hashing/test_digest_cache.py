@@ -46,7 +46,9 @@ def cache(tmp_path: Path) -> Cache:
 
 
 def find_record(cache: Cache) -> Path:
-    [record] = cache.folder.iterdir()
+    """Return the one cached file's record for reading version 2. A later version's name has a suffix."""
+    record, later = sorted(cache.folder.iterdir())
+    assert later.name == f"{record.name}-3"
     return record
 
 
