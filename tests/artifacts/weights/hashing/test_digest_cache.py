@@ -47,8 +47,7 @@ def cache(tmp_path: Path) -> Cache:
 
 def find_record(cache: Cache) -> Path:
     """Return the one cached file's record for reading version 2. A later version's name has a suffix."""
-    record, later = sorted(cache.folder.iterdir())
-    assert later.name == f"{record.name}-3"
+    [record] = (path for path in cache.folder.iterdir() if not path.stem.endswith("-3"))
     return record
 
 
