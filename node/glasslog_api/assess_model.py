@@ -54,6 +54,9 @@ class AssessResult:
             release's main weights.
         pins: The pins of the model and of its bases, each with the content root that it is ``of``, ``pinned_by``,
             ``source``, ``commit``, the ``card_license`` that it quotes, and its ``objections``.
+        answer: What the command prints: a ``state`` (``withdrawn``, ``flagged``, ``unknown`` or ``not-flagged``), the
+            ``heading``, the ``rows`` and a ``caveat``. A row has a ``key``, a ``label`` and ``items``, each with its
+            ``text`` and log ``indices``.
     """
 
     content_root: str
@@ -72,6 +75,7 @@ class AssessResult:
     release_status: tuple[dict[str, Any], ...] = ()
     part_of: dict[str, Any] | None = None
     pins: tuple[dict[str, Any], ...] = ()
+    answer: dict[str, Any] = field(default_factory=dict[str, Any])
 
     def __bool__(self) -> bool:
         return self.status == 0
@@ -201,4 +205,5 @@ def _make_result(
         part_of=deepcopy(value["part_of"]),
         release_status=tuple(deepcopy(value["release_status"])),
         pins=tuple(deepcopy(value["pins"])),
+        answer=deepcopy(value["answer"]),
     )

@@ -1,4 +1,4 @@
-"""``glasslog model assess``: print a model's lineage, failed custody rules and missing documentation."""
+"""``glasslog model assess``: print the answer about a model and, on request, all that it rests on."""
 
 from __future__ import annotations
 
@@ -10,21 +10,17 @@ from typing import Annotated
 
 import typer
 
+from glasslog.audit.report import Verdict
 from glasslog.claims.assessment.compliance_profiles import PROFILES, Coverage
 from glasslog.claims.assessment.model_assessment import Assessment
 from glasslog.claims.disputes.finding_descriptions import Examination, group_examinations
+from glasslog.claims.rules.verdicts import SignerVerdict
 from glasslog.predicates.field_types import TENSORS
 from glasslog.text.sentences import format_log_indices, say
 from glasslog_api.assess_model import AssessDetails, assess
 from glasslog_api.proof_bundles import Proof, describe_proofs
-from glasslog_cli.investigate.assessment_summary import (
-    describe_headline,
-    describe_limits,
-    describe_result,
-    describe_rival_claims,
-    has_summary,
-    summarise,
-)
+from glasslog_cli.investigate.answer_text import describe_answer
+from glasslog_cli.investigate.assessment_summary import describe_headline, describe_result, describe_rival_claims
 from glasslog_cli.investigate.lineage_text import describe_lineage, describe_unweighed
 from glasslog_cli.options import Indexed, JsonFlag, LogOption, PolicyOption, Publisher, Trust, location_argument
 from glasslog_cli.output import print_json
@@ -54,11 +50,14 @@ def assess_model(  # noqa: PLR0913, PLR0917 - Typer passes each option as an arg
     publisher: Publisher = None,
     trust: Trust = None,
     verbose: Annotated[
-        bool, typer.Option("--verbose", help="Also print dates, log indices, and the evidence for each answer.")
+        bool, typer.Option("--verbose", help="Also print the lineage, all tests and rules, dates and log indices.")
     ] = False,
     indexed: Indexed = False,
 ) -> None:
-    """Check a model's lineage in a log for contradictions and gaps.
+    """Say whether a log has anything against a model, what it was made from, and what is not known.
+
+    The answer is WITHDRAWN, FLAGGED, UNKNOWN or NOT FLAGGED. The exit status is that of the custody rules, which check
+    the model's lineage for contradictions and gaps.
 
     Exit status: 0 consistent, 1 contradictory, 2 the log was not read completely, 3 incomplete or contested.
     """
@@ -80,36 +79,63 @@ def assess_model(  # noqa: PLR0913, PLR0917 - Typer passes each option as an arg
     else:
         search = format_command("log", "search", result.content_root, log=log, policy=policy)
         lines = [*describe(result.details, search, verbose=verbose), *_describe_written(result.details.proofs, policy)]
-        print_with_verdict(lines, result.status, has_warnings=bool(result.details.assessment.notices))
+        print_with_verdict(lines, result.status, has_warnings=result.answer["state"] != "not-flagged")
     raise typer.Exit(result.status)
 
 
 def describe(details: AssessDetails, search: str, *, verbose: bool = False) -> list[str]:
     """Format an assessment as text. ``search`` is the command to suggest if the log does not know the model."""
-    # This command reads one copy of the log, so the comparison of copies is left to `glasslog audit --against`.
-    judgement = details.assessment.judgement
-    skipped = {"split-view"} if judgement.report.is_audited else {"split-view", "author-fork", "author-unadmitted"}
-    results = tuple(result for result in judgement.results if result.rule.name not in skipped)
-    assessment = replace(details.assessment, judgement=replace(judgement, results=results))
-    lines = [*describe_result(details.assessment), *([] if details.listed is None else details.listed.describe())]
-    lines += describe_headline(assessment.headline)
-    if verbose or not has_summary(assessment):
-        lines += _describe_in_full(assessment, details, search, verbose=verbose)
+    assessment = details.assessment
+    answer = assessment.answer
+    assert answer is not None, "only an assessment that a program has built itself lacks an answer"
+    report = assessment.judgement.report
+    lines = describe_answer(answer, [] if verbose else _list_cautions(assessment))
+    if details.listed is not None:
+        lines += details.listed.describe()
+
+    if verbose:
+        lines += [answer.caveat, "", *_describe_in_full(details)]
     else:
-        lines += [*summarise(assessment), *_describe_documented(assessment)]
-        lines += [describe_policy_briefly(details.policy), describe_limits(assessment)]
+        if not assessment.known:
+            lines += describe_pins(assessment.pins)  # the answer has no row for them, because a pin is no claim
+        lines += _describe_documented(assessment)
+        lines.append(describe_policy_briefly(details.policy))
     lines += details.value.get("notes", ())
     lines += details.value.get("indexed", ())
+    if not verbose:
+        lines.append(f"{answer.caveat} Details: --verbose")
+
+    if report.next_step is None:
+        return lines if assessment.known else [*lines, f"Next: {search}"]
+    if not any(report.sentence in line for line in lines):
+        lines.append(report.sentence)
+    return [*lines, f"Next: {report.next_step}"]
+
+
+def _list_cautions(assessment: Assessment) -> list[str]:
+    """Return what a reader must know about the log itself. The explorer and reports say that in their own frame."""
+    judgement = assessment.judgement
+    if not assessment.cards:
+        return []
+    cautions = list(assessment.cautions)
+    if judgement.ledger is Verdict.INTACT and judgement.signer is not SignerVerdict.KNOWN:
+        cautions.append("The signers are NOT CONFIRMED.")
+    return cautions
+
+
+def _describe_in_full(details: AssessDetails) -> list[str]:
+    # This command reads one copy of the log, so the comparison of copies is left to `glasslog audit --against`.
+    judgement = details.assessment.judgement
     report = judgement.report
-    return lines if report.next_step is None else [*lines, report.sentence, f"Next: {report.next_step}"]
+    skipped = {"split-view"} if report.is_audited else {"split-view", "author-fork", "author-unadmitted"}
+    results = tuple(result for result in judgement.results if result.rule.name not in skipped)
+    assessment = replace(details.assessment, judgement=replace(judgement, results=results))
 
-
-def _describe_in_full(assessment: Assessment, details: AssessDetails, search: str, *, verbose: bool) -> list[str]:
-    report = assessment.judgement.report
     has_root = all(status.work.digests(TENSORS) for status in assessment.statuses)
     kind = "content root" if has_root else "files digest"
     is_only_tested = assessment.headline is not None and not assessment.answers[0].indices  # it may be an API
-    lines = [f"model  {'digest' if is_only_tested else kind} {assessment.root.hex()}"]
+    lines = [*describe_result(details.assessment), *describe_headline(assessment.headline)]
+    lines += [f"model  {'digest' if is_only_tested else kind} {assessment.root.hex()}"]
     lines += [f"as of  size {assessment.size}, {assessment.date}", details.policy.line]
     lines += [f"trust  {caution}" for caution in assessment.cautions]
     lines += describe_rival_claims(assessment.lineage, report)
@@ -122,10 +148,9 @@ def _describe_in_full(assessment: Assessment, details: AssessDetails, search: st
         return [
             *lines,
             *describe_answers(answers),
-            *(_describe_tests(assessment.examinations) if verbose else ()),
+            *_describe_tests(assessment.examinations),
             *describe_pins(assessment.pins),
             *describe_unweighed(assessment.lineage),
-            f"Next: {search}",
         ]
     lines += describe_answers(assessment.answers)
     lineage = describe_lineage(

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import filterfalse
+from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
 from glasslog.claims.assessment.model_summary import describe_named
-from glasslog.claims.assessment.source_names import CITED, list_names
-from glasslog.claims.assessment.training_summary import NAMES_SHOWN, ShownDataset, ShownStage, Training
+from glasslog.claims.assessment.training_summary import Training
 from glasslog.claims.disputes.finding_descriptions import Examination, describe_link, list_links
 from glasslog.claims.index.weights_attribution import Basis
 from glasslog.claims.lineage.lineage import (
@@ -19,39 +17,24 @@ from glasslog.claims.lineage.lineage import (
     describe_unlinked_models,
     describe_withdrawn,
 )
-from glasslog.claims.lineage.lineage_parts import PartKind
 from glasslog.claims.lineage.usage_terms import Terms
 from glasslog.ledger.timestamps import DateOf
-from glasslog.text.plurals import count_of
 from glasslog.text.quoting import quote_name, quote_text, quote_title, truncate
-from glasslog.text.sentences import format_log_indices, say
+from glasslog.text.sentences import format_log_indices
 
 _LINES_MAX = 2_000  # the longest lineage that is printed; the output says if it is truncated
-_DATA_ROWS_MAX = 8  # in a summary, beyond which only the datasets with a remark or a gap have a row
-_ROW_LABELS = {
-    "has-part": "part",
-    "has-teacher": "teacher",
-    "loaded": "loaded",
-    "trained-by": "run",
-    "trained-on": "data",
-    "base": "base",
-    "continued-from": "base",
-    "finetune": "base",
-}
 
 
 class _Step(NamedTuple):
     """One line of a lineage: a node with the edge that leads to it, or only a ``text``.
 
-    ``generation`` is the depth without training runs, and ``facts`` are the node's terms and withdrawal.
+    ``facts`` are the node's terms and withdrawal.
     """
 
     depth: int
-    generation: int
     edge: Derivation | None = None
     node: Node | None = None
     text: str = ""
-    author_above: str = ""
     is_repeated: bool = False
     facts: str = ""
 
@@ -84,11 +67,6 @@ def describe_unweighed(lineage: Lineage) -> list[str]:
     return ["without weight, unless model assess is given --trust ID or --publisher ID:", *lines] if lines else []
 
 
-def is_reported_missing(lineage: Lineage, digest: str) -> bool:
-    """Return whether one of the lineage's gaps names this abbreviated digest."""
-    return any(digest in fact.split() for fact, _ in lineage.missing)
-
-
 def _name(node: Node) -> str:
     """Return a lineage node's kind and name. A name that repeats its kind is quoted, as in "training run 'run'"."""
     if not node.name or (node.pin is not None and node.name == node.pin.base.repository):
@@ -108,25 +86,6 @@ def _title(node: Node, date: DateOf) -> str:
     facts = [] if node.leaf is None else [f"attested by {node.author} on {date(node.leaf, node.time)}"]
     facts += _list_remarks(node)
     return f"{_name(node)} {node.digest.hex()[:16]}, {', '.join(facts) or 'no attestation to follow'}"
-
-
-def _short_title(lineage: Lineage, node: Node, author_above: str) -> str:
-    """Return a name without the date. It has the author only if the node above has another, and a digest if needed."""
-    digest, facts = node.digest.hex()[:16], _list_remarks(node)
-    name = quote_title(node.name, node.version) if node.name else digest
-    if (pin := node.pin) is not None:
-        facts.remove(str(pin))
-        address = f"hf://{pin.base.repository}@{pin.base.commit[:12]}"
-        address += "" if pin.licence is None else f" (its card is quoted as {quote_name(pin.licence)})"
-        name = address if node.name in ("", pin.base.repository) else f"{name}, cited as {address}"
-        facts += [] if pin.author == author_above else [f"cited by {pin.author}"]
-    elif node.leaf is None and node.name:
-        name += f" {digest}"
-    if node.leaf is not None and node.author != author_above:
-        facts.insert(0, f"attested by {node.author}")
-    if node.leaf is None and node.pin is None and not facts and not is_reported_missing(lineage, digest):
-        facts.append("no attestation to follow")
-    return ", ".join([name, *facts])
 
 
 def _qualify(lineage: Lineage, edge: Derivation, source: Node, index: str = "") -> str:
@@ -154,72 +113,16 @@ def draw_text(lineage: Lineage, terms: Mapping[bytes, Terms], date: DateOf) -> l
     return lines
 
 
-def list_rows(lineage: Lineage, training: Training, terms: Mapping[bytes, Terms]) -> Iterator[tuple[str, str]]:
-    """Yield the lineage as labels and texts, with each run's coverage, and then the stages of training.
-
-    The inputs of an input are indented. Many datasets are summarised, apart from those with a remark.
-    """
-    coverage, steps = {each.run.index: each for each in lineage.coverage}, list(_walk(lineage, terms))
-    is_summarised = (
-        bool(training.summary.is_listed and training.data) and sum(map(_is_plain_data, steps)) > _DATA_ROWS_MAX
-    )
-    for step in filterfalse(_is_plain_data, steps) if is_summarised else steps:
-        node, edge, indent = step.node, step.edge, "  " * max(0, step.generation - 1)
-        if node is None:
-            yield f"{indent}source" if step.depth else "", step.text
-        elif edge is None:
-            yield "licence", ", ".join([step.facts.lstrip(":; ") or "no licence stated", *_list_remarks(node)])
-        else:
-            text = _short_title(lineage, node, step.author_above) + _qualify(lineage, edge, node)
-            if step.is_repeated:
-                text += " (see above)"
-            elif node.leaf is not None and (stated := coverage.get(node.leaf)) is not None:
-                text += f": {stated.coverage.describe(is_partial=stated.is_partial)}"
-                text += "; discarded steps are included" if training.has_discarded_steps(stated) else ""
-            is_earlier_run = node.kind is PartKind.RUN and edge.key == "continued-from"
-            label = "earlier run" if is_earlier_run else _ROW_LABELS.get(edge.key, edge.relation)
-            yield indent + label, text + step.facts
-    yield from (("", sentence) for sentence, _ in describe_unlinked_models(lineage))
-    if training.summary.is_listed:
-        shown = training.summary.select()
-        yield from ((f"stage {stage.number}", _summarise_stage(stage, lineage.publisher)) for stage in shown)
-        yield from (("", note) for note in training.summary.describe_notes(shown))
-    if is_summarised:
-        yield "data", training.describe_terms()
-
-
-def _is_plain_data(step: _Step) -> bool:
-    """Return whether a line is about a cited dataset that is neither withdrawn nor has another remark."""
-    node, edge = step.node, step.edge
-    if node is None or edge is None or node.kind is not PartKind.DATASET:
-        return False
-    return edge.basis in CITED and not (node.withdrawals or _list_remarks(node))
-
-
-def _summarise_stage(stage: ShownStage, publisher: str | None) -> str:
-    run = quote_name(stage.run) + ("" if stage.author == publisher else f", attested by {stage.author}")
-    steps = say("model.stage.steps.unknown") if stage.steps is None else count_of(stage.steps, "step")
-    data = _name_datasets(stage.datasets, stage.datasets_count) or "unstated data"
-    sources = f"; raw sources: {_name_datasets(stage.raw_sources, stage.raw_sources_count)}"
-    return " ".join(
-        [f"{run}: {steps} on {data}{sources if stage.has_derived_data else ''}.", *stage.describe_history()]
-    )
-
-
-def _name_datasets(datasets: Sequence[ShownDataset], count: int) -> str:
-    return list_names([quote_name(dataset.name) for dataset in datasets], NAMES_SHOWN, count)
-
-
 def _walk(lineage: Lineage, terms: Mapping[bytes, Terms]) -> Iterator[_Step]:
     """Yield the lineage depth first. A repeated node is not expanded again."""
     inputs: dict[bytes, list[_Step]] = {}
     for edge in lineage.tree_edges:
-        inputs.setdefault(edge.target, []).append(_Step(0, 0, edge, lineage.find_source(edge)))
+        inputs.setdefault(edge.target, []).append(_Step(0, edge, lineage.find_source(edge)))
     for named in lineage.named:
         text = describe_named(named) + format_log_indices([named.index])
-        inputs.setdefault(named.target, []).append(_Step(0, 0, text=text))
+        inputs.setdefault(named.target, []).append(_Step(0, text=text))
     shown, described = set[bytes](), set[tuple[bytes, str]]()
-    waiting = [_Step(0, 0, node=lineage.nodes[lineage.root])]
+    waiting = [_Step(0, node=lineage.nodes[lineage.root])]
     for _ in range(_LINES_MAX):
         if not waiting:
             return
@@ -238,10 +141,6 @@ def _walk(lineage: Lineage, terms: Mapping[bytes, Terms]) -> Iterator[_Step]:
         yield step._replace(is_repeated=is_repeated, facts=facts)
         if not is_repeated:
             shown.add(digest)
-            generation = step.generation + (node.kind is not PartKind.RUN)
-            waiting += [
-                each._replace(depth=step.depth + 1, generation=generation, author_above=node.author)
-                for each in reversed(inputs.get(digest, []))
-            ]
+            waiting += [each._replace(depth=step.depth + 1) for each in reversed(inputs.get(digest, []))]
     if waiting:
-        yield _Step(0, 0, text=f"truncated after {_LINES_MAX} lines")
+        yield _Step(0, text=f"truncated after {_LINES_MAX} lines")

@@ -132,7 +132,7 @@ def summarize_link(
     if limit == "outputs" and finding.access != "weights":
         caveats.append(say("finding.watermark.does-not-show.answers"))
     headline = say(f"finding.headline.{supported.grade}", author=author, claim=claim)
-    return LinkSummary(headline, _describe_figure(finding, supported), (*caveats, *supported.faults))
+    return LinkSummary(headline, describe_figure(finding, supported), (*caveats, *supported.faults))
 
 
 def _is_doubted(finding: GradedFinding, supported: SupportedGrade) -> bool:
@@ -140,7 +140,8 @@ def _is_doubted(finding: GradedFinding, supported: SupportedGrade) -> bool:
     return supported.is_order_doubted or any(rule.state != "held" for rule in finding.rules)
 
 
-def _describe_figure(finding: GradedFinding, supported: SupportedGrade) -> str:
+def describe_figure(finding: GradedFinding, supported: SupportedGrade) -> str:
+    """Return the one number that stands for a link; empty if it has none (Z10)."""
     if finding.test == FINGERPRINT_TEST:
         score, threshold = finding.statistic, finding.threshold
         return say("finding.figure.score", score=score, threshold=threshold) if score and threshold else ""

@@ -6,9 +6,11 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from glasslog.audit.report import Report, Verdict
+from glasslog.claims.assessment.answer.model_answer import ModelFacts, write_answer, write_unknown
+from glasslog.claims.assessment.answer.rows import ModelAnswer
 from glasslog.claims.assessment.compliance_profiles import Coverage, Requirement, RequirementResult, Requirements
 from glasslog.claims.assessment.lineage_pins import PinOfPart, list_lineage_pins
-from glasslog.claims.assessment.model_cards import Card, Notice, list_cards, list_notices
+from glasslog.claims.assessment.model_cards import Card, Notice, list_cards, list_flags, select_notices
 from glasslog.claims.assessment.model_summary import Answer, answer_about
 from glasslog.claims.assessment.training_summary import Training
 from glasslog.claims.assessment.weighed_examinations import weigh_examinations
@@ -61,6 +63,7 @@ class Assessment:
     statuses: tuple[ReleaseStatus, ...] = ()
     pins: tuple[PinOfPart, ...] = ()
     headline: Headline | None = None
+    answer: ModelAnswer | None = None
 
     @property
     def indices(self) -> tuple[int, ...]:
@@ -72,6 +75,8 @@ class Assessment:
         causes = {index for status in statuses for objection in status.objections for index in objection.indices}
         causes |= {each.pin.index for each in self.pins}
         causes |= {index for point in (self.headline.points if self.headline else ()) for index in point.indices}
+        rows = self.answer.rows if self.answer else ()
+        causes |= {index for row in rows for item in row.items for index in item.indices}
         return tuple(sorted(self.concerned | failures | causes | {test.index for test in self.examinations}))
 
     @property
@@ -115,6 +120,7 @@ class Assessment:
             **self.judgement.report.labels.to_value([*self.indices, self.size - 1]),
             "known": self.known,
             "status": self.status,
+            "answer": None if self.answer is None else self.answer.to_value(),
             "headline": None if self.headline is None else self.headline.to_value(),
             "release_status": [status.to_value() for status in self.statuses],
             "pins": [each.to_value(self.judgement.report.date) for each in self.pins],
@@ -194,13 +200,17 @@ def assess(
         pins=pins,
     )
     if len(answers) == 1:  # the weights are unknown or only pinned, or the log is broken or partial
-        return assessment
+        return replace(assessment, answer=write_unknown(judgement, root, is_pinned=bool(pins)))
     statuses = list_statuses(claims, lineage.publisher or "", root)
+    cards = list_cards(claims, lineage, terms, listed, results, training)
+    flags = list_flags(claims, lineage, statuses, results)
+    facts = ModelFacts(model, lineage, training, results, cards, flags)
     return replace(
         assessment,
         headline=write_headline(claims, model, results, report.date),
-        cards=list_cards(claims, lineage, terms, listed, results, training),
-        notices=list_notices(claims, lineage, statuses, results),
+        answer=write_answer(claims, judgement, facts),
+        cards=cards,
+        notices=select_notices(flags),
         statuses=tuple(statuses),
     )
 

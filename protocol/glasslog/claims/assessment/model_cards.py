@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import groupby, islice
 from typing import Literal, TypeAlias, cast
 
 from glasslog.claims.assessment.model_summary import (
@@ -136,7 +137,7 @@ def _list_sources(lineage: Lineage) -> list[Source]:
     return [*lineage.edges, *lineage.named]
 
 
-def _list_data(lineage: Lineage, training: Training) -> tuple[list[Source], list[Source]]:
+def list_data(lineage: Lineage, training: Training) -> tuple[list[Source], list[Source]]:
     """Return the references to training data: of all stages in order, and of the other runs that the lineage cites.
 
     If the model's own runs state no data, all data is of the second kind, so that it cannot pass for complete.
@@ -151,7 +152,7 @@ def _list_data(lineage: Lineage, training: Training) -> tuple[list[Source], list
     return list_distinct([*training.data, *own]), [source for source in earlier if not training.includes(source)]
 
 
-def _list_bases(lineage: Lineage) -> list[Source]:
+def list_bases(lineage: Lineage) -> list[Source]:
     """Return the base models that the model declares, or else those that its runs declare."""
     runs = list_own_runs(lineage)
     sources = [
@@ -171,8 +172,8 @@ def _list_teachers(lineage: Lineage) -> list[Source]:
 
 
 def _summarize_data(claims: Claims, lineage: Lineage, training: Training) -> Card:
-    own, earlier = _list_data(lineage, training)
-    bases = [*_list_bases(lineage)[:_NAMED], *_list_teachers(lineage)[:_NAMED]]
+    own, earlier = list_data(lineage, training)
+    bases = [*list_bases(lineage)[:_NAMED], *_list_teachers(lineage)[:_NAMED]]
     detail = [say("model.card.data.base", origin=_describe_base(lineage, base)) for base in bases]
     names = dict.fromkeys(name_source(lineage, source) for source in own)
     if others := [name for source in earlier if (name := name_source(lineage, source)) not in names]:
@@ -207,7 +208,7 @@ def _describe_base(lineage: Lineage, base: Source) -> str:
 
 def _summarize_rights(lineage: Lineage, terms: Mapping[bytes, Terms], training: Training) -> Card:
     """Report the licences of all stages' data and of the datasets that it is derived from, never the model's own."""
-    data, earlier = _list_data(lineage, training)
+    data, earlier = list_data(lineage, training)
     own = training.add_sources(data)
     values, detail, indices = list[str | None](), list[str](), list[int]()
     for source in own:
@@ -390,7 +391,20 @@ def _rank_test(test: Examination) -> tuple[int, Card]:
 def list_notices(
     claims: Claims, lineage: Lineage, statuses: Sequence[ReleaseStatus], results: WeighedResults
 ) -> tuple[Notice, ...]:
-    """Return the flags on a claim (Q17): a contest, objections to its releases, and adverse or contaminated results."""
+    """Return the first flags of each kind on a claim."""
+    return select_notices(list_flags(claims, lineage, statuses, results))
+
+
+def select_notices(flags: Sequence[Notice]) -> tuple[Notice, ...]:
+    """Return the first of these flags of each kind."""
+    by_kind = groupby(flags, lambda flag: flag.kind)
+    return tuple(notice for _, notices in by_kind for notice in islice(notices, _NOTICES_MAX))
+
+
+def list_flags(
+    claims: Claims, lineage: Lineage, statuses: Sequence[ReleaseStatus], results: WeighedResults
+) -> list[Notice]:
+    """Return all flags on a claim (Q17): a contest, objections to its releases, and adverse or contaminated results."""
     claims = claims.effective()
     if not statuses:  # the weights are known only from a segment, whose sources may still be withdrawn
         segments = claims.logged.by(lineage.publisher or "").of(TrainingSegment, TENSORS, lineage.root)
@@ -409,7 +423,7 @@ def list_notices(
     kinds: dict[str, dict[str, Notice]] = {kind: {} for kind in _FLAGS}
     for kind, sentence, indices in found:
         kinds[kind].setdefault(sentence, Notice(kind, say(f"site.status.{kind}"), sentence, indices))
-    return tuple(notice for notices in kinds.values() for notice in [*notices.values()][:_NOTICES_MAX])
+    return [notice for notices in kinds.values() for notice in notices.values()]
 
 
 def _flag_results(claims: Claims, results: WeighedResults) -> _Found:

@@ -88,7 +88,7 @@ def write_headline(claims: Claims, model: LoggedWork, results: WeighedResults, d
     """Return the headline for the results of ``weigh_for_headline``."""
     own = claims.effective().everyone.by(model.author or "")
     runs, writer = list_recorded_runs(own, model.digest), _Writer(own, model, results)
-    replayed = _match_replays(own, model.digest, results, runs)
+    replayed = match_replays(own, model.digest, results, runs)
     kind, sentences, examiner = writer.state_adverse() or writer.state_undecided(runs, replayed)
     diverged = [each for each in results.replays if _questions(each)]
     is_disputed = kind in POINTING or bool(writer.disputes or diverged)
@@ -102,7 +102,7 @@ def write_headline(claims: Claims, model: LoggedWork, results: WeighedResults, d
     return Headline(kind, " ".join(sentences), examiner, is_disputed, points.select(), discounted)
 
 
-def _match_replays(own: Claims, root: bytes, results: WeighedResults, runs: Sequence[RecordedRun]) -> list[ReplayedRun]:
+def match_replays(own: Claims, root: bytes, results: WeighedResults, runs: Sequence[RecordedRun]) -> list[ReplayedRun]:
     """Return the matching replays that count, of the author's runs. Those that account for the weights come first."""
     by_head = {run.claim.digest(HEAD): run for run in runs}
     # An author can cite a base under any name, so a tested model keeps the name under which it was logged.
@@ -118,6 +118,33 @@ def _match_replays(own: Claims, root: bytes, results: WeighedResults, runs: Sequ
     return sorted(replayed, key=lambda each: each.shortfall is not None)
 
 
+def list_shown_findings(model: LoggedWork, results: WeighedResults) -> list[WeighedFinding]:
+    """Return the findings that readers show for a model, in log order."""
+    return [finding for finding in results.findings if _is_shown(model, finding)]
+
+
+def _is_shown(model: LoggedWork, finding: WeighedFinding) -> bool:
+    """Leave out measurements, searches that found nothing, and what does not count against another's source."""
+    if finding.outcome == "pending" or not (finding.reference.digest or finding.is_link or finding.test is None):
+        return False
+    if finding.work.author != model.author:
+        return finding.is_adverse and finding.weight in (Weight.COUNTS, Weight.UNCITED)
+    if finding.test is None:
+        return True
+    return finding.weight is not Weight.ITSELF and (finding.is_link or not finding.is_declared)
+
+
+def list_opposed(results: WeighedResults, link: WeighedFinding) -> list[WeighedFinding]:
+    """Return other examiners' results that count, and found no link by the same test of the same two works (DS4)."""
+    pair = (link.test, link.earlier.digest, link.later.digest)
+    return [
+        each
+        for each in results.findings
+        if (each.test, each.earlier.digest, each.later.digest) == pair and each.claim.author != link.claim.author
+        if each.outcome == "not-linked" and each.weight is Weight.COUNTS
+    ]
+
+
 def _questions(replay: WeighedReplay) -> bool:
     """Return whether a replay reports a divergence that may concern the model, whether or not it counts."""
     return replay.outcome == "diverged" and replay.weight is not Weight.ELSEWHERE
@@ -131,18 +158,8 @@ class _Writer:
 
     def __init__(self, own: Claims, model: LoggedWork, results: WeighedResults) -> None:
         self._own, self._model, self._results = own, model, results
-        self.shown = list(filter(self._is_shown, results.findings))
+        self.shown = list_shown_findings(model, results)
         self.disputes = sorted(filter(self._is_dispute, self.shown), key=_rank_dispute)
-
-    def _is_shown(self, finding: WeighedFinding) -> bool:
-        """Leave out measurements, searches that found nothing, and what does not count against another's source."""
-        if finding.outcome == "pending" or not (finding.reference.digest or finding.is_link or finding.test is None):
-            return False
-        if finding.work.author != self._model.author:
-            return finding.is_adverse and finding.weight in (Weight.COUNTS, Weight.UNCITED)
-        if finding.test is None:
-            return True
-        return finding.weight is not Weight.ITSELF and (finding.is_link or not finding.is_declared)
 
     def _is_dispute(self, finding: WeighedFinding) -> bool:
         if finding.outcome == "not-linked" or (finding.key is not None and finding.later is not finding.work):
@@ -193,13 +210,7 @@ class _Writer:
             sentences.append(say("headline.link.first", **values))
         if finding.work.digest != (model := former or self._model).digest:
             sentences.append(say("headline.source", source=name_work(finding.work), model=name_work(model)))
-        pair = (finding.test, finding.earlier.digest, finding.later.digest)
-        opposed = [
-            each.claim.author
-            for each in self._results.findings
-            if (each.test, each.earlier.digest, each.later.digest) == pair and each.claim.author != finding.claim.author
-            if each.outcome == "not-linked" and each.weight is Weight.COUNTS
-        ]
+        opposed = [each.claim.author for each in list_opposed(self._results, finding)]
         if opposed:
             sentences.append(say("headline.disagree.link", names=join_names(list(dict.fromkeys(opposed)))))
         return [*sentences, *mark_former(self._results, finding), *explain_weight(finding)]

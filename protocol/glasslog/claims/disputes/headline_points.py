@@ -131,7 +131,7 @@ class PointList:
             self._add("unchecked", [sentence], unlinked.index)
         if gaps := run.gaps:
             # The largest change is shown, so that small ones cannot hide it.
-            segment, seam = max(gaps, key=lambda gap: _count_changed(gap[1]))
+            segment, seam = max(gaps, key=lambda gap: count_changed(gap[1]))
             others = [say("headline.break.others", count=len(gaps) - 1)] if len(gaps) > 1 else []
             sentences = [*self._describe_gap(name, seam), *others, say("headline.break.meaning")]
             self._add("unchecked", sentences, segment.index)
@@ -140,10 +140,10 @@ class PointList:
         if seam.lost:
             sentences = [say("headline.break.lost", run=run, step=seam.step, count=seam.lost)]
         else:  # the recorder also declares a gap if it fails to hash the weights
-            cause = "changed" if _count_changed(seam) else "unknown"
+            cause = "changed" if count_changed(seam) else "unknown"
             sentences = [say(f"headline.break.{cause}", run=run, step=seam.step)]
         model = self._model.entry and self._model.entry.predicate
-        if (changed := _count_changed(seam)) and isinstance(model, Model) and model.tensors:
+        if (changed := count_changed(seam)) and isinstance(model, Model) and model.tensors:
             sentences.append(say("headline.break.tensors", count=changed, total=model.tensors))
         if seam.reason:
             sentences.append(say("headline.break.reason", reason=truncate(seam.reason, _QUOTED_MAX)))
@@ -268,7 +268,7 @@ def _choose_section(result: WeighedFinding | WeighedReplay) -> Section:
     return "unchecked" if result.outcome == "unable" or is_refusal else "indecisive"
 
 
-def _count_changed(seam: Seam) -> int:
+def count_changed(seam: Seam) -> int:
     """Return how many tensors changed in a gap; 0 if its reason does not say."""
     found = _CHANGED_TENSORS.match(seam.reason or "")
     return 0 if found is None else 1 + int((found[1] or "0").replace(",", ""))

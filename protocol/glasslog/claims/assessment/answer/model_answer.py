@@ -1,0 +1,131 @@
+"""Decide a model's state, and assemble the rows of its answer (AN1, AN2). This adds no rule to the assessment."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from glasslog.audit.report import Verdict
+from glasslog.claims.assessment.answer.other_claims import list_other_claims
+from glasslog.claims.assessment.answer.reason_rows import list_failed_rules, list_reasons
+from glasslog.claims.assessment.answer.result_rows import ResultRows, list_tested_works
+from glasslog.claims.assessment.answer.rows import AnswerItem, ModelAnswer, RowKey, State, make_item, make_row
+from glasslog.claims.assessment.answer.source_rows import (
+    DeclaredSources,
+    describe_data_summary,
+    describe_evaluation,
+    list_unstated,
+)
+from glasslog.claims.assessment.answer.training_row import TrainingRow
+from glasslog.claims.assessment.answer.work_names import WorkNames, format_title
+from glasslog.claims.assessment.model_cards import Card, Notice
+from glasslog.claims.assessment.training_summary import Training
+from glasslog.claims.disputes.result_weighing import WeighedResults
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.lineage.declared_bases import LoggedWork
+from glasslog.claims.lineage.lineage import Lineage
+from glasslog.claims.rules.verdicts import Judgement
+from glasslog.text.sentences import say
+
+
+@dataclass(frozen=True, slots=True)
+class ModelFacts:
+    """What an assessment found about a model.
+
+    Attributes:
+        model: The model, as the assessed author logged it. It has no author if nobody claims it.
+        lineage: That author's lineage of it.
+        training: The stages in that lineage.
+        results: The weighed findings and replays.
+        cards: Its cards (Q16).
+        flags: All its flags (Q17).
+    """
+
+    model: LoggedWork
+    lineage: Lineage
+    training: Training
+    results: WeighedResults
+    cards: Sequence[Card]
+    flags: Sequence[Notice]
+
+
+def write_answer(claims: Claims, judgement: Judgement, facts: ModelFacts) -> ModelAnswer:
+    """Return the answer about a model that the log has attestations or findings about.
+
+    The facts are complete: an assessment stops with an error if a limit would leave out an entry that can flag it.
+    """
+    model = facts.model
+    sources = DeclaredSources(facts.lineage, facts.training)
+    names = WorkNames(model, [*sources.list_works(), *list_tested_works(model, facts.results)])
+    results = ResultRows(claims, model, facts.results, names)
+    training = TrainingRow(claims, model, facts.lineage, facts.results)
+    cards = {card.key: card for card in facts.cards}
+
+    reasons = list_reasons(claims, facts.flags, results)
+    unstated: list[AnswerItem] = []
+    if model.author is None:
+        reasons.append(make_item([say("answer.why.unclaimed")]))
+    else:
+        unstated = list_unstated(facts.lineage, sources, cards, facts.training, has_run=training.has_run)
+    failed_rules, failed_count = list_failed_rules(judgement, facts.flags)
+
+    rows: dict[RowKey, list[AnswerItem]] = {
+        "why": reasons,
+        "rules": failed_rules,
+        "other-claims": list_other_claims(claims, model, facts.lineage),
+        "made-from": [*sources.describe(names), *describe_data_summary(sources, cards["data"])],
+        "training": training.describe(),
+        "tests": results.list_tests(),
+        "evaluation": describe_evaluation(cards["result"]),
+        "statements": results.list_statements(),
+        "not-stated": unstated,
+    }
+    state = _decide_state(facts)
+    return ModelAnswer(
+        state,
+        _write_heading(state, model, judgement, failed_count),
+        tuple(make_row(key, items) for key, items in rows.items() if items),
+        say("answer.caveat"),
+    )
+
+
+def write_unknown(judgement: Judgement, root: bytes, *, is_pinned: bool) -> ModelAnswer:
+    """Return the answer if the log is broken or was not read completely, or has at most pins of the weights."""
+    report = judgement.report
+    if report.verdict is Verdict.BROKEN:
+        sentences = [say("answer.why.broken"), report.sentence]
+    elif report.is_partial:
+        sentences = [say("answer.why.partial"), report.sentence]
+    elif is_pinned:
+        sentences = [say("answer.why.pinned")]
+    else:
+        sentences = [say("answer.why.nothing")]
+    heading = say("answer.heading", state=say("answer.state.unknown"), name=LoggedWork.of(root, None).name)
+    return ModelAnswer("unknown", heading, (make_row("why", [make_item(sentences)]),), say("answer.caveat"))
+
+
+def _decide_state(facts: ModelFacts) -> State:
+    kinds = {flag.kind for flag in facts.flags}
+    if "withdrawn" in kinds:
+        return "withdrawn"
+    if kinds:
+        return "flagged"
+    # Nobody has declared a lineage for an unclaimed model, so nothing of it was checked.
+    if facts.model.author is None:
+        return "unknown"
+    return "not-flagged"
+
+
+def _write_heading(state: State, model: LoggedWork, judgement: Judgement, failed_count: int) -> str:
+    """Return the first line. It says whatever the state alone would hide from a reader who stops there."""
+    word = say(f"answer.state.{state}")
+    if judgement.ledger is not Verdict.INTACT:
+        word = say("answer.state.unconfirmed", state=word)
+    if failed_count:
+        key = "answer.state.but-rules" if state == "not-flagged" else "answer.state.and-rules"
+        word = say(key, state=word, count=failed_count)
+
+    name = format_title(model.name, model.version)
+    if model.author is not None:
+        name = say("finding.with-author", name=name, author=model.author)
+    return say("answer.heading", state=word, name=name)

@@ -1,0 +1,88 @@
+"""Word why a model is flagged, and which custody rules fail (AN4, AN8)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from glasslog.claims.assessment.answer.result_rows import ResultRows
+from glasslog.claims.assessment.answer.rows import QUOTED_MAX, AnswerItem, Candidate, count_others, make_item, select
+from glasslog.claims.assessment.model_cards import Notice
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.rules.rule_engine import Outcome, Result, RuleInstance
+from glasslog.claims.rules.verdicts import Judgement
+from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.text.quoting import truncate
+from glasslog.text.sentences import say
+
+_REASONS_MAX = 2  # of one kind
+_RULES_MAX = 3
+_UNCLEAR_REASONS = ("rights", "order", "contamination")
+
+# These rules fail for the very entries that raise a flag, and the answer says each fact once.
+_FLAG_OF_RULE = {
+    "undeclared-derivation": "evidence",
+    "replay-diverged": "diverged",
+    "contamination": "contaminated",
+    "licence-forbids": "prohibited",
+}
+
+
+def list_reasons(claims: Claims, flags: Sequence[Notice], results: ResultRows) -> list[AnswerItem]:
+    """Return the reasons for the flags. Every kind of flag has its own places, so no kind can displace another."""
+    kinds = list(dict.fromkeys(flag.kind for flag in flags))
+    kinds.sort(key=lambda kind: kind != "withdrawn")  # that one decides the state
+
+    reasons: list[AnswerItem] = []
+    others = 0
+    for kind in kinds:
+        if kind in ("evidence", "lead"):
+            candidates = results.list_links(kind)
+        elif kind == "diverged":
+            candidates = results.list_divergences()
+        else:
+            candidates = []
+        if not candidates:
+            candidates = [_describe_flag(claims, flag) for flag in flags if flag.kind == kind]
+        items, left = select(candidates, _REASONS_MAX)
+        reasons += items
+        others += left
+    return [*reasons, *count_others(others)]
+
+
+def _describe_flag(claims: Claims, flag: Notice) -> Candidate:
+    cause = claims.logged.with_publishers.at(flag.indices[0]) if flag.indices else None
+    if cause is None or not isinstance(cause.predicate, Withdrawal):
+        sentences = [flag.sentence]
+        if flag.kind == "contested":
+            sentences = [say("answer.why.contested")]  # the row on other claims names them
+        return Candidate("", make_item(sentences, flag.indices))
+
+    withdrawal = cause.predicate
+    sentences = [flag.sentence]
+    if flag.kind == "source-withdrawn":
+        sentences.insert(0, say("answer.why.source"))
+    if withdrawal.reason in _UNCLEAR_REASONS:
+        sentences.append(say(f"site.withdrawal.{withdrawal.reason}"))
+    if withdrawal.description:
+        sentences.append(say("answer.why.explanation", text=truncate(withdrawal.description, QUOTED_MAX)))
+    return Candidate(cause.author, make_item(sentences, flag.indices))
+
+
+def list_failed_rules(judgement: Judgement, flags: Sequence[Notice]) -> tuple[list[AnswerItem], int]:
+    """Return the critical and major rules that fail for another reason than a flag, and their number."""
+    failed: list[AnswerItem] = []
+    for result in judgement.results:
+        if not result.rule.severity.weighs:
+            continue
+        failures = [each for each in result.kept if each.outcome is Outcome.FAIL]
+        new = [each for each in failures if not _repeats_flag(result, each, flags)]
+        if new:
+            sentence = say("answer.rule", shows=result.rule.shows, fact=new[0].line, rule=result.rule.name)
+            failed.append(make_item([sentence], new[0].indices))
+    shown = failed[:_RULES_MAX]
+    return [*shown, *count_others(len(failed) - len(shown))], len(failed)
+
+
+def _repeats_flag(result: Result, failure: RuleInstance, flags: Sequence[Notice]) -> bool:
+    kind = _FLAG_OF_RULE.get(result.rule.name)
+    return any(flag.kind == kind and set(flag.indices) <= set(failure.indices) for flag in flags)

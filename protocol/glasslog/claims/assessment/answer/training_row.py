@@ -1,0 +1,161 @@
+"""Word what was recorded of a model's training, where that record has a break, and who replayed it (AN6)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from glasslog.claims.assessment.answer.rows import AnswerItem, Candidate, count_others, format_count, make_item, select
+from glasslog.claims.assessment.answer.work_names import format_title
+from glasslog.claims.assessment.model_summary import list_own_runs
+from glasslog.claims.disputes.examiners import Weight
+from glasslog.claims.disputes.headline import match_replays
+from glasslog.claims.disputes.headline_points import ReplayedRun, count_changed
+from glasslog.claims.disputes.replay_coverage import RecordedRun, list_recorded_runs
+from glasslog.claims.disputes.result_weighing import WeighedResults
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.lineage.declared_bases import LoggedWork
+from glasslog.claims.lineage.lineage import Lineage
+from glasslog.predicates.field_types import HEAD
+from glasslog.predicates.model import Model
+from glasslog.predicates.training import Seam
+from glasslog.text.sentences import say
+
+_BREAKS_MAX = 2  # runs
+_REPLAYS_MAX = 2
+
+
+class TrainingRow:
+    """Words the runs of one model.
+
+    The steps and replays are only those of the model's own runs, so that a base's replay cannot pass for the model's.
+    A break is shown for its author's earlier models too (DS5).
+    """
+
+    def __init__(self, claims: Claims, model: LoggedWork, lineage: Lineage, results: WeighedResults) -> None:
+        self._own = claims.effective().everyone.by(model.author or "")
+        self._model = model
+        self._results = results
+        self._runs = list_recorded_runs(self._own, model.digest)
+        self._own_heads = _list_own_heads(lineage)
+        self._own_runs = [run for run in self._runs if self._is_own(run)]
+
+    @property
+    def has_run(self) -> bool:
+        """Whether the author names a run for the model itself."""
+        return bool(self._own_runs)
+
+    def describe(self) -> list[AnswerItem]:
+        """Return the recorded steps, the breaks and the replays."""
+        if not self._own_runs:
+            return self._list_breaks()
+        items = [self._describe_steps(), *self._list_breaks(), *self._list_replays()]
+        counted = [replay for replay in self._results.replays if replay.weight is Weight.COUNTS]
+        is_replayed = any(replay.run.digest(HEAD) in self._own_heads for replay in counted)
+        if not is_replayed:
+            items.append(make_item([say("answer.training.no-replay")]))
+        return items
+
+    def _is_own(self, run: RecordedRun) -> bool:
+        return run.claim.digest(HEAD) in self._own_heads
+
+    def _describe_steps(self) -> AnswerItem:
+        indices = sorted(run.claim.index for run in self._own_runs)
+        if not all(run.stage.ends for run in self._own_runs):
+            return make_item([say("answer.training.steps.unknown")], indices)
+        steps = format_count(sum(run.stage.steps for run in self._own_runs))
+        if len(self._own_runs) == 1:
+            return make_item([say("answer.training.steps", count=steps)], indices)
+        return make_item([say("answer.training.runs", count=steps, runs=format_count(len(self._own_runs)))], indices)
+
+    # --- breaks in the chain of custody ---
+
+    def _list_breaks(self) -> list[AnswerItem]:
+        broken = [run for run in self._runs if run.gaps or run.unlinked]
+        # The largest change is shown, so that small ones cannot hide it.
+        broken.sort(key=lambda run: (-_count_most_changed(run), run.claim.index))
+        items = [self._describe_break(run) for run in broken[:_BREAKS_MAX]]
+        return [*items, *count_others(len(broken) - len(items))]
+
+    def _describe_break(self, run: RecordedRun) -> AnswerItem:
+        sentences: list[str] = []
+        indices: list[int] = []
+        if run.unlinked is not None:
+            sentences.append(say("answer.gap.segment", number=format_count(run.unlinked.predicate.number)))
+            indices.append(run.unlinked.index)
+        if run.gaps:
+            segment, seam = max(run.gaps, key=lambda gap: count_changed(gap[1]))
+            sentences.append(self._describe_gap(run, seam))
+            indices.append(segment.index)
+        if len(run.gaps) > 1:
+            sentences.append(say("headline.break.others", count=format_count(len(run.gaps) - 1)))
+        return make_item([*self._locate(run, sentences), say("answer.gap.meaning")], indices)
+
+    def _describe_gap(self, run: RecordedRun, seam: Seam) -> str:
+        step = format_count(seam.step)
+        if seam.lost:
+            return say("answer.gap.lost", step=step, count=format_count(seam.lost))
+        changed = count_changed(seam)
+        if changed == 0:  # the recorder also declares a gap if it fails to hash the weights
+            return say("answer.gap.unknown", step=step)
+        if self._is_own(run) and changed > 1 and changed == self._count_tensors():
+            return say("answer.gap.all", step=step, count=format_count(changed))
+        return say("answer.gap.changed", step=step, count=format_count(changed))
+
+    def _count_tensors(self) -> int | None:
+        entry = self._model.entry
+        if entry is not None and isinstance(entry.predicate, Model):
+            return entry.predicate.tensors
+        return None
+
+    def _locate(self, run: RecordedRun, sentences: Sequence[str]) -> list[str]:
+        """Put a run's name before the sentences about it, unless it is the model's only run."""
+        if self._is_own(run) and len(self._own_runs) == 1:
+            return list(sentences)
+        key = "answer.training.in-run" if self._is_own(run) else "answer.training.in-earlier-run"
+        return [say(key, run=format_title(run.claim.predicate.name), told=" ".join(sentences))]
+
+    # --- replays that count and flag nothing ---
+
+    def _list_replays(self) -> list[AnswerItem]:
+        matching = match_replays(self._own, self._model.digest, self._results, self._own_runs)
+        candidates = [self._describe_match(each) for each in matching]
+        runs = {run.claim.digest(HEAD): run for run in self._own_runs}
+        for replay in self._results.replays:
+            run = runs.get(replay.run.digest(HEAD))
+            if run is not None and replay.outcome == "unable" and replay.weight is Weight.COUNTS:
+                author = replay.claim.author
+                sentences = self._locate(run, [say("answer.replay.unable", author=author)])
+                candidates.append(Candidate(author, make_item(sentences, [replay.claim.index])))
+        items, others = select(candidates, _REPLAYS_MAX)
+        return [*items, *count_others(others)]
+
+    def _describe_match(self, replayed: ReplayedRun) -> Candidate:
+        replay, run, shortfall = replayed
+        author = replay.claim.author
+        if shortfall is None:
+            sentences = [say("answer.replay.all", author=author)]
+        else:
+            count = len(replay.list_heads("exact", "within-tolerance"))
+            numbers = {"count": format_count(count), "segments": format_count(replay.total)}
+            sentences = [say(f"answer.replay.{replay.outcome}", author=author, **numbers)]
+            is_evident = shortfall == "inexact" or (shortfall == "partial" and count < replay.total)
+            if not is_evident:
+                sentences.append(say(f"answer.replay.shortfall.{shortfall}"))
+        return Candidate(author, make_item(self._locate(run, sentences), [replay.claim.index]))
+
+
+def _list_own_heads(lineage: Lineage) -> set[bytes]:
+    """Return the heads of the runs that trained the model itself, and of those that they continue (Q21)."""
+    heads = list_own_runs(lineage)
+    waiting = list(heads)
+    while waiting:
+        head = waiting.pop()
+        for edge in lineage.edges:
+            if edge.target == head and edge.source in lineage.runs and edge.source not in heads:
+                heads.add(edge.source)
+                waiting.append(edge.source)
+    return heads
+
+
+def _count_most_changed(run: RecordedRun) -> int:
+    return max((count_changed(seam) for _, seam in run.gaps), default=0)
