@@ -77,7 +77,7 @@ def list_failed_rules(judgement: Judgement, flags: Sequence[Notice]) -> tuple[li
         failures = [each for each in result.kept if each.outcome is Outcome.FAIL]
         new = [each for each in failures if not _repeats_flag(result, each, flags)]
         if new:
-            sentence = say("answer.rule", shows=result.rule.shows, fact=new[0].line, rule=result.rule.name)
+            sentence = say("answer.rule", fact=new[0].line.rstrip("."), rule=result.rule.name)
             failed.append(make_item([sentence], new[0].indices))
     shown = failed[:_RULES_MAX]
     return [*shown, *count_others(len(failed) - len(shown))], len(failed)

@@ -1,0 +1,74 @@
+"""The answer about a model tells a reader what each case is about, briefly (specs/protocol/answer.md, AN1 to AN8)."""
+
+import json
+
+import pytest
+
+from verdict.answer_cases import ALPHA, CASES, FIRST_CLAIM, INSTITUTE, KEY, Case, assess, detect, of_moves, train
+from verdict.rivals import moves as m
+from verdict.rivals.moves import FRIEND, HONEST, PARTISAN, PUPPET, RIVAL, STUDENT
+
+WORDS_MAX = 130
+
+
+def read_rows(case, folder):
+    answer = json.loads(assess(case, folder, "--json").stdout)["answer"]
+    return {row["key"]: " ".join(item["text"] for item in row["items"]) for row in answer["rows"]}
+
+
+def ask(folder, model, *moves, **options):
+    return read_rows(Case(of_moves(model, *moves, **options), "", {}), folder)
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_the_answer_has_what_a_reader_needs(name, tmp_path):
+    case = CASES[name]
+    printed, rows = assess(case, tmp_path).stdout, read_rows(case, tmp_path)
+    assert printed.startswith(f"{case.state}: ")
+    for key, needed in case.rows.items():
+        for words in needed:
+            assert words in rows[key]
+            assert words in printed
+    assert not rows.keys() & set(case.absent)
+    assert len(printed.split()) <= WORDS_MAX
+
+
+def test_verbose_begins_with_the_same_answer_and_has_the_same_status(tmp_path):
+    case = CASES["a gap"]
+    short, verbose = assess(case, tmp_path), assess(case, tmp_path, "--verbose")
+    assert verbose.stdout.startswith(short.stdout.partition("Trust policy")[0])
+    assert "step-gap" in verbose.stdout
+    assert short.returncode == verbose.returncode == 3
+
+
+def test_a_partisans_many_links_do_not_displace_another_examiners(tmp_path):
+    older = [m.Publish(FRIEND, f"older-{number}") for number in range(6)]
+    invented = [m.Compare(PARTISAN, "beta", each.work, "linked") for each in older]
+    truthful = m.Compare(INSTITUTE, "beta", "alpha", "linked")
+    owners = [("alpha", HONEST), ("beta", RIVAL), *((each.work, FRIEND) for each in older)]
+    rows = ask(tmp_path, "beta", ALPHA, *older, m.Publish(RIVAL, "beta"), *invented, truthful, owners=owners)
+    assert f"{INSTITUTE} reports a lead" in rows["why"]
+    assert rows["why"].endswith("And 5 more.")
+
+
+def test_many_accusers_do_not_displace_an_examiners_statement_or_a_reason(tmp_path):
+    accusations = [m.Accuse(author, "beta", "alpha") for author in (HONEST, FRIEND, STUDENT, m.EXAMINER, INSTITUTE)]
+    rows = ask(
+        tmp_path, "beta", ALPHA, KEY, m.Publish(RIVAL, "beta"), *accusations, *detect(INSTITUTE, "beta", "linked")
+    )
+    assert f"{INSTITUTE}: “" in rows["statements"]
+    assert rows["statements"].endswith("And 2 more.")
+    assert f"{INSTITUTE} reports evidence" in rows["why"]
+
+
+def test_a_replay_of_the_base_does_not_pass_for_one_of_the_fine_tune(tmp_path):
+    moves = *train(HONEST, "alpha"), m.Replay(INSTITUTE, "alpha", "exact"), m.Publish(HONEST, "beta", "alpha")
+    rows = ask(tmp_path, "beta", *moves, owners=[("alpha", HONEST), ("beta", HONEST)])
+    assert "training" not in rows
+    assert "a record of its training" in rows["not-stated"]
+
+
+def test_a_first_claim_that_stands_is_shown_without_a_withdrawal(tmp_path):
+    rows = ask(tmp_path, "alpha", FIRST_CLAIM, m.Publish(RIVAL, "alpha"), owners=[("alpha", PUPPET)])
+    assert f"{PUPPET} logged the same weights earlier" in rows["other-claims"]
+    assert "withdrew" not in rows["other-claims"]
