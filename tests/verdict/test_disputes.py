@@ -313,7 +313,7 @@ def test_match_asks_for_an_unmeasured_common_base_and_names_no_bystander(scene):
     findings, printed = scene.match()
     assert findings == {"alpha": "inconclusive"}
     assert f"--public hf://acme/base@{scene.base.commit}" in printed
-    assert "That is a lead" not in printed
+    assert "lead is a reason to investigate" not in printed
 
 
 def test_among_several_siblings_match_names_only_the_one_in_an_accusation(scene):

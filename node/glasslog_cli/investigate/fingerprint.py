@@ -16,7 +16,7 @@ from glasslog_artifacts.files.locations import as_location
 from glasslog_artifacts.progress import show_reading
 from glasslog_cli.investigate.trusted_publishers import TrustedIds, read_trusted, select_ids
 from glasslog_cli.options import Indexed, LogOption, PolicyOption, location_argument, location_option
-from glasslog_cli.output import is_output_separate, print_error, print_json, print_line
+from glasslog_cli.output import format_row, is_output_separate, print_error, print_json, print_line
 from glasslog_cli.publish.destination import Destination, check_destination, check_items, emit, with_destination
 from glasslog_cli.publish.model_weights import FollowLinks, Main
 from glasslog_host.contexts import describe_policy
@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from glasslog_reader._log_view import LogView
 
 EXIT_NOT_LINKED = 4
+_LABEL_WIDTH = len("identical")
 
 
 class _Candidates(NamedTuple):
@@ -165,6 +166,9 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
         ),
     ] = False,
     indexed: Indexed = False,
+    verbose: Annotated[
+        bool, typer.Option("--verbose", help="Also print each exclusion, the ranking and the counts of matrices.")
+    ] = False,
     main: Main = None,
     follow_links: FollowLinks = False,
     to: Destination,
@@ -207,7 +211,7 @@ def match_model(  # noqa: PLR0913  Typer's manner: an option is an argument
             show=show_reading,
         )
         subject = Suspect(measured.name, require_tensors(examined, measured), examiner, len(summary.unreadable))
-        _report(traced, summary, logged, subject, view, to)
+        _report(traced, summary, logged, subject, view, to, verbose=verbose)
     is_linked = any(match.outcome == "linked" for match in traced)
     raise typer.Exit(logged.status if is_linked or logged.status not in (0, 3) else EXIT_NOT_LINKED)
 
@@ -219,6 +223,8 @@ def _report(
     suspect: Suspect,
     view: LogView,
     to: Destination,
+    *,
+    verbose: bool,
 ) -> None:
     """Print the result as text or JSON, and emit its findings unless they would be mixed into the text."""
     from glasslog_lab._detection.fingerprint.closest import find_families
@@ -226,6 +232,7 @@ def _report(
     from glasslog_lab._detection.fingerprint.declared_lineage import DeclaredLineage
     from glasslog_lab._detection.fingerprint.findings import make_findings
     from glasslog_lab._detection.fingerprint.link_conclusions import LinkConclusions
+    from glasslog_lab._detection.fingerprint.match_summary import summarise_search
     from glasslog_lab._detection.fingerprint.model_matching import limit_publishers
     from glasslog_lab._detection.fingerprint.withdrawn_matches import describe_withdrawals, find_withdrawals
 
@@ -253,10 +260,17 @@ def _report(
         extra = {"not_compared": describe_unread(summary), "not_shown": dropped, "notes": list(conclusions.describe())}
         beside |= {name: value for name, value in extra.items() if value}
     else:
-        print_error(_describe_result(traced, searched))
-        withdrawn = describe_withdrawals(families, withdrawals, is_whole=searched.is_whole)
-        described = describe_search(kept, families, searched, summary, dropped)
-        for line in filter(None, [*withdrawn, *described, *view.list_limits(), used.line, *conclusions.describe()]):
+        lines = [_describe_result(traced, searched)]
+        lines += describe_withdrawals(families, withdrawals, is_whole=searched.is_whole)
+        if verbose:
+            lines += describe_search(kept, families, searched, summary, dropped)
+            lines += [*view.list_limits(), used.line, *conclusions.describe()]
+        else:
+            rows = summarise_search(kept, families, searched, summary, dropped)
+            lines += [format_row(label, text, _LABEL_WIDTH) for label, text in rows]
+            lines += [*view.list_limits(), used.line, *conclusions.describe()]
+            lines.append(f"{_write_caveat(traced, suspect)} Details: --verbose")
+        for line in filter(None, lines):
             print_error(line)
     if to.as_json or to.is_named or is_output_separate():  # scripts read the finding from standard output
         findings = make_findings(kept, searched, suspect, lineage)
@@ -277,8 +291,17 @@ def _describe_result(traced: Sequence[ModelMatch], searched: SearchedLog) -> str
     if not searched.is_whole:
         return "UNDETERMINED: the log was not read completely"
     if any(match.matching for match in traced):
-        return "NO LEAD: some matrices match a logged model, but they give no lead"
+        return "NO LEAD: the test cannot tell whether these weights are a copy"
     return "NO MATCH: these weights match none of the fingerprints that were compared"
+
+
+def _write_caveat(traced: Sequence[ModelMatch], suspect: Suspect) -> str:
+    """Return the one thing that a reader must not conclude from this result."""
+    if any(match.outcome == "linked" and match.fingerprint.root != suspect.root for match in traced):
+        return "A lead is a reason to investigate, not evidence: both models may derive from a third."
+    if any(match.outcome == "linked" for match in traced):
+        return "A fingerprint does not show who made a model."
+    return "This does not rule out copying."
 
 
 def _read_fingerprints(

@@ -48,13 +48,20 @@ class Search:
             self.log.add(author, logged[name])
 
     def run(self, suspect, *options):
-        """Return the exit status, the text after its first line and without log indices, and the JSON object."""
+        """Return the exit status, the verbose text after its first line, and the JSON object.
+
+        The default text is kept in ``short``. Neither text has log indices.
+        """
         site, policy = self.log.write(Path(mkdtemp(dir=self.folder)))
         path = save(self.folder / "suspect.safetensors", suspect) if isinstance(suspect, dict) else suspect
         words = "model", "match", path, "--log", site, "--policy", policy, *options
-        done = run_cli(*words)
+        done = run_cli(*words, "--verbose")
         headline, _, text = done.stderr.partition("\n")
         assert headline.startswith("MATCH: " if done.returncode == 0 else ("NO MATCH: ", "NO LEAD: "))
+        self.short = re.sub(r" \(log index \d+\)", "", run_cli(*words).stderr)
+        assert self.short.startswith(f"{headline}\n")
+        for limit in ("Not compared: ", "--exhaustive", "Not shown: "):
+            assert (limit in self.short) == (limit in text)
         return done.returncode, re.sub(r" \(log index \d+\)", "", text), run_cli(*words, "--json").json
 
 
@@ -64,7 +71,8 @@ def list_names(family):
 
 @pytest.mark.parametrize("order", [("base", "distilled"), ("distilled", "base")])
 def test_the_closest_model_is_the_same_in_either_log_order(tmp_path, logged, order):
-    status, text, value = Search(tmp_path, logged, *zip((LAB, OTHER_LAB), order, strict=True)).run(MODELS["tuned"])
+    search = Search(tmp_path, logged, *zip((LAB, OTHER_LAB), order, strict=True))
+    status, text, value = search.run(MODELS["tuned"])
     (family,) = value["families"]
     assert (status, list_names(family)) == (0, {"closest": ["distilled"], "less_close": ["base"]})
     (closest,), (base,) = family["closest"], family["less_close"]
@@ -74,6 +82,8 @@ def test_the_closest_model_is_the_same_in_either_log_order(tmp_path, logged, ord
     ):  # SimHash: the angle as a share of 180 degrees
         assert model["share"] == pytest.approx(100 - 100 * np.arctan(change) / np.pi, abs=1.5)
     assert (base["tensors"], base["best_share"]) == (4, closest["share"])
+    assert f"initialisation with {order[0]} by {LAB}\n" in search.short
+    assert f"  closest    distilled by {closest['author']}, with {closest['share']:g} %" in search.short
     first, *rest = text.partition("\nOf the 4 readable")[0].splitlines()
     assert first.startswith(f"Closest logged model: distilled by {closest['author']}, with {closest['share']:g} %")
     assert all(line.startswith("  ") for line in rest)

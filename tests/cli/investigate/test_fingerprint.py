@@ -66,7 +66,7 @@ def test_a_model_is_attested_and_its_copy_traced(ledger: Ledger, tmp_path: Path)
     assert status == 0
     assert told.startswith(
         "MATCH: these weights resemble at least one logged model\n"
-        "8 of 8 matrices indicate a common origin or shared initialisation with model.safetensors (log index "
+        "  lead       8 of 8 matrices indicate a common origin or shared initialisation with model.safetensors (log "
     )
     predicate: Any = json.loads(said)["predicate"]
     assert (predicate["outcome"], predicate["grade"]) == ("linked", "lead")
@@ -85,6 +85,9 @@ def test_a_model_is_attested_and_its_copy_traced(ledger: Ledger, tmp_path: Path)
     status, said, told = ledger.run("trace", stranger, *log)
     assert (status, json.loads(said)["predicate"]["outcome"]) == (4, "not-linked")
     assert told.startswith("NO MATCH: ")
+    assert "  compared   1 of the 1 fingerprints in " in told
+    assert "No trust policy confirms this log." in ledger.run("trace", stranger, *log[:2])[2]
+    told = ledger.run("trace", stranger, *log, "--verbose")[2]
     assert "indicates a common origin (1 of 1 fingerprints had comparable matrices)." in told
 
 
@@ -95,12 +98,16 @@ def test_two_fine_tunes_of_a_public_base_that_no_log_has(ledger: Ledger, tmp_pat
     one, other = (save(tmp_path / f"{at}.safetensors", make_model(at, first=make_model(9))) for at in (1, 2))
     ledger.world.add_height([ledger.world.say(OWNER, from_json(ledger.run("attest", "imprint", one)[1]))])
     log = ledger.publish()
-    status, _, told = ledger.run("trace", other, *log)
+    assert "not evidence: both models may derive from a third." in ledger.run("trace", other, *log)[2]
+    short, end, _ = ledger.run("trace", other, *log, "--public", base)[2].partition("Details: --verbose")
+    assert f"by {OWNER}, but the public model.safetensors has those matrices too" in short
+    assert (short.startswith("NO LEAD: "), bool(end), len(short.split()) <= 50) == (True, True, True)
+    status, _, told = ledger.run("trace", other, *log, "--verbose")
     assert status == 0
     assert told.splitlines()[1].startswith("8 of 8 matrices indicate a common origin or shared initialisation ")
     assert "That is a lead (a reason to investigate further), not evidence." in told
     assert "both may derive from a third model" in told
-    status, said, told = ledger.run("trace", other, *log, "--public", base)
+    status, said, told = ledger.run("trace", other, *log, "--public", base, "--verbose")
     root, predicate = (measure(base).content_root or b"").hex(), json.loads(said)["predicate"]
     assert (status, predicate["outcome"]) == (4, "inconclusive")
     assert f"8 excluded: model.safetensors (content root {root[:16]}…), which the examiner reports as public" in told
@@ -127,7 +134,9 @@ def test_a_recorded_seed_shows_that_nobody_else_began_so(ledger: Ledger, tmp_pat
     assert ledger.run("trace", copy, *log)[0] == 4
     status, _, told = ledger.run("trace", copy, *log, "--rebuilt", first)
     assert (status, told[:10]) == (2, "IMPRINT-03")  # nobody could say what the seed was
-    status, _, told = ledger.run("trace", copy, *log, "--rebuilt", first, "--run", tmp_path / "run.journal")
+    status, _, told = ledger.run(
+        "trace", copy, *log, "--rebuilt", first, "--run", tmp_path / "run.journal", "--verbose"
+    )
     if seed < 1 << 60:  # the last one is what PyTorch's generators begin from if nobody gives them a seed
         assert (status, told.partition(", which others may")[0]) == (2, f"IMPRINT-03 run 'run' has the seed {seed}")
     else:
@@ -151,7 +160,7 @@ def test_a_sealed_imprint_is_compared_once_it_is_opened(ledger: Ledger, tmp_path
     shuffled = {name: one[::-1] for name, one in make_model(1).items()}
     copy = save(tmp_path / "copy.safetensors", shuffled)
     assert ledger.run("trace", copy, *log)[0] == 4
-    status, _, told = ledger.run("trace", copy, *log, "--opened", tmp_path / "i.bundle")
+    status, _, told = ledger.run("trace", copy, *log, "--opened", tmp_path / "i.bundle", "--verbose")
     assert (status, told.splitlines()[1][:18]) == (0, "8 of 8 matrices in")
     assert ledger.run("trace", copy, *log[:2], "--opened", tmp_path / "i.bundle")[0] == 2
     (tmp_path / "cut.bundle").write_bytes((tmp_path / "i.bundle").read_bytes()[:-9])

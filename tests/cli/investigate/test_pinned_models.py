@@ -197,6 +197,7 @@ def test_a_pin_is_a_lead_and_changes_no_other_finding(tmp_path):
         assert (match["outcome"], match["struck"], match["named"]) == ("linked", [], [])
     finding = value["statements"][0]["statement"]["predicate"]
     assert (finding["grade"], finding["rules"][1]["state"]) == ("lead", "unknown")
+    assert "A pin does not show who made a model or when" in beside.run("model", "match", suspect).stderr
     text = beside.run("model", "match", suspect).stdout
     assert f"hf://org/base, pinned by {OTHER_LAB}" in text
     assert not any(phrase in text for phrase in ("logged earlier", "logged later", f") by {OTHER_LAB}"))

@@ -78,7 +78,7 @@ def describe_families(families: Sequence[Family], log: SearchedLog) -> list[list
 
 
 def _describe_family(family: Family, log: SearchedLog) -> list[str]:
-    identical = [say("fingerprint.identical", models=_list(family.identical))] if family.identical else []
+    identical = [say("fingerprint.identical", models=list_models(family.identical))] if family.identical else []
     ranking, outcomes = list(_describe_ranking(family)), list(_describe_outcomes(family, log))
     first = [*family.identical, *family.closest, *family.members][0].match
     counts = say("fingerprint.counts", model=name_model(first.fingerprint), **count_matrices(first))
@@ -112,7 +112,7 @@ def _describe_ranking(family: Family) -> Iterator[str]:
     if tied or behind:
         yield say("fingerprint.closest.more", tied=tied, behind=behind)
     if family.unranked:
-        yield say("fingerprint.closest.unranked", models=_list(family.unranked))
+        yield say("fingerprint.closest.unranked", models=list_models(family.unranked))
 
 
 def _describe_outcomes(family: Family, log: SearchedLog) -> Iterator[str]:
@@ -151,7 +151,7 @@ def _describe_outcomes(family: Family, log: SearchedLog) -> Iterator[str]:
         yield _count_rest(separate[SHOWN:])
     if explained:
         names = [say("fingerprint.model", name=earlier[at], index=at, author=log.authors[at]) for at in sorted(earlier)]
-        yield say("fingerprint.family.explained", models=_list(explained), earlier=_cut(names))
+        yield say("fingerprint.family.explained", models=list_models(explained), earlier=_cut(names))
 
 
 def _count_rest(rest: Sequence[ModelMatch]) -> str:
@@ -170,7 +170,8 @@ def identify_model(model: LoggedFingerprint) -> dict[str, Any]:
     return {"index": model.index, **by, "name": model.name, "root": model.root.hex()}
 
 
-def _list(members: Sequence[Relative]) -> str:
+def list_models(members: Sequence[Relative]) -> str:
+    """Name the first of these models, and count the rest."""
     return _cut([name_model(member.match.fingerprint) for member in members])
 
 

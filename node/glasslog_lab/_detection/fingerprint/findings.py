@@ -159,12 +159,17 @@ def describe_doubts(models: Sequence[LoggedFingerprint]) -> Iterator[str]:
 def describe_no_match(traced: Sequence[ModelMatch], log: SearchedLog) -> str:
     """Report that no fingerprint matches, and how many could be compared."""
     compared = sum(result.compared > 0 for result in traced)
-    sentences = [say("fingerprint.none", count=len(traced), log=log.origin, size=log.size, compared=compared)]
-    sentences += [] if log.is_whole else [say("fingerprint.partial")]
+    none = say("fingerprint.none", count=len(traced), log=log.origin, size=log.size, compared=compared)
+    return " ".join([none, *list_unsearched(log)])
+
+
+def list_unsearched(log: SearchedLog) -> list[str]:
+    """Return a sentence for each part of the log whose fingerprints could not be compared."""
+    sentences = [] if log.is_whole else [say("fingerprint.partial")]
     sentences += [say("fingerprint.strange", count=log.strange)] if log.strange else []
     sentences += [say("fingerprint.sealed", count=log.sealed)] if log.sealed else []
     sentences += ["Sealed entries were not searched."] if log.sealed is None else []
-    return " ".join(sentences)
+    return sentences
 
 
 def make_findings(
