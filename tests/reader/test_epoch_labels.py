@@ -89,7 +89,7 @@ def test_an_audit_labels_each_epoch(single, national, grown):
     said = " ".join(single.audit().stdout.split())
     assert said.startswith("INTACT")
     assert ONE_OPERATOR in said
-    assert f"CLOCK-04 dates: {BY_OPERATOR}, which nobody else checks" in said
+    assert f"CLOCK-04 dates: {BY_OPERATOR}, which nobody else checks" in single.audit("--verbose").stdout
     assert [claim for claim in OVERCLAIMS if claim in said] == []
     assert ONE_COUNTRY in national.audit("--json").json["sentence"]
     report, boundary = grown.audit("--json").json, grown.log.boundary

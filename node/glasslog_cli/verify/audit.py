@@ -26,23 +26,20 @@ from glasslog_host.errors import OperatingError, refuse
 if TYPE_CHECKING:
     from glasslog.audit import Report
     from glasslog.audit.listener_groups import GrowthCounter
+    from glasslog.audit.report import AuditedEpoch
     from glasslog.claims import Answer
     from glasslog.claims.rules.rule_engine import Result
     from glasslog.claims.rules.verdicts import Judgement
     from glasslog.ledger.timestamps import Date
     from glasslog_api.arguments import OnProgress
+    from glasslog_api.audit_log import AuditDetails, AuditResult
 
+_DATE_BASIS = "CLOCK-04"  # says how exact the dates are, and reports no fault
 _DATED = 2  # the most log indices of a finding that are printed with dates; JSON dates all
 _LONG_LOG = 50_000  # leaves
 _OBJECTS_PER_COLLECTION = 50_000  # decoded attestations have no cycles, so most garbage collections find nothing
 _SHOWN = 3  # findings printed per rule; JSON and reports have up to 100
 _PLAIN_SECONDS = 5.0  # the interval between progress lines without a terminal
-_HEADLINES = {
-    0: "INTACT",
-    1: "BROKEN",
-    2: "UNDETERMINED: the log could not be read completely",
-    3: "UNCONFIRMED: the log is self-consistent, but no trust policy confirms it",
-}
 
 
 def command(  # noqa: PLR0913, PLR0917 - a command's options
@@ -75,6 +72,9 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         str | None, typer.Option(metavar="tcp://HOST:PORT", help="A Dask cluster whose workers can read the log.")
     ] = None,
     trust: Trust = None,
+    verbose: Annotated[
+        bool, typer.Option("--verbose", help="Also print the log's figures, its signers and each undecided rule.")
+    ] = False,
     json: JsonFlag = False,
 ) -> None:
     """Verify a complete copy of the log: its entries, its members' signatures and its checkpoint.
@@ -113,12 +113,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     if json:
         print_json(result.to_dict())
     else:
-        found = result.details
-        lines = describe(found.report, found.seconds, evidence_out if result.evidence_files else None)
-        lines += [] if found.since is None else [_describe_growth(found.since, found.report)]
-        lines += [] if found.judgement is None else describe_judgement(found.judgement, found.dates)
-        lines += [f"  evidence     {path}" for path in result.evidence_files]
-        print_with_verdict([*lines, found.policy.line], result.status)
+        print_with_verdict(describe(result, evidence_out, verbose=verbose), result.status)
     raise typer.Exit(result.status)
 
 
@@ -192,36 +187,90 @@ def _make_plain_progress(done: str) -> Callable[[int, int], None]:
     return show
 
 
-def describe(report: Report, seconds: float, evidence: Path | None = None) -> list[str]:
-    """Format an audit report as text: the verdict, figures, findings, and what was not checked."""
-    from glasslog.audit import FindingKind, Verdict
+def describe(result: AuditResult, evidence_out: Path | None, *, verbose: bool) -> list[str]:
+    """Format an audit as text: the verdict and the next step, then what was found."""
+    from glasslog.audit import Verdict
+    from glasslog.audit.report import NO_TRUTH
+    from glasslog_cli.verify.audit_diagnosis import diagnose
+
+    found, report = result.details, result.details.report
+    diagnosis = diagnose(report, found.policy, evidence_out if result.evidence_files else None)
+    limits = [*report.labels.cautions(), NO_TRUTH]
+    next_step = [] if diagnosis.next_step is None else [f"Next: {diagnosis.next_step}"]
+
+    if verbose:
+        lines = [diagnosis.headline, " ".join([diagnosis.explanation, *limits]), *next_step]
+        lines += _describe_findings(report, len(report.findings.kept))
+        lines += _describe_log(report, found.seconds)
+        lines += [] if found.since is None else [_describe_growth(found.since, report)]
+        lines += [] if found.judgement is None else describe_judgement(found.judgement, found.dates)
+        lines += [f"  evidence     {path}" for path in result.evidence_files]
+        return [*lines, found.policy.line]
+
+    explanation = [] if report.verdict is Verdict.INTACT else [diagnosis.explanation]
+    lines = [diagnosis.headline, *explanation, *next_step, *_describe_findings(report, _SHOWN), *_summarise(found)]
+    return [*lines, found.policy.line, " ".join([*limits, "Details: --verbose"])]
+
+
+def _describe_findings(report: Report, most: int) -> list[str]:
+    """Format the first findings and the one that decides the verdict, and count the rest."""
+    shown = report.findings.kept[:most]
+    decisive = report.findings.most_severe
+    if decisive is not None and decisive not in shown:
+        shown.append(decisive)
+    lines = [f"  {finding.line}" for finding in shown]
+    if more := report.findings.count - len(shown):
+        lines.append(f"  and {count_of(more, 'more finding')}")
+    return lines
+
+
+def _summarise(found: AuditDetails) -> list[str]:
+    """Format what a reader may have to act on. What every sound audit would repeat is left to ``--verbose``."""
+    from glasslog.audit.report import NEVER_CHECKED, NO_ARCHIVE
     from glasslog_cli.investigate.log.compare_copies import describe_comparisons
 
-    headline = _HEADLINES[report.status]
-    if report.shows is FindingKind.UNCONFIRMED:
-        headline = "UNCONFIRMED: the log is complete, but your trust policy does not confirm it"
-    elif report.verdict is Verdict.UNABLE and report.policy_confirms:
-        headline = "UNDETERMINED: a comparison could not rule out a split view"
-    lines = [f"{headline}  {report.label}", report.sentence]
-    next_step = report.next_step if evidence is None else f"send the folder {evidence} to the log's members"
-    lines += [] if next_step is None else [f"Next: {next_step}"]
-    lines += [f"  {finding.line}" for finding in report.findings.kept]
-    more = report.findings.count - len(report.findings.kept)
-    if more:
-        lines.append(f"  and {more} more findings")
+    report = found.report
+    lines = describe_comparisons(report.comparisons, verbose=False)
+    if report.is_confirmed and not report.comparisons:
+        lines.append("  not checked  whether the log has forked: give a second copy with --against")
+    lines += [] if found.since is None else [_describe_growth(found.since, report)]
+    lines += [_describe_epoch(epoch) for epoch in report.epochs if epoch.by_copies]  # entries may have been lost
+    lines += [f"  clocks       {note.line}" for note in report.clocks if note.code != _DATE_BASIS]
+    lines += [f"  note         {notice}" for notice in report.notices]
+    lines += [f"  not checked  {what}" for what in report.unchecked if what not in (NO_ARCHIVE, NEVER_CHECKED)]
+    if found.judgement is not None and report.is_whole:  # the attestations of a faulty copy decide nothing
+        lines += _summarise_judgement(found.judgement, found.dates)
+    return lines
+
+
+def _summarise_judgement(judgement: Judgement, dates: Mapping[int, Date]) -> list[str]:
+    """Format the claims verdict, the contested weights and each failed custody rule."""
+    from glasslog.claims import Outcome
+
+    lines = [f"  claims       {judgement.result.value}: {judgement.rules_sentence}", *_qualify_claims(judgement)]
+    for result in judgement.results:
+        if result.outcome is Outcome.FAIL:
+            lines += _describe_result(result, dates)
+    return lines
+
+
+def _describe_log(report: Report, seconds: float) -> list[str]:
+    """Format the log's figures, the comparisons with other copies, and what was not checked."""
+    from glasslog_cli.investigate.log.compare_copies import describe_comparisons
+
     genesis = "unknown" if report.genesis_hash is None else report.genesis_hash.hex()
     counts = (
         f"{count_of(report.entries, 'entry', 'entries')} in {count_of(report.blocks, 'block')}, "
         f"{count_of(report.height, 'height')}, {count_of(report.members, 'member')}"
     )
-    lines += [
+    lines = [
         f"  log          {report.origin or 'unknown'}, network {report.network or 'unknown'}, genesis {genesis}",
         f"  leaves       {report.size}: {counts}",
         f"  root         {report.root.hex()}",
         f"  newest       {_newest(report)}",
         f"  published    {_published(report)}",
         f"  certificates {_certified(report)}",
-        *[f"  epoch {epoch.epoch:<6} from leaf {epoch.begins} on: {epoch.sentence}" for epoch in report.epochs],
+        *map(_describe_epoch, report.epochs),
         f"  took         {seconds:.1f} s",
     ]
     lines += describe_comparisons(report.comparisons)
@@ -229,6 +278,10 @@ def describe(report: Report, seconds: float, evidence: Path | None = None) -> li
     lines += [f"  note         {notice}" for notice in report.notices]
     lines += [f"  not checked  {what}" for what in report.unchecked]
     return lines
+
+
+def _describe_epoch(epoch: AuditedEpoch) -> str:
+    return f"  epoch {epoch.epoch:<6} from leaf {epoch.begins} on: {epoch.sentence}"
 
 
 def _newest(report: Report) -> str:
@@ -276,12 +329,7 @@ def describe_judgement(judgement: Judgement, dates: Mapping[int, Date]) -> list[
         f"  claims       {judgement.result.value}: {judgement.rules_sentence}",
         f"  truth        {say('world.not-assessed')}",
     ]
-    if count := judgement.unjudged:
-        credited = f"{count:,} {'attestation' if count == 1 else 'attestations'} credited"
-        lines.append(f"  publishers   {credited}, outside the claims verdict; model assess checks a publisher's model")
-    lines += [f"  contested    weights {root.hex()}" for root in judgement.contested[:_SHOWN]]
-    if more := len(judgement.contested[_SHOWN:]):
-        lines.append(f"               and {more} more in --json")
+    lines += _qualify_claims(judgement)
     for outcome in (Outcome.FAIL, Outcome.UNABLE):
         for result in judgement.results:
             if result.outcome is outcome:
@@ -291,6 +339,18 @@ def describe_judgement(judgement: Judgement, dates: Mapping[int, Date]) -> list[
         lines += [f"  note   {result.rule.name}: {note.line}{format_log_indices(note.indices)}" for note in notes]
         if more := len(result.notes) - len(notes):
             lines.append(f"         and {more} more in --json")
+    return lines
+
+
+def _qualify_claims(judgement: Judgement) -> list[str]:
+    """Format what the claims verdict leaves out, and the weights that several authors claim."""
+    lines: list[str] = []
+    if count := judgement.unjudged:
+        credited = f"{count:,} {'attestation' if count == 1 else 'attestations'} credited"
+        lines.append(f"  publishers   {credited}, outside the claims verdict; model assess checks a publisher's model")
+    lines += [f"  contested    weights {root.hex()}" for root in judgement.contested[:_SHOWN]]
+    if more := len(judgement.contested[_SHOWN:]):
+        lines.append(f"               and {more} more in --json")
     return lines
 
 

@@ -25,7 +25,7 @@ from glasslog.audit.parallel_ranges import (
 )
 from glasslog.audit.published_checkpoint import CheckpointCheck
 from glasslog.audit.reconfigurations import ProposalChain, check_epochs
-from glasslog.audit.report import FindingKind, ProvenEquivocation, Report
+from glasslog.audit.report import NEVER_CHECKED, NO_ARCHIVE, FindingKind, ProvenEquivocation, Report
 from glasslog.audit.tile_check import Tree
 from glasslog.consensus.equivocation_evidence import add_caveat, decode_evidence
 from glasslog.crypto.tiles import join_entries
@@ -278,7 +278,7 @@ def _list_unchecked(
     elif published.checkpoint is None:
         add_unchecked("whose log this is: no checkpoint is published here that the policy could confirm")
     if finality is None:
-        add_unchecked("certificates and proposals: this is the log alone, without a node's archive")
+        add_unchecked(NO_ARCHIVE)
     final = max(report.published, report.certified)
     stated = 0 if published.checkpoint is None else published.checkpoint.size
     if report.size > report.published == stated:  # leaves that contradict the checkpoint are a finding instead
@@ -287,4 +287,4 @@ def _list_unchecked(
         report.notices.append(f"{count} leaves from {report.published} on are not yet published (final by {word})")
     if finality is not None and report.size > max(final, 1 + report.members):
         report.notices.append(f"leaves from {final} on are shown final by neither certificate nor checkpoint")
-    add_unchecked("signatures inside third parties' signed statements, and the node's own lookup tables")
+    add_unchecked(NEVER_CHECKED)

@@ -14,6 +14,8 @@ from glasslog.ledger.independence import EpochLabels, name_jurisdiction
 from glasslog.ledger.timestamps import DATE_WITHIN_SECONDS, Date
 
 NO_TRUTH = "No audit shows that an attestation is true."
+NO_ARCHIVE = "certificates and proposals: this is the log alone, without a node's archive"
+NEVER_CHECKED = "signatures inside third parties' signed statements, and the node's own lookup tables"
 _HISTORIES = {"AUDIT-22", "AUDIT-23"}  # broken only by two copies together
 _FORMATS = {"AUDIT-02", "AUDIT-04", "AUDIT-25"}  # broken by leaves of an unknown format
 FINDINGS_MAX = 100  # one flipped byte makes few; a forged replica would make millions
@@ -321,6 +323,11 @@ class Report:
         return self.shows is FindingKind.MISSING
 
     @property
+    def has_unknown_format(self) -> bool:
+        """Whether a partly read copy has leaves that this software cannot read, although none is missing."""
+        return self.hole is None and any(finding.rule in _FORMATS for finding in self.findings.kept)
+
+    @property
     def is_whole(self) -> bool:
         """Whether the copy is complete and self-consistent, whether or not the trust policy confirms it."""
         return self.shows in (None, FindingKind.UNCONFIRMED)
@@ -392,7 +399,7 @@ class Report:
             case Verdict.BROKEN:
                 return "keep this copy unchanged, ask another member for its copy, and run `glasslog log compare`"
             case Verdict.UNABLE if self.is_partial:
-                if self.hole is None and any(finding.rule in _FORMATS for finding in self.findings.kept):
+                if self.has_unknown_format:
                     return "check that this is the right log, and that your glasslog is up to date"
                 return "repeat this; if the same data is missing, ask another member or mirror for its copy"
             case Verdict.UNABLE:

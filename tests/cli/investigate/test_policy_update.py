@@ -126,7 +126,7 @@ def test_mirror_takes_over_what_leads_over_changes(tmp_path: Path) -> None:
         assert result.exit_code == 0, result.exception or result.output
     for name in ("handover/1", "handover/2", "change/1", "change/2"):
         assert (copy / name).read_bytes() == (served / name).read_bytes()
-    result = invoke("audit", str(copy), "--policy", str(policy))
+    result = invoke("audit", str(copy), "--policy", str(policy), "--verbose")
     assert (result.exit_code, result.output.count("approved by institute-0.example")) == (0, 2)
 
 

@@ -35,7 +35,7 @@ def dishonest(tmp_path_factory: pytest.TempPathFactory) -> tuple[list[str], Stor
 
 
 def test_honest_ledger_shows_four_verdicts(honest: list[str]) -> None:
-    result = run_cli("audit", *honest)
+    result = run_cli("audit", *honest, "--verbose")
     assert result.returncode == 0, result.stderr
     for line in (
         "  log          intact",
@@ -75,7 +75,8 @@ def test_dates_and_clocks_are_shown_and_leave_the_status_alone(tmp_path: Path) -
     write_tiles_folder(timed.world, tmp_path)
     (tmp_path / "policy").write_bytes(timed.world.policy.format())
     arguments = str(tmp_path), "--policy", str(tmp_path / "policy")
-    result, value = run_cli("audit", *arguments), json.loads(run_cli("audit", *arguments, "--json").stdout)
+    result, value = run_cli("audit", *arguments, "--verbose"), run_cli("audit", *arguments, "--json").json
+    assert "  clocks       CLOCK-02 " in run_cli("audit", *arguments).stdout
     assert (result.returncode, value["status"], value["verdict"]) == (0, 0, "intact")
     assert (value["date"], value["date_basis"]) == ("2027-01-15T08:00:00Z", "claimed by the leader")
     assert f"  newest       height {value['height']}, 2027-01-15T08:00:00Z, claimed by the leader" in result.stdout
@@ -86,6 +87,7 @@ def test_dates_and_clocks_are_shown_and_leave_the_status_alone(tmp_path: Path) -
 
 def test_ledger_alone_says_nothing_of_claims(dishonest: tuple[list[str], Story]) -> None:
     arguments, _ = dishonest
-    result = run_cli("audit", *arguments, "--ledger-only")
+    result = run_cli("audit", *arguments, "--ledger-only", "--verbose")
     assert (result.returncode, "verdicts" in result.stdout) == (0, False)
+    assert "  claims " not in run_cli("audit", *arguments, "--ledger-only").stdout
     assert "judgement" not in json.loads(run_cli("audit", *arguments, "--ledger-only", "--json").stdout)

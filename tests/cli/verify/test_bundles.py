@@ -147,7 +147,7 @@ def mirror(tmp_path: Path, world: World) -> Path:
 def test_audit_command_says_intact(
     mirror: Path, files: tuple[Path, Path], capsys: pytest.CaptureFixture[str], world: World
 ) -> None:
-    assert run(["audit", str(mirror), "--policy", str(files[1])]) == 0
+    assert run(["audit", str(mirror), "--policy", str(files[1]), "--verbose"]) == 0
     lines = capsys.readouterr().out.splitlines()
     assert lines[0].startswith("INTACT")
     assert world.state.root.hex() in "".join(lines)
@@ -201,5 +201,5 @@ def test_progress_goes_to_standard_error(
 def test_audit_does_not_call_altered_leaves_unpublished(mirror, files, capsys):
     tile = next((mirror / "tile/entries/000.p").iterdir())
     tile.write_bytes(flip(tile.read_bytes(), tile.stat().st_size - 100))
-    assert run(["audit", str(mirror), "--policy", str(files[1])]) == 1
+    assert run(["audit", str(mirror), "--policy", str(files[1]), "--verbose"]) == 1
     assert "not yet published" not in capsys.readouterr().out

@@ -173,7 +173,7 @@ async def follow(life: Life, index: int) -> None:
     """Readers follow past this leaf: by the policy and the memory of the released software, and from the genesis."""
     log = life.address(LAB)
     await life.type(life.auditor, f"trust update policy {log}")
-    audited = await life.type(life.auditor, f"audit {log} --policy policy", says="INTACT")
+    audited = await life.type(life.auditor, f"audit {log} --policy policy --verbose", says="INTACT")
     assert re.findall(r"^  epoch (\d+) .* approved by", audited, re.MULTILINE) == [*map(str, range(2, life.epoch + 1))]
     begun = ("seen policy released.policy", f"seen-fresh-{life.epoch} genesis genesis")
     assert index < min(await side_by_side(lambda how: read_lightly(life, f"{how} {log} released.bundle"), begun))

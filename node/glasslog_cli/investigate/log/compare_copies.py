@@ -94,23 +94,15 @@ def describe(comparisons: Sequence[Comparison], status: int) -> list[str]:
     return lines
 
 
-def describe_comparisons(comparisons: Sequence[Comparison]) -> list[str]:
-    """Format each comparison's outcome, then every misbehaving signer with what it signed."""
+def describe_comparisons(comparisons: Sequence[Comparison], *, verbose: bool = True) -> list[str]:
+    """Format each comparison's outcome, then every misbehaving signer. ``verbose`` adds what each of them signed."""
     lines: list[str] = []
     culprits = collect_culprits(comparisons)
     for comparison in comparisons:
-        fact = comparison.undecided or comparison.fact
-        first, second, label = comparison.first.label, comparison.second.label, _label(comparison)
-        lines.append(f"  compared     the checkpoints of {first} and {second}: {label}: {fact}")
-        if label == Relation.PREFIX.value:
-            shorter, longer = (first, second) if comparison.lag > 0 else (second, first)
-            leaves = count_of(abs(comparison.lag), "leaf", "leaves")
-            lines.append(f"  behind       {shorter} ends {leaves} before {longer}")
-        if comparison.fork is not None:
-            for side, names in zip((comparison.first, comparison.second), comparison.signers, strict=True):
-                lines.append(f"  cosigned     {side.label}: {', '.join(names) or 'no validator of the trust policy'}")
+        lines += _describe_comparison(comparison, verbose=verbose)
     for name in dict.fromkeys(culprit.name for culprit in culprits):
-        lines += _describe_culprit([culprit for culprit in culprits if culprit.name == name])
+        summary, *signed = _describe_culprit([culprit for culprit in culprits if culprit.name == name])
+        lines += [summary, *signed] if verbose else [summary]
     count = len({culprit.name for culprit in culprits if culprit.offence != AUTHOR_FORK})
     if culprits and not count:
         lines.append(f"  shown        an author signed two blocks with the same number. {EVIDENCE_LIMIT}")
@@ -120,6 +112,23 @@ def describe_comparisons(comparisons: Sequence[Comparison]) -> list[str]:
         lines.append(f"  shown        {count} signed both{share}. {EVIDENCE_LIMIT}")
     if any(culprit.offence == AUTHOR_FORK for culprit in culprits):
         lines.append(f"  note         {FORK_CAVEAT}")
+    return lines
+
+
+def _describe_comparison(comparison: Comparison, *, verbose: bool) -> list[str]:
+    fact = comparison.undecided or comparison.fact
+    first, second, label = comparison.first.label, comparison.second.label, _label(comparison)
+    lines = [f"  compared     the checkpoints of {first} and {second}: {label}: {fact}"]
+    if label == Relation.SAME.value and not verbose:
+        return [f"  compared     {first} and {second} have the same checkpoint"]
+    if label == Relation.PREFIX.value:
+        shorter, longer = (first, second) if comparison.lag > 0 else (second, first)
+        leaves = count_of(abs(comparison.lag), "leaf", "leaves")
+        behind = f"  behind       {shorter} ends {leaves} before {longer}"
+        return [*lines, behind] if verbose else [f"{behind}; their checkpoints agree"]
+    if comparison.fork is not None and verbose:
+        for side, names in zip((comparison.first, comparison.second), comparison.signers, strict=True):
+            lines.append(f"  cosigned     {side.label}: {', '.join(names) or 'no validator of the trust policy'}")
     return lines
 
 
