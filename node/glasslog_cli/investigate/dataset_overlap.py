@@ -218,7 +218,10 @@ def verify(
     for line in (finding.says, finding.does_not_show, f"{finding.grade}: {finding.outcome}"):
         print_error(line)
     for rule in finding.rules:
-        print_error(f"  {rule.rule} {rule.state}: {rule.note}")
+        if rule.state != "held":
+            print_error(f"  {rule.rule} {rule.state}: {rule.note}")
+    if held := [rule.rule for rule in finding.rules if rule.state == "held"]:
+        print_error(f"  conditions that held: {', '.join(held)}; the finding says why")
     used = describe_policy(policy)
     print_error(used.line)
     if pairs is None:

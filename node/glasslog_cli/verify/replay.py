@@ -350,7 +350,7 @@ def _print_outcome(outcome: ReplayOutcome) -> None:
     where = "" if outcome.first_diverged is None else f" at step {outcome.first_diverged}"
     replayed = sum(segment.state != "unable" for segment in outcome.outcomes)
     print_error(f"{outcome.state}{where}: {replayed} of {outcome.eligible} segments replayed")
-    if not replayed:
+    if not replayed or outcome.detection == 1:  # a replay of every segment is no sample
         return
     chance = Context(prec=3, rounding=ROUND_DOWN).divide(*outcome.detection.as_integer_ratio())
     print_error(f"this sample catches one falsified segment with probability {chance:f}")
