@@ -154,17 +154,22 @@ def test_assess_fits_one_screen_and_begins_with_its_result() -> None:
     command = f"assess {TUNED} --log replica --policy policy"
     text, verbose = run_command(command).stdout, run_command(f"{command} --verbose").stdout
     lines = text.splitlines()
-    assert lines[0].startswith("CONSISTENT: ")
-    assert len(lines) <= 24
-    assert all(name in text for name in ("tuned", "tune-run", "base", "base-run", "corpus"))
-    assert (LAB in lines[0], f"attested by {LAB}" in text, text.count("claimed by the leader")) == (True, False, 1)
+    assert lines[0] == f"NOT FLAGGED: tuned@1 by {LAB}"
+    assert len(lines) <= 12
+    assert all(name in text for name in ("made from", "base", "corpus", "10 steps"))
+    assert f"attested by {LAB}" not in text
     assert verbose.splitlines()[0] == lines[0]
-    assert "What was it trained on?" in verbose
+    assert "\nCONSISTENT: " in verbose
+    for detail in ("tune-run", "base-run", "claimed by the leader", "What was it trained on?"):
+        assert detail in verbose
 
 
 def test_the_first_line_of_assess_says_what_qualifies_the_result() -> None:
-    assert run_command(f"assess {TUNED} --log replica").stdout.startswith("CONSISTENT in an unconfirmed log: ")
-    assert run_command(f"assess {'ab' * 32} --log replica --policy policy").stdout.startswith("NO CLAIM FOUND: ")
+    unconfirmed, unknown = f"assess {TUNED} --log replica", f"assess {'ab' * 32} --log replica --policy policy"
+    assert run_command(unconfirmed).stdout.startswith("NOT FLAGGED in an unconfirmed log: ")
+    assert run_command(unknown).stdout.startswith("UNKNOWN: ")
+    assert "\nCONSISTENT in an unconfirmed log: " in run_command(f"{unconfirmed} --verbose").stdout
+    assert "\nNO CLAIM FOUND: " in run_command(f"{unknown} --verbose").stdout
 
 
 def test_lineage_shows_releases_and_pinned_bases() -> None:

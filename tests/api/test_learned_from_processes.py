@@ -149,7 +149,9 @@ def test_a_third_partys_terms_and_withdrawal_of_the_same_weights_stop_nothing(la
     labs.train("student", dataset=labs.attest_data("outputs", "--generated-by", "served"))
     labs.publish("student", "--teacher", "served")
     labs.verify("student")
-    assert "FLAGGED" not in labs.run("model", "assess", "student", "--log", labs.log, status=3).stdout
+    assessed = labs.run("model", "assess", "student", "--log", labs.log, "--verbose", status=3).stdout
+    assert assessed.startswith("NOT FLAGGED: ")
+    assert assessed.count("FLAGGED") == 1
 
 
 def test_a_publishers_withdrawal_reaches_its_student_and_the_user_of_its_outputs(labs, tmp_path):

@@ -418,7 +418,7 @@ def test_a_branch_is_replayed_beside_another_and_supports_only_its_own_release(l
 
     assert "REPLAY-10 the journal lacks" in replay("before", status=2).stderr, "both branches continue it"
     replay(count=2)
-    answers = {folder: " ".join(run_cli("model", "assess", folder).stdout.split()) for folder in ("a", "b")}
+    answers = {folder: " ".join(run_cli("model", "assess", folder, "--verbose").stdout.split()) for folder in "ab"}
     assert "beacon-early" not in answers["a"] + answers["b"]
     assert "replayed 2 of 2 segments" in answers["a"]
     assert "replayed 2 of 3 segments" in answers["b"], "its own last segment was not replayed"

@@ -115,8 +115,11 @@ def test_every_reader_names_the_withdrawn_release_of_a_cited_grandparent(scene):
     assert f"tuned@1 by {OTHER_LAB} (MIT)" in text.stdout
     for command in ("assess", "lineage"):
         assert scene.run("model", command, "small", "--json").json["release_status"][0]["objections"] == [objection]
-        assert "[source-withdrawn]" in scene.run("model", command, "small").stdout
-    assert ", and FLAGGED: " in scene.run("model", "assess", "small").stdout.splitlines()[0]
+    assert "[source-withdrawn]" in scene.run("model", "lineage", "small").stdout
+    assert "[source-withdrawn]" in scene.run("model", "assess", "small", "--verbose").stdout
+    heading, why, *_ = scene.run("model", "assess", "small").stdout.splitlines()
+    assert heading == f"FLAGGED: small@1 by {THIRD_LAB}"
+    assert all(fact in why for fact in (f"{LAB} withdrew", "base@1", "safety", "Backdoored."))
     (alert,) = scene.monitor("--depends-on", "small").alerts
     assert (alert["kind"], alert["details"]["objection"]) == ("withdrawal", objection)
 

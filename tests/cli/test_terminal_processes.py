@@ -99,7 +99,9 @@ def test_the_first_commands_fit_a_terminal(hub):
     assert ["/policy" in run_cli(*verify, *more).stdout for more in ([], ["--verbose"])] == [False, True]
     assert "pkg:generic/my-model@1" in run_cli(*publish, "--verbose").stdout
     assessed = show("model", "assess", "model", status=3)
-    assert [line.split()[0] for line in assessed].count("gap") == int(re.search(r"(\d) gaps", assessed[0])[1]) == 2
+    assert assessed[0] == f"NOT FLAGGED: my-model@1 by {OPERATOR}"
+    unstated = " ".join(" ".join(assessed).split()).partition("not stated")[2]
+    assert ("made from" in unstated, "evaluation" in unstated) == (True, True)
 
 
 def test_short_help_fits_a_screen_and_names_only_real_options():

@@ -146,11 +146,13 @@ class Labs:
         return self.read("model", "assess", folder, "--json").json
 
     def assert_honest(self, folder: str) -> None:
-        verified, assessed = self.verify(folder), self.read("model", "assess", folder)
+        verified, assessed = self.verify(folder), self.read("model", "assess", folder, "--verbose")
         assert verified.returncode == 0, verified
         assert assessed.returncode == 3, assessed  # there are gaps, such as a base without a run
-        assert "no contradiction" in assessed.stdout
-        assert not any(word in assessed.stdout for word in ("FLAGGED", "WARNING", "prohibit")), assessed.stdout
+        heading, _, details = assessed.stdout.partition("\n")
+        assert heading.startswith("NOT FLAGGED: "), assessed.stdout
+        assert "No contradiction" in details
+        assert not any(word in details for word in ("FLAGGED", "WARNING", "prohibit")), assessed.stdout
 
     def read_log(self) -> bytes:
         with Store.open(self.network.labs[1].config.data, readonly=True) as store:

@@ -15,6 +15,7 @@ import glasslog
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.withdrawal import Withdrawal
+from glasslog.text.sentences import say
 from glasslog_api.logged_model import read_logged_model
 from glasslog_api.model_argument_resolution import WeightsIdentity
 from glasslog_reader._log_view import LogView
@@ -89,23 +90,42 @@ def assess(weights: str) -> str:
 
 
 @pytest.mark.parametrize(
+    ("weights", "state", "phrases"),
+    [
+        ("distilled", "NOT FLAGGED", [f"{OTHER_LAB}'s gpt2"]),
+        ("merged", "FLAGGED", [f"{LAB} withdrew “Aurora”", "2027-03-01", "safety"]),
+        ("matched", "NOT FLAGGED", ["s (no attestation cited)"]),
+        ("named", "NOT FLAGGED", ["org/base (by name only)"]),
+        ("suspect", "FLAGGED", [f"why {EXAMINER}", "lead", "resemble", f"{LAB}'s Aurora"]),
+    ],
+)
+def test_the_answer_keeps_warnings_and_attributions(weights: str, state: str, phrases: list[str]) -> None:
+    text = " ".join(run_command(f"assess {root(weights).hex()} {LOG}")[1].split())
+    assert text.startswith(f"{state}: ")
+    assert [phrase for phrase in phrases if phrase not in text] == [], text
+
+
+@pytest.mark.parametrize(
     ("weights", "phrases"),
     [
         ("distilled", ["[uncited-withdrawal]"]),
-        ("merged", ["FLAGGED: ", f"base Aurora, attested by {LAB}", "WITHDRAWN since 2027-03-01, reason: safety"]),
-        ("matched", [f"base small, attested by {OTHER_LAB}, which {LAB} calls “s”, matched by digest"]),
-        ("named", ["“org/base”, by name only"]),
+        ("merged", [", and FLAGGED: ", "WITHDRAWN since 2027-03-01, reason: safety"]),
         ("suspect", [f"Results that flag the model A lead, says {EXAMINER}: the weights of “suspect” resemble"]),
     ],
 )
-def test_the_summary_keeps_warnings_and_attributions(weights: str, phrases: list[str]) -> None:
-    text = " ".join(run_command(f"assess {root(weights).hex()} {LOG}")[1].split())
+def test_the_details_keep_warnings_and_attributions(weights: str, phrases: list[str]) -> None:
+    text = " ".join(assess(weights).split())
     assert [phrase for phrase in phrases if phrase not in text] == [], text
 
 
 @pytest.mark.parametrize(
     "command",
-    [f"assess {PUBLIC} {LOG}", f"lineage {PUBLIC} {LOG}", f"find {PUBLIC} {LOG}", f"{REPORT} --model {PUBLIC}"],
+    [
+        f"assess {PUBLIC} {LOG} --verbose",
+        f"lineage {PUBLIC} {LOG}",
+        f"find {PUBLIC} {LOG}",
+        f"{REPORT} --model {PUBLIC}",
+    ],
 )
 def test_claims_stand_side_by_side_before_any_details(command: str) -> None:
     output = run_command(command)[1]
@@ -120,8 +140,12 @@ def test_claims_stand_side_by_side_before_any_details(command: str) -> None:
 
 
 def test_a_later_claim_is_called_a_contest_only_if_its_author_is_trusted() -> None:
-    assert "Contested: " not in run_command(f"assess {PUBLIC} {LOG}")[1]
-    assert "Contested: " in run_command(f"assess {PUBLIC} {LOG} --trust {OTHER_LAB}")[1]
+    for trust, is_contested in (("", False), (f"--trust {OTHER_LAB}", True)):
+        answer = run_command(f"assess {PUBLIC} {LOG} {trust}")[1]
+        (rival,) = [line for line in answer.splitlines() if line.startswith("  other claims")]
+        assert all(fact in rival for fact in (OTHER_LAB, "later", "gpt2"))
+        assert (say("answer.why.contested") in answer) is is_contested
+        assert ("Contested: " in run_command(f"assess {PUBLIC} {LOG} {trust} --verbose")[1]) is is_contested
 
 
 def test_publisher_selects_one_claim() -> None:

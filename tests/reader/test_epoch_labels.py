@@ -66,7 +66,8 @@ COMMANDS = {
     "list": ("log", "list"),
     "search": ("log", "search", STUDENT),
     "search by name": ("log", "search", "--name", "student"),
-    "assess": ("model", "assess", STUDENT, "--verbose"),
+    "assess": ("model", "assess", STUDENT),
+    "assess in detail": ("model", "assess", STUDENT, "--verbose"),
     "lineage": ("model", "lineage", STUDENT),
 }
 

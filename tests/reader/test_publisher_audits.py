@@ -140,9 +140,9 @@ def test_assess_follows_a_moved_publisher_and_caps_what_others_say(tmp_path) -> 
     assert (result.publisher, result.contested) == (acme.name, False)
     unweighed = json.loads(json.dumps(result.to_dict()))["unweighed"]
     assert (unweighed["count"], len(unweighed["attestations"])) == (UNWEIGHED_MAX + 2, UNWEIGHED_MAX)
-    for verbose in (False, True):
-        text = " ".join(" ".join(describe(result.details, "", verbose=verbose)).split())
-        assert all(words in text for words in (acme.id.hex(), f"now attests as {moved}", rival.id.hex(), "and 2 more"))
+    assert describe(result.details, "")[0] == f"NOT FLAGGED: m by {acme.name}"
+    text = " ".join(" ".join(describe(result.details, "", verbose=True)).split())
+    assert all(words in text for words in (acme.id.hex(), f"now attests as {moved}", rival.id.hex(), "and 2 more"))
     assert not any(each.counts[Outcome.FAIL] for each in result.details.assessment.judgement.results)
     assert assess_log(root("m").hex(), trust=[rival.id.hex()], **options).result == "contested"
     with pytest.raises(OperatingError, match="ASSESS-04"):

@@ -500,8 +500,8 @@ def notice(_: Story) -> Said:
     return said, Subject(OTHER_LAB, dict(key_of(OTHER_LAB).digest))
 
 
-def withdrawal(what: str, algorithm: str = RECORDS) -> Callable[[Story], Said]:
-    said = Withdrawal(target=names(algorithm, what), reason="superseded", since="2027-03-01")
+def withdrawal(what: str, algorithm: str = RECORDS, *, reason: Any = "superseded") -> Callable[[Story], Said]:
+    said = Withdrawal(target=names(algorithm, what), reason=reason, since="2027-03-01")
     return lambda _: (said, subject(algorithm, what))
 
 

@@ -50,11 +50,15 @@ def test_weights_that_are_only_pinned_get_the_verdict_and_no_author(log):
     (index,) = log.add(LAB, own := pin("base", card_license="MIT", bases=["older"]))
     log.add(OTHER_LAB, pin("base", "tampered"))
     log.add(LAB, withdraw(own))
-    for command, status in (("lineage", 0), ("assess", 3)):
-        outcome = log.run("model", command, root("base").hex())
+    for command, options, status, unclaimed in (
+        ("lineage", (), 0, "nobody has claimed them"),
+        ("assess", (), 3, "UNKNOWN: "),
+        ("assess", ("--verbose",), 3, "nobody has claimed them"),
+    ):
+        outcome = log.run("model", command, root("base").hex(), *options)
         text = " ".join(outcome.stdout.split())
         assert outcome.returncode == status
-        for phrase in ("nobody has claimed them", f"{LAB} pinned {TITLE}", "licence MIT", "[withdrawn]", "disagree]"):
+        for phrase in (unclaimed, f"{LAB} pinned {TITLE}", "licence MIT", "[withdrawn]", "disagree]"):
             assert phrase in text
         assert not any(phrase in text for phrase in ("attested", "missing", f"{TITLE} by"))
         value = log.run("model", command, root("base").hex(), "--json").json
@@ -94,7 +98,8 @@ def test_only_the_authors_own_word_about_a_card_weighs(log, quoted, pinner, lice
     if pinner is not None:
         log.add(pinner, pin("base", card_license=NON_COMMERCIAL))
     log.add(LAB, model("tuned", base_model=(cite_hub("base", quoted),), license=licence))
-    assert (quoted or NON_COMMERCIAL) in log.run("model", "assess", root("tuned").hex()).stdout
+    answer = log.run("model", "assess", root("tuned").hex()).stdout
+    assert (answer.startswith("NOT FLAGGED"), "org/base" in answer) == (True, True)
     outcome = log.run("model", "assess", root("tuned").hex(), "--verbose")
     text = " ".join(outcome.stdout.split())
     assert outcome.returncode == status

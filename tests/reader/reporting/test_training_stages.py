@@ -119,15 +119,18 @@ def test_assess_and_lineage_print_the_stages_of_the_report(document: ReportDocum
     assert run_cli("model", "lineage", root(CHAT).hex(), *log, "--json").json["training"] == expected
     assert run_cli("model", "assess", root(CHAT).hex(), *log, "--json").json["training"] == expected
     summary = run_cli("model", "assess", root(CHAT).hex(), *log).stdout
-    assert re.findall(r"^ +stage (\d) ", summary, re.MULTILINE) == list("123456")
-    assert all(name in summary for name in (*RAW, BASE, "discarded steps are included"))
-    assert len(summary.splitlines()) < 35
+    assert all(name in summary for name in (*RAW, BASE))
+    assert len(summary.splitlines()) < 12
+    details = run_cli("model", "assess", root(CHAT).hex(), *log, "--verbose").stdout
+    assert re.findall(r"^ +Stage (\d): ", details, re.MULTILINE) == list("123456")
+    assert "steps include discarded ones" in details
 
 
 @pytest.mark.parametrize("command", ["assess", "assess --verbose", "lineage", "lineage --format svg"])
 def test_a_model_is_never_named_without_its_version(log: list[object], command: str) -> None:
     printed = run_cli("model", *command.split(), root(CHAT).hex(), *log).stdout
-    assert all(title in printed for title in (CHAT, BASE, STEP_90))
+    titles = (CHAT, BASE) if command == "assess" else (CHAT, BASE, STEP_90)  # the answer names only the direct base
+    assert all(title in printed for title in titles)
     assert re.findall(r".{0,40}\btiny(?:-base|-chat)?(?![@-]|” \(version).{0,20}", printed) == []
 
 
@@ -159,11 +162,15 @@ def test_raw_sources_end_at_a_dataset_that_is_not_cited() -> None:
 
 
 def test_the_summary_of_many_datasets_keeps_a_withdrawn_one(tmp_path: Path) -> None:
-    story = make_long_training(datasets=6).add("gone", Step(LAB, withdrawal("part-5-raw")))
+    story = make_long_training(datasets=6).add("gone", Step(LAB, withdrawal("part-5-raw", reason="rights")))
+    story.add("replaced", Step(LAB, withdrawal("part-3-raw")))
     write_tiles_folder(story.grow(), tmp_path)
-    printed = run_cli("model", "assess", root(CHAT).hex(), "--log", tmp_path).stdout
-    assert re.search(r"part-5-raw: .*WITHDRAWN", printed)
+    command = "model", "assess", root(CHAT).hex(), "--log", tmp_path
+    printed = run_cli(*command).stdout
+    assert printed.startswith("FLAGGED")
+    assert re.search(r"withdrew .*part-5-raw.*rights", printed)
     assert "part-4-raw" not in printed
+    assert re.search(r"part-3-raw .*WITHDRAWN .*superseded", run_cli(*command, "--verbose").stdout)
 
 
 def test_a_partly_reproduced_replay_says_how_many_segments_had_each_outcome() -> None:
