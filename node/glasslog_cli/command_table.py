@@ -143,7 +143,7 @@ COMMANDS: Words = {
         "Assess, match and compare models.",
         {
             "assess": (
-                "Check a model's attestations, and list the missing ones.",
+                "Say whether a log has anything against a model.",
                 ".investigate.assess_model:assess_model",
             ),
             "lineage": (
