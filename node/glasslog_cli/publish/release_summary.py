@@ -74,7 +74,7 @@ def _list_attestations(attestations: Sequence[PublishedAttestation]) -> Iterator
 def _describe_gaps(gaps: Sequence[str], *, verbose: bool) -> Iterator[str]:
     """Yield the facts that the user left out with the options that state them, and then the other gaps and notes."""
     if unstated := [options for ending, options in _UNSTATED.items() if any(gap.endswith(ending) for gap in gaps)]:
-        yield _row("not stated", f"{', '.join(unstated)}; `model assess` will call the release incomplete")
+        yield _row("not stated", f"{', '.join(unstated)}; `model assess` will show that as missing")
     for gap in gaps:
         if verbose or not gap.endswith(tuple(_UNSTATED)):
             rule, _, fact = gap.partition(": ")
