@@ -186,7 +186,7 @@ def test_two_commands_admit_a_publisher_under_load_and_every_reader_names_it(net
     assert name in reader.run("model", "assess", "acme-model", *trust, status=3).stdout
     asked = ("--policy-source", "a letter", "--question", "Whose model is it?")
     reader.run("log", "report", "--model", "acme-model", *trust, *asked, "-o", "report.html")
-    assert f"Attested by {name} on" in re.sub("<[^>]*>", "", Path("report.html").read_text())
+    assert f"{name} attested them" in re.sub("<[^>]*>", "", Path("report.html").read_text())
 
 
 def test_reruns_log_nothing_and_versions_conflict_until_withdrawn(network, publishers, monkeypatch, test_label):

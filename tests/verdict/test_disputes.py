@@ -298,13 +298,16 @@ def test_every_reader_gives_the_right_headline(play, scene):
     assert [each["kind"] for each in summary["notices"]] == [each["kind"] for each in page["warnings"]] == flags
 
     write_report(read, root, scene.folder / "report.pdf")
-    first_page = PdfDocument((scene.folder / "report.pdf").read_bytes())[0].get_textpage().get_text_range()
+    pages = PdfDocument((scene.folder / "report.pdf").read_bytes())
+    first_page = pages[0].get_textpage().get_text_range()
+    whole_report = "".join(page.get_textpage().get_text_bounded(bottom=50) for page in pages)  # without the footers
+    assert squeeze(summary["answer"]["heading"]) in squeeze(first_page)
     printed = scene.assess().stdout
     last_point = summary["headline"]["points"][-1]["sentence"][-40:]
     for fact in (*facts, f"{ALPHA} was logged first", last_point):
-        assert squeeze(fact) in squeeze(first_page)
+        assert squeeze(fact) in squeeze(whole_report)
         assert squeeze(fact) in squeeze(printed)
-    assert ("FLAGGED" in printed, " 0 updates" in printed, "theft" in first_page) == (bool(flags), False, False)
+    assert ("FLAGGED" in printed, " 0 updates" in printed, "theft" in whole_report) == (bool(flags), False, False)
 
 
 def test_match_asks_for_an_unmeasured_common_base_and_names_no_bystander(scene):

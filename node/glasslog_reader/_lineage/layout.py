@@ -32,7 +32,6 @@ _BEND, _HEAD = 20, 7  # the lengths of a bend in a drawing across, and of an arr
 _LABEL_LINES, _LABEL_PITCH = 4, 12
 _NAME_LETTER, _SMALL_LETTER = 7.6, 5.5  # average widths
 _FAMILY_PARTS, _FAMILY_LAYERS, _FAMILY_ROW = 8, 4, 4  # the most declared sources in a family, with the model
-_COMPACT_ROW = 2
 _FAMILY_OTHERS = 3  # the most descendants; also the most sources that are only named or only found by a test
 _BREAKS = frozenset(" -./_,:@")
 _NAMED = "name:"  # key prefix of a node that has no digest
@@ -168,13 +167,12 @@ def lay_out(
     return _arrange(graph, texts, row_max, _DOWN, lineage.parts_count - len(lineage.parts[:parts_max]))
 
 
-def lay_out_family(lineage: ShownLineage, *, is_narrow: bool = False, is_compact: bool = False) -> Layout:
+def lay_out_family(lineage: ShownLineage, *, is_narrow: bool = False) -> Layout:
     """Lay out the model's nearest sources and descendants from left to right, or downwards if ``is_narrow`` (G13).
 
-    The declared sources are chosen first, so that no other author's attestation displaces one. ``is_compact`` draws
-    fewer of them, for a page that also has a long table of the stages and their data.
+    The declared sources are chosen first, so that no other author's attestation displaces one.
     """
-    graph = _choose_sources(lineage, is_compact=is_compact)
+    graph = _choose_sources(lineage)
     left_out = lineage.parts_count + len(lineage.named_only) - len(graph.parts)
     declared = {part.digest for part in lineage.parts}
     tests = _strongest([test for test in lineage.tested if test.part in graph.parts])
@@ -198,19 +196,18 @@ def lay_out_family(lineage: ShownLineage, *, is_narrow: bool = False, is_compact
     return _arrange(graph, texts, _FAMILY_ROW + _FAMILY_OTHERS, _ACROSS, left_out)
 
 
-def _choose_sources(lineage: ShownLineage, *, is_compact: bool) -> _Graph:
+def _choose_sources(lineage: ShownLineage) -> _Graph:
     """Return the graph of the most sources, nearest first, that fit a family's layers."""
-    last, row_max = (PartKind.DATASET, _COMPACT_ROW) if is_compact else (PartKind.RUN, _FAMILY_ROW)
-    parts = sorted(lineage.parts, key=lambda part: (part.depth, part.kind == last.value))
+    parts = sorted(lineage.parts, key=lambda part: (part.depth, part.kind == PartKind.RUN.value))
     for count in range(_FAMILY_PARTS, 0, -1):
         graph = _Graph(lineage.model, {part.digest: part for part in parts[:count]})
         for link in lineage.links:
             is_matched = link.is_matched or link.resolved_to is not None
             graph.link(link.source, link.target, *_name_edge(link.key, is_matched=is_matched))
-        for key, named in graph.add_named(lineage.named_only[: min(_FAMILY_OTHERS, row_max)]):
+        for key, named in graph.add_named(lineage.named_only[: min(_FAMILY_OTHERS, _FAMILY_ROW)]):
             graph.link(key, named.target, *_name_edge(named.key, is_matched=False))
         rows = _rows(list(graph.parts), list(graph.labels), len(graph.parts))
-        if max(rows.values()) < _FAMILY_LAYERS and max(Counter(rows.values()).values()) <= row_max:
+        if max(rows.values()) < _FAMILY_LAYERS and max(Counter(rows.values()).values()) <= _FAMILY_ROW:
             return graph
     raise AssertionError("the model and its named sources always fit")
 

@@ -35,7 +35,7 @@ TONES = {
 DASHED = ("missing", "flagged")  # the tones of a drawing's dashed boxes
 
 Style: TypeAlias = Literal[
-    "title", "name", "heading", "subheading", "value", "strong", "label", "plain", "small", "note", "tag", "reply"
+    "title", "name", "heading", "subheading", "value", "strong", "label", "plain", "small", "note", "reply"
 ]
 
 
@@ -66,13 +66,20 @@ class Table:
 
 
 @dataclass(frozen=True, slots=True)
+class Facts:
+    """Rows that each have a label beside one or more paragraphs, and a closing note."""
+
+    rows: Sequence[tuple[str, Sequence[str]]]
+    note: str
+
+
+@dataclass(frozen=True, slots=True)
 class Panel:
-    """Blocks that stay together, in a frame or beside a bar of a tone's colour. ``foot`` is aligned at the bottom."""
+    """Blocks that stay together, in a frame or beside a bar of a tone's colour."""
 
     blocks: Sequence[Text | Row]
     tone: str = "plain"
     is_bar: bool = False
-    foot: Sequence[Text] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,7 +100,7 @@ class Drawing:
     narrow: Layout | None = None
 
 
-Block: TypeAlias = "Text | Bullets | Table | Panel | Row | Drawing"
+Block: TypeAlias = "Text | Bullets | Table | Facts | Panel | Row | Drawing"
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,8 +143,12 @@ def list_texts(blocks: Iterable[Block]) -> Iterator[str]:
                 yield from block.items
             case Table():
                 yield from (block.caption, *block.heads, *(cell for row in block.rows for cell in row))
+            case Facts():
+                for label, paragraphs in block.rows:
+                    yield from (label, *paragraphs)
+                yield block.note
             case Panel():
-                yield from list_texts([*block.blocks, *block.foot])
+                yield from list_texts(block.blocks)
             case Row():
                 yield from list_texts(block.panels)
             case Drawing():

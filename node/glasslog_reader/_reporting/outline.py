@@ -1,9 +1,9 @@
-"""Lay out a report for both PDF and HTML: summary, sections, glossary, and an appendix of technical tables (G13)."""
+"""Lay out a report for both PDF and HTML: the first page, the sections and the appendices (G13)."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from string import ascii_uppercase
 
 from glasslog.claims.assessment.training_summary import TrainingSummary
@@ -24,60 +24,66 @@ from glasslog_reader._reporting.blocks import (
     list_texts,
     quote,
 )
-from glasslog_reader._reporting.first_page import explain_verdicts, lay_out_further_points, lay_out_summary
+from glasslog_reader._reporting.first_page import explain_verdicts, lay_out_summary, list_limits
 from glasslog_reader._reporting.glossary import list_terms
+from glasslog_reader._reporting.model_sections import answer_questions, introduce_model, list_results
 from glasslog_reader._reporting.safe_text import isolate, show, show_lines
-from glasslog_reader._reporting.training_table import has_long_table, lay_out_all_stages
+from glasslog_reader._reporting.training_table import lay_out_stages
 
 _SHOWN = 20  # instances of one rule; the JSON has up to a hundred
 
 
 def lay_out_report(document: ReportDocument, signature: bytes | None) -> Outline:
     """Return the report's blocks; ``signature`` is the examiner's signature file over the report's JSON."""
-    digest, summary = document.digest.hex(), list(lay_out_summary(document))
-    parts: dict[str, Iterable[Block]] = {
-        "model": _answer_questions(document),
-        "verdicts": explain_verdicts(document) if document.summary.cards else (),
+    summary = list(lay_out_summary(document))
+    examined: dict[str, Iterable[Block]] = {
         "tested": _describe_tests(document),
         "rules": _describe_violations(document),
         "lineage": _describe_lineage(document.lineage, document.summary.training) if document.lineage else (),
         "stated": _list_attestations(document),
         "not": _list_unchecked(document),
+    }
+    closing: dict[str, Iterable[Block]] = {
         "reply": _quote_reply(document),
-        "again": _explain_verification(document, digest, signature),
+        "again": _explain_verification(document, document.digest.hex(), signature),
     }
-    body = {name: blocks for name, part in parts.items() if (blocks := list(part))}
-    appendix = {
-        "log": list(_describe_log(document)),
-        "all-rules": list(_list_rules(document)),
-        "record": list(_list_log_rules(document)),
-        "keys": list(_list_keys(document)),
+    technical: dict[str, Iterable[Block]] = {
+        "log": _describe_log(document),
+        "all-rules": _list_rules(document),
+        "record": _list_log_rules(document),
+        "keys": _list_keys(document),
     }
-    terms = list_terms(
-        list_texts(block for blocks in (summary, *body.values(), *appendix.values()) for block in blocks),
-        is_consortium=document.labels.is_consortium,
-    )
-    body["glossary"] = [Table("Terms that this report uses", (), terms, (22, 78))]
-    sections = [
-        Section(name, f"{number} {say(f'section.{name}')}", body[name]) for number, name in enumerate(body, 1)
-    ] + [
-        Section(name, f"Appendix {letter}: {say(f'section.{name}')}", appendix[name], begins_page=letter == "A")
-        for letter, name in zip(ascii_uppercase, appendix, strict=False)
-    ]
+    if document.summary.answer is None:
+        body = _drop_empty(examined | closing)
+        appendices = _drop_empty(technical)
+    else:
+        # The answer has summarised what was examined, so only a reader who doubts it needs the details.
+        about_model: dict[str, Iterable[Block]] = {
+            "results": list_results(document),
+            "model": answer_questions(document),
+            "verdicts": explain_verdicts(document),
+        }
+        body = _drop_empty({"family": introduce_model(document), "limits": list_limits(document), **closing})
+        appendices = _drop_empty(about_model | examined | technical)
+
+    texts = list_texts(block for blocks in (summary, *body.values(), *appendices.values()) for block in blocks)
+    terms = list_terms(texts, is_consortium=document.labels.is_consortium)
+    appendices["glossary"] = [Table("Terms that this report uses", (), terms, (22, 78))]
+
+    sections: list[Section] = []
+    for number, (name, blocks) in enumerate(body.items(), 1):
+        sections.append(Section(name, f"{number} {say(f'section.{name}')}", blocks))
+    for letter, (name, blocks) in zip(ascii_uppercase, appendices.items(), strict=False):
+        sections.append(Section(name, f"Appendix {letter}: {say(f'section.{name}')}", blocks, letter == "A"))
     return Outline(f"Audit report: {show(document.asked.question, 80)}", summary, sections, say("page.footer"))
+
+
+def _drop_empty(parts: Mapping[str, Iterable[Block]]) -> dict[str, list[Block]]:
+    return {name: blocks for name, part in parts.items() if (blocks := list(part))}
 
 
 def _count(shown: int, count: int) -> str:
     return f" (the first {shown} of {count})" if count > shown else ""
-
-
-def _answer_questions(document: ReportDocument) -> Iterator[Block]:
-    for answer in document.summary.model if document.summary.cards else ():
-        yield Text(answer.question, "subheading")
-        sentences = [quote(wording.read_dates(sentence), 1200) for sentence in (answer.says, *answer.more)]
-        yield Text(" ".join(sentences) + format_log_indices(answer.indices))
-    if document.summary.headline is not None:
-        yield from lay_out_further_points(document.summary.headline)
 
 
 def _describe_tests(document: ReportDocument) -> Iterator[Block]:
@@ -129,10 +135,10 @@ def _describe_violations(document: ReportDocument) -> Iterator[Block]:
 
 
 def _describe_lineage(lineage: ShownLineage, training: TrainingSummary | None) -> Iterator[Block]:
-    """Yield the lineage in words and tables, and as a drawing if the first page's family leaves out a source."""
+    """Yield the lineage in words and tables, and as a drawing if the family leaves out a source."""
     if training is not None and training.is_listed:
-        yield from lay_out_all_stages(training)
-    drawn = {box.part.digest for box in lay_out_family(lineage, is_compact=has_long_table(training)).boxes}
+        yield from lay_out_stages(training)
+    drawn = {box.part.digest for box in lay_out_family(lineage).boxes}
     if any(part.digest not in drawn for part in lineage.parts):
         layout = lay_out(lineage, parts_max=wording.DRAWN_MAX, row_max=wording.ABREAST_MAX)
         yield Drawing(
@@ -229,7 +235,7 @@ def _explain_verification(document: ReportDocument, digest: str, signature: byte
     yield Table("This report", (), rows, (30, 70))
 
 
-# --- appendix ---
+# --- technical tables ---
 
 
 def _describe_log(document: ReportDocument) -> Iterator[Block]:

@@ -28,6 +28,7 @@ from glasslog_reader._reporting.blocks import (
     Block,
     Bullets,
     Drawing,
+    Facts,
     Outline,
     Panel,
     Row,
@@ -45,10 +46,12 @@ _PIXEL = 25.4 / 96
 _LEADING = 0.47  # a line's height for each point of its font
 _ROOM = 24  # needed for a heading and its first lines or table row
 _CAPTION = 8  # needed in addition before a table
-_HEADING = 12  # needed for the heading of a drawing or a row
+_HEADING = 12  # needed for the heading of a drawing
 _SHRINK = 0.7  # the smallest scale at which a drawing stays on the current page, relative to its usual one
 _PADDING, _GAP = 2.4, 2.4  # inside and between panels
-_TAG = 1.2  # on either side of a tag's text
+_LABEL = 24  # the width of the labels beside facts
+_BETWEEN = 1.3  # between facts, and above and below the line between their rows
+_FACT_SIZES = (9.5, 8.5, 7.5, 6.5)
 _ENTRY = 5.2  # the height of an entry of the contents
 _DASHES = {"dash": 1.3, "gap": 0.9}
 
@@ -65,7 +68,7 @@ class _Look(NamedTuple):
 
 _LOOKS: dict[Style, _Look] = {
     "title": _Look(12, "B", after=0.2),
-    "name": _Look(20, "B", before=1, after=0.4),
+    "name": _Look(16, "B", before=0.5, after=2),
     "heading": _Look(11.5, "B", before=1.5, after=1.2),
     "subheading": _Look(9, "B", before=1.2, after=0.8),
     "value": _Look(10.5, "B"),
@@ -74,7 +77,6 @@ _LOOKS: dict[Style, _Look] = {
     "plain": _Look(9),
     "small": _Look(8.2, after=0.6),
     "note": _Look(7.5, colour=SOFT, after=2),
-    "tag": _Look(7, "B"),
     "reply": _Look(9, after=0.6),
 }
 _INSIDE = 0.5  # the space after a text in a panel
@@ -149,16 +151,16 @@ class _ReportPdf(Typesetter):
         self.page, self.current_font_is_set_on_page = last, False
 
     def _write_all(self, blocks: Sequence[Block]) -> None:
-        for block, following in zip(blocks, [*blocks[1:], None], strict=False):
+        for block in blocks:
             match block:
                 case Text():
-                    if block.style == "heading" and isinstance(following, Row):  # a row is never split
-                        self._need(_HEADING + self._height(following, self.epw) - _GAP)
                     self._write_text(block)
                 case Bullets():
                     self._write_bullets(block)
                 case Table():
                     self._write_table(block)
+                case Facts():
+                    self._write_facts(block)
                 case Panel():
                     self._write_row([block])
                 case Row():
@@ -183,14 +185,8 @@ class _ReportPdf(Typesetter):
             self._need(_ROOM)
             self.ln(look.before)
         self._ink(look, text.tone)
-        if text.style == "tag":
-            width = min(self.measure_line(text.text) + 2 * _TAG + 0.1, self.epw)
-            height = self._height(text, self.epw) + 0.1
-            with self.local_context(fill_color=PAPER if text.tone == "flagged" else TONES[text.tone].fill):
-                self.rect(self.x, self.y - 0.3, width, height, "F", round_corners=True, corner_radius=1)
-        inset = _TAG if text.style == "tag" else 0
-        self.x = self.l_margin + inset
-        self._wrap(text.text, look.size, self.epw - 2 * inset)
+        self.x = self.l_margin
+        self._wrap(text.text, look.size, self.epw)
         self.ln(_INSIDE if is_inside else look.after)
 
     def _write_bullets(self, bullets: Bullets) -> None:
@@ -224,6 +220,40 @@ class _ReportPdf(Typesetter):
                 drawn.row(list(cells))
         self.ln(2.5)
 
+    # --- facts ---
+
+    def _write_facts(self, facts: Facts) -> None:
+        """Write facts in the largest font that keeps them on this page. If none does, they continue on the next."""
+        room = self.page_break_trigger - self.y
+        fitting = (size for size in _FACT_SIZES if self._measure_facts(facts, size) < room)
+        size = next(fitting, _FACT_SIZES[-1])
+        for label, paragraphs in facts.rows:
+            self._need(2 * _BETWEEN + size * _LEADING)
+            self._draw_separator()
+            self._ink(_Look(min(size, 8.5), "B", SOFT))
+            self.cell(_LABEL, size * _LEADING, label)
+            self._ink(_Look(size))
+            with self._within(self.l_margin + _LABEL, self.epw - _LABEL):
+                for paragraph in paragraphs:
+                    self.x = self.l_margin
+                    self._wrap(paragraph, size, self.epw)
+                    self.ln(_BETWEEN)
+            self.x = self.l_margin
+        self._draw_separator()
+        self._write_text(Text(facts.note))
+
+    def _measure_facts(self, facts: Facts, size: float) -> float:
+        self._ink(_Look(size))
+        paragraphs = [paragraph for _, row in facts.rows for paragraph in row]
+        lines = sum(self.count_lines(paragraph, self.epw - _LABEL) for paragraph in paragraphs)
+        spaces = len(paragraphs) + len(facts.rows) + 1
+        return lines * size * _LEADING + spaces * _BETWEEN + self._height(Text(facts.note), self.epw)
+
+    def _draw_separator(self) -> None:
+        with self.local_context(draw_color=LINE):
+            self.line(self.l_margin, self.y, self.w - self.r_margin, self.y)
+        self.ln(_BETWEEN)
+
     # --- panels ---
 
     def _height(self, block: Text | Row | Panel, width: float) -> float:
@@ -232,19 +262,18 @@ class _ReportPdf(Typesetter):
             case Text():
                 look = _LOOKS[block.style]
                 self._ink(look)
-                width -= 2 * _TAG if block.style == "tag" else 0
                 return self.count_lines(block.text, width) * look.size * _LEADING + _INSIDE
             case Row():
                 return max(self._height(panel, _share(width, block.panels)) for panel in block.panels) + _GAP
             case Panel():
-                inner = sum(self._height(each, width - 2 * _PADDING) for each in (*block.blocks, *block.foot))
-                return inner - _INSIDE + (0 if block.is_bar else 1.6 * _PADDING) + (1 if block.foot else 0)
+                inner = sum(self._height(each, width - 2 * _PADDING) for each in block.blocks)
+                return inner - _INSIDE + (0 if block.is_bar else 1.6 * _PADDING)
 
     def _write_row(self, panels: Sequence[Panel]) -> None:
         """Write panels side by side on one page. If no page can hold them, their blocks flow without frames."""
         height, width = self._height(Row(panels), self.epw) - _GAP, _share(self.epw, panels)
         if height > self.eph - _ROOM:
-            self._write_all([block for panel in panels for block in (*panel.blocks, *panel.foot)])
+            self._write_all([block for panel in panels for block in panel.blocks])
             return
         self._need(height + 0.1)
         left, top = self.l_margin, self.y
@@ -258,8 +287,6 @@ class _ReportPdf(Typesetter):
             with self._within(x + _PADDING, width - 2 * _PADDING):
                 self.set_y(top + inset)
                 self._write_inside(panel.blocks)
-                self.set_y(top + height - inset + _INSIDE - sum(self._height(text, self.epw) for text in panel.foot))
-                self._write_inside(panel.foot)
         self.set_y(top + height + _GAP)
 
     def _write_inside(self, blocks: Sequence[Text | Row]) -> None:

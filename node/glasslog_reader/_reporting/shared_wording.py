@@ -10,6 +10,7 @@ from glasslog.ledger.timestamps import BY_OPERATOR, CLAIMED
 from glasslog.report.document import (
     CustodyRuleResult,
     ExaminedLog,
+    ReportDocument,
     ShownAttestation,
     ShownClaims,
     VerdictAnswer,
@@ -18,6 +19,7 @@ from glasslog.text.sentences import format_log_indices, say
 from glasslog_reader._reporting.safe_text import show
 
 DRAWN_MAX, ABREAST_MAX = 24, 3  # lineage nodes drawn in total and per row; a table lists the rest
+_SOUND = ("intact", "known")
 _TONES = {
     "intact": "plain",
     "known": "plain",
@@ -91,6 +93,34 @@ def name_verdict(answer: VerdictAnswer) -> str:
 def title_points(answer: VerdictAnswer) -> str:
     """Return the heading above a verdict's reasons, which never calls missing information a contradiction."""
     return say(f"claims.points.{answer.result}")
+
+
+def conclude(document: ReportDocument) -> tuple[str, str]:
+    """Return the verdicts on a whole log as one sentence, with its tone."""
+    ledger, signer, claims, _ = document.summary.answers
+    if ledger.word not in _SOUND:
+        return say("page.conclusion.unverified"), find_tone(ledger)
+    decisive = claims if claims.result == "contradictory" or signer.word in _SOUND else signer
+    return say("page.conclusion.whole", result=name_verdict(claims)), find_tone(decisive)
+
+
+def count_links(document: ReportDocument) -> list[str]:
+    """Return the sentence that counts the links which flag a work, if there are any."""
+    count = sum(test.flagged is not None for group in document.examined for test in group.tests)
+    return [say("page.conclusion.links", count=count)] if count else []
+
+
+def list_log_faults(document: ReportDocument) -> list[VerdictAnswer]:
+    """Return the verdicts on the log and its signers that are not good, unless a fork's warning explains them."""
+    if document.summary.warning:
+        return []
+    return [answer for answer in document.summary.answers[:2] if answer.word not in _SOUND]
+
+
+def describe_unexamined(document: ReportDocument) -> list[str]:
+    """Return the sentence that counts the leaves which only another copy has, if there are any (G10)."""
+    count = document.summary.unexamined
+    return [say("page.conclusion.unexamined", count=count, size=document.log.size)] if count else []
 
 
 def tabulate_claims(claims: ShownClaims) -> list[tuple[str, ...]]:

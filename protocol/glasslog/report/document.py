@@ -13,6 +13,7 @@ from typing import Any, cast
 
 from glasslog.audit.report import ClockFinding, Software
 from glasslog.claims.assessment import model_cards
+from glasslog.claims.assessment.answer.rows import ModelAnswer
 from glasslog.claims.assessment.model_summary import Answer
 from glasslog.claims.assessment.training_summary import TrainingSummary
 from glasslog.claims.disputes.headline import Headline
@@ -111,12 +112,12 @@ class Quotation:
 
 @dataclass(frozen=True, slots=True)
 class Summary:
-    """The report's first page in plain sentences; ``model`` has the answers about the requested model.
+    """The report's results in plain sentences; ``model`` has the questions about the requested model.
 
     ``warning`` reports a fork and its signers, and is shown first. ``claims`` is set if several authors attested the
     weights. ``notices`` and ``cards`` are the model's status and summary, as in the explorer (G13), and ``headline``
     is the conclusion about its origin. ``unexamined`` counts the leaves that only another copy has (G10).
-    ``training`` has the stages that led to the model.
+    ``training`` has the stages that led to the model. ``answer`` is what the first page shows of a model (AN2).
     """
 
     warning: tuple[str, ...]
@@ -130,6 +131,7 @@ class Summary:
     headline: Headline | None = None
     unexamined: int = 0
     training: TrainingSummary | None = None
+    answer: ModelAnswer | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -563,9 +565,13 @@ class ReportDocument:
         return tuple([name for name in value if theirs.get(name) != value[name]]) or ("form",)
 
     def concludes_otherwise(self, other: bytes) -> bool:
-        """Return whether another report's JSON has another headline, other flags or other verdicts."""
+        """Return whether another report's JSON has another state or headline, other flags or other verdicts."""
         try:
-            return _read_conclusion(json.loads(other)) != _read_conclusion(self.to_value())
+            theirs = json.loads(other)
+            their_answer = theirs["summary"].get("answer")  # there was none before 0.8.0
+            if their_answer and self.summary.answer and their_answer["state"] != self.summary.answer.state:
+                return True
+            return _read_conclusion(theirs) != _read_conclusion(self.to_value())
         except (ValueError, RecursionError, LookupError, TypeError, AttributeError):
             return False  # it is no report, which `differing` says
 

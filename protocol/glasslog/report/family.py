@@ -1,4 +1,4 @@
-"""List what was made from a model, or linked with it by a test, for the family on a report's first page (G13)."""
+"""List what was made from a model, or linked with it by a test, for the family in a report (G13)."""
 
 from __future__ import annotations
 

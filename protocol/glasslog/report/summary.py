@@ -226,7 +226,7 @@ def describe_standing(judgement: Judgement) -> str:
 
 
 def summarize(judgement: Judgement, assessment: Assessment | None, *, linked_by: Collection[str]) -> Summary:
-    """Return the report's first page; ``assessment`` is that of the requested model, if any.
+    """Return the report's summary; ``assessment`` is that of the requested model, if any.
 
     If tests link two artifacts (``linked_by``), their caveats are added, so that a link is not read as an accusation.
     """
@@ -255,6 +255,7 @@ def summarize(judgement: Judgement, assessment: Assessment | None, *, linked_by:
         quotations=quotations,
         headline=assessment.headline,
         training=assessment.training.summary if assessment.cards else None,
+        answer=assessment.answer,
     )
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import zipfile
 from pathlib import Path
 
@@ -68,7 +69,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
         "statement.json",
     )
     assert done.returncode == 0, done.stderr
-    assert "The attestations: contradictory." in done.stdout
+    assert re.match(r".* rules? fails?: tuned by ", done.stdout)
     return folder
 
 
@@ -94,7 +95,8 @@ def test_two_signed_histories_are_said_first_of_all(folder: Path) -> None:
     assert done.stdout.startswith(
         "This log has forked: two conflicting histories were signed.\ninstitute-0.example (DE), institute-1"
     )
-    assert "The log: broken." in done.stdout
+    assert "\nUNKNOWN: " in done.stdout
+    assert "This copy of the log is broken" in done.stdout
     assert b"other copy" in (folder / "two.json").read_bytes()
     again = glasslog(folder, "--replay", "two.zip", "-o", "again.json")
     assert (again.returncode, "identical, byte for byte" in again.stdout) == (1, True)
@@ -184,6 +186,27 @@ def test_pages_and_print_are_written(folder: Path) -> None:
             outputs.append((folder / f"{name}.{form}").read_bytes())
         assert outputs[0] == outputs[1]
         assert outputs[0].lstrip().startswith(begin)
+
+
+def test_a_replay_repeats_the_answer_only_if_its_state_differs(folder: Path, tmp_path: Path) -> None:
+    report = json.loads((folder / "report.json").read_text())
+    answer = report["summary"]["answer"]
+    heading, *others = glasslog(folder, "--replay", "bundle.zip").stdout.splitlines()
+    assert (heading, [line.split()[0] for line in others]) == (answer["heading"], ["Trust", "report", "replay"])
+
+    answer["state"] = "withdrawn"
+    with zipfile.ZipFile(folder / "bundle.zip") as old, zipfile.ZipFile(tmp_path / "b.zip", "w") as new:
+        for name in old.namelist():
+            new.writestr(name, json.dumps(report) if name == "report.json" else old.read(name))
+    done = glasslog(tmp_path, "--replay", "b.zip")
+    assert (done.returncode, "rules conclude otherwise" in done.stdout) == (3, True)
+    assert all(item["text"] in done.stdout for row in answer["rows"] for item in row["items"])
+
+
+def test_a_report_on_the_whole_log_prints_its_conclusion(folder: Path) -> None:
+    done = glasslog(folder, "log", *ASKED[:6])
+    assert done.stdout.startswith("The log is intact, and its attestations are contradictory.\n")
+    assert len(done.stdout.split()) < 50
 
 
 def test_other_software_says_so(folder: Path, tmp_path: Path) -> None:

@@ -14,6 +14,7 @@ from glasslog.report import ReportDocument
 from glasslog_reader._lineage.layout import Layout, lay_out_family
 from glasslog_reader._reporting.blocks import Drawing, Panel, Table, Text, list_texts
 from glasslog_reader._reporting.outline import lay_out_report
+from glasslog_reader._reporting.shared_wording import read_dates
 from support.audit_ledger import LAB, OTHER_LAB, flip
 from support.claims_ledger import EXAMINER, Step, Story, names, root, withdrawal_of
 from support.graded_findings import CAVEATS, make_case, make_leak
@@ -40,6 +41,11 @@ def read_summary(document: ReportDocument) -> list[str]:
     return list(list_texts(lay_out_report(document, None).summary))
 
 
+def read_section(document: ReportDocument, name: str) -> list[str]:
+    [section] = [section for section in lay_out_report(document, None).sections if section.name == name]
+    return list(list_texts(section.blocks))
+
+
 def read_page(printed: Any, number: int) -> str:
     return " ".join(printed[number].get_textpage().get_text_bounded().split())
 
@@ -50,19 +56,26 @@ def list_panels(document: ReportDocument) -> list[Panel]:
 
 
 def find_family(document: ReportDocument) -> Layout:
-    [drawing] = [block for block in lay_out_report(document, None).summary if isinstance(block, Drawing)]
+    [drawing] = [block for block in lay_out_report(document, None).sections[0].blocks if isinstance(block, Drawing)]
     return drawing.layout
 
 
-def test_the_report_opens_with_its_conclusion_and_names_the_log(leak: ReportDocument) -> None:
-    label, headline, flags, verdicts, log = read_summary(leak)[2:7]
-    assert headline.startswith(f"{EXAMINER} reports evidence that links “student” by {OTHER_LAB} with “tuned”")
-    assert (label, flags) == ("Conclusion", f"“student”, attested by {OTHER_LAB}, is flagged: evidence of reuse.")
-    assert verdicts.startswith("The log: intact. The signers: known.")
+def test_the_first_page_names_the_log_before_the_answer(leak: ReportDocument) -> None:
+    log, verdicts, digest, _, heading, label, reason = read_summary(leak)[5:12]
     assert log.startswith(f"Log: {leak.log.origin}. Demo log.")
-    unaccused = report_story(Story().drop("finding"), model=root("base"))
-    assert read_summary(unaccused)[3].endswith("not flagged. That is not an approval.")
-    assert read_summary(report_story(Story(), model=root("unknown")))[3].startswith("No author's claim")
+    assert (verdicts, digest.endswith(root("student").hex())) == ("The log: intact. The signers: known.", True)
+    assert (heading, label) == (f"FLAGGED: student by {OTHER_LAB}", "why")
+    assert reason.startswith(f"{EXAMINER} reports evidence that")
+
+
+def test_a_report_on_the_whole_log_opens_with_its_conclusion() -> None:
+    document = report_story(Story().change("summary", compute="1500"), model=None)
+    label, conclusion, verdicts, log = read_summary(document)[2:6]
+    assert (label, conclusion) == ("Conclusion", "The log is intact, and its attestations are contradictory.")
+    assert verdicts.startswith("The log: intact. The signers: known.")
+    assert log.startswith(f"Log: {document.log.origin}. Demo log.")
+    assert document.summary.answer is None
+    assert set(document.summary.answers[2].points) <= set(read_summary(document))
 
 
 def test_a_log_with_one_real_signer_is_no_demo(leak: ReportDocument) -> None:
@@ -74,9 +87,9 @@ def test_a_log_with_one_real_signer_is_no_demo(leak: ReportDocument) -> None:
 def test_authors_own_words_are_quoted_under_their_name() -> None:
     story = Story().change("tuned", description="Writes recipes.")
     story.add("withdrawal", Step(LAB, withdrawal_of("tuned"), members={"description": "The licence forbids it."}))
-    texts = read_summary(report_story(story))
-    assert f"In the words of {LAB}: “Writes recipes.”" in texts
-    assert f"In the words of {LAB}: “The licence forbids it.”" in texts
+    document = report_story(story)
+    assert f"In the words of {LAB}: “Writes recipes.”" in read_section(document, "family")
+    assert f"In the words of {LAB}: “The licence forbids it.”" in read_section(document, "results")
 
 
 def test_the_suspect_is_amber_in_its_own_family_and_the_reference_is_not(leak: ReportDocument) -> None:
@@ -108,7 +121,8 @@ def test_defect_finding_is_one_sentence_and_one_number_with_plain_caveats() -> N
 def test_defect_summary_has_no_rule_codes(model: bytes | None) -> None:
     document = report_story(make_leak(), model=model)
     summary = " ".join(read_summary(document))
-    assert "the log cannot show whether a watermarked copy is declared (log index" in summary
+    details = summary if model is None else " ".join(read_section(document, "rules"))
+    assert "the log cannot show whether a watermarked copy is declared" in details
     assert [rule.rule for rule in document.custody_rules if rule.rule in summary] == []
 
 
@@ -125,15 +139,32 @@ def test_cards_and_notices_are_those_of_the_assessment(leak: ReportDocument) -> 
     told = make_leak().tell()
     assessment = assess(told.claims, told.report, root("student"))
     assert (leak.summary.cards, leak.summary.notices) == (assessment.cards, assessment.notices)
-    texts = read_summary(leak)
-    assert [texts[texts.index(card.title) + 1] for card in leak.summary.cards] == [c.value for c in assessment.cards]
     assert len(assessment.cards) == 4
+
+
+def test_the_appendices_have_the_headline_and_all_its_points(leak: ReportDocument) -> None:
+    headline, texts = leak.summary.headline, read_section(leak, "results")
+    assert headline is not None
+    assert texts[0] == headline.sentence
+    assert all(read_dates(point.sentence) in " ".join(texts) for point in headline.points)
+
+
+def test_the_appendices_have_the_conditions_of_the_datas_licence() -> None:
+    document = report_story(Story().change("corpus", license="CC-BY-NC-4.0"), model=root("base"))
+    assert "CC-BY-NC-4.0 allows only non-commercial use" in " ".join(read_section(document, "model"))
+
+
+@pytest.mark.parametrize("name", ["student", "tuned"])
+def test_a_family_that_draws_a_leak_has_its_caveats(name: str) -> None:
+    legend = read_section(report_story(make_leak(), model=root(name)), "family")[-1]
+    assert all(caveat in legend for caveat in CAVEATS)
 
 
 def test_a_model_is_not_flagged_because_another_is_linked_with_it() -> None:
     document = report_story(make_leak(), model=root("tuned"))
     assert "flagged" not in {panel.tone for panel in list_panels(document)}
-    assert "Results that neither flag nor clear the model" in read_summary(document)
+    assert f"NOT FLAGGED: tuned by {LAB}" in read_summary(document)
+    assert "Results that neither flag nor clear the model" in read_section(document, "results")
     family = find_family(document)
     assert [box.part.name for box in family.boxes if box.tone == "flagged"] == ["student"]
     assert [[line.text for line in arrow.label] for arrow in family.arrows if not arrow.head] == [
@@ -141,10 +172,12 @@ def test_a_model_is_not_flagged_because_another_is_linked_with_it() -> None:
     ]
 
 
-def test_a_contradiction_is_noticed_above_the_cards() -> None:
-    document = report_story(Story().change("summary", compute="1500"))
-    texts = read_summary(document)
-    assert texts.index("The attestations: contradictory") < texts.index(document.summary.cards[0].title)
+def test_a_contradiction_is_in_the_heading_and_colours_it() -> None:
+    document = report_story(Story().drop("finding").change("summary", compute="1500"))
+    blocks = lay_out_report(document, None).summary
+    [heading] = [block for block in blocks if isinstance(block, Text) and block.style == "name"]
+    assert (heading.text.startswith("NOT FLAGGED, but"), heading.tone) == (True, "flagged")
+    assert "The attestations: contradictory" in read_section(document, "verdicts")
 
 
 def test_a_broken_log_gets_no_cards_and_no_family() -> None:
@@ -154,9 +187,10 @@ def test_a_broken_log_gets_no_cards_and_no_family() -> None:
     source.leaves[at] = flip(source.leaves[at], -1)
     document = report_on(source, make_order(world.policy.format()))
     texts = read_summary(document)
-    assert "The log: broken" in texts
-    assert texts[3].startswith("This copy of the log could not be verified")
-    assert (document.summary.cards, "Family" in texts, "tuned" in texts) == ((), False, False)
+    assert texts.index("The log: broken") < texts.index("why")
+    assert texts[texts.index("why") + 1].startswith("This copy of the log is broken, so it supports no answer.")
+    texts += read_section(document, "family")
+    assert (document.summary.cards, "Family" in texts, "tuned" in " ".join(texts)) == ((), False, False)
 
 
 def test_family_runs_from_sources_to_descendants() -> None:
@@ -173,7 +207,7 @@ def test_a_large_family_is_bounded_and_counts_the_rest() -> None:
     family = find_family(document)
     assert len(family.boxes) + family.left_out == document.lineage.parts_count + document.lineage.derived_count
     assert family.height < 400
-    assert any(f"{family.left_out} more items are not drawn" in text for text in read_summary(document))
+    assert any(f"{family.left_out} more items are not drawn" in text for text in read_section(document, "family"))
 
 
 def test_others_findings_displace_no_declared_source() -> None:
@@ -196,17 +230,11 @@ def test_glossary_has_the_terms_that_are_used_and_no_others(leak: ReportDocument
 
 
 @pytest.mark.extended
-def test_first_page_has_finding_cards_and_family(leak: ReportDocument, printed: Any) -> None:
-    page = read_page(printed, 0)
-    parts = [
-        "Conclusion",
-        QUESTION,
-        "Results that flag the model",
-        "1 in ",
-        *(card.title for card in leak.summary.cards),
-        "THIS MODEL",
-    ]
-    places = [page.index(part) for part in parts]
+def test_the_appendices_begin_by_page_4_and_follow_the_family_and_the_reply(printed: Any) -> None:
+    start = next(mark.get_dest().get_index() for mark in printed.get_toc() if mark.get_title().startswith("Appendix"))
+    assert start <= 3
+    text = " ".join(read_page(printed, number) for number in range(start))
+    places = [text.index(part) for part in (QUESTION, "FLAGGED", "1 in ", "THIS MODEL", "We contest this.")]
     assert places == sorted(places)
 
 

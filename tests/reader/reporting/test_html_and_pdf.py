@@ -176,7 +176,8 @@ def test_page_and_print_say_what_the_document_says(plain: ReportDocument) -> Non
     sentences += [
         said for answer in plain.summary.model for said in (answer.question, answer.says, *map(read_dates, answer.more))
     ]
-    sentences += [said for answer in plain.summary.answers for said in (answer.sentence, *answer.points)]
+    sentences += [answer.sentence for answer in plain.summary.answers]
+    sentences += [instance.line for rule in plain.custody_rules for instance in rule.instances]
     sentences += [describe_date(one) for one in plain.standing.stated] + [one.fact for one in plain.clock_findings]
     sentences += [rule.does_not_show for rule in plain.custody_rules if rule.result == "fail"]
     sentences += [plain.log.root, plain.policy.digest, plain.software.digest, plain.digest.hex()]

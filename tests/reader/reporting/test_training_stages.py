@@ -65,12 +65,13 @@ def list_names(datasets: Any) -> list[str]:
     return [each["name"] for each in datasets]
 
 
-def read_first_page(document: ReportDocument) -> str:
+def read_pages(document: ReportDocument) -> list[str]:
     pytest.importorskip("fpdf", reason="PDFs of reports need fpdf2, of the extra `report`")
     pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")
     from glasslog_reader._reporting.pdf import render_pdf
 
-    return " ".join(pdfium.PdfDocument(render_pdf(document))[0].get_textpage().get_text_bounded().split())
+    pages = pdfium.PdfDocument(render_pdf(document))
+    return [" ".join(page.get_textpage().get_text_bounded().split()) for page in pages]
 
 
 def test_json_has_the_stages_in_order_with_steps_data_and_raw_sources(document: ReportDocument) -> None:
@@ -183,10 +184,13 @@ def test_a_partly_reproduced_replay_says_how_many_segments_had_each_outcome() ->
 
 
 @pytest.mark.extended
-def test_page_1_names_the_raw_text_and_has_the_family(document: ReportDocument) -> None:
-    page = read_first_page(document)
-    assert all(text in page for text in (*RAW, "Restarts: 2", "6. sft", "stages 4, 5", "THIS MODEL", BASE))
-    assert "chat chat" in page, "a dataset that was derived from no other is named as its own raw source"
+def test_page_1_names_the_raw_text_and_an_appendix_has_the_stages(document: ReportDocument) -> None:
+    first, second, *later = read_pages(document)
+    assert all(text in first for text in (*RAW, BASE))
+    assert "THIS MODEL" in second
+    appendices = " ".join(later)
+    assert all(text in appendices for text in (*RAW, "Restarts: 2", "6. sft", "stages 4, 5"))
+    assert "chat chat" in appendices, "a dataset that was derived from no other is named as its own raw source"
 
 
 @pytest.mark.extended
@@ -194,10 +198,11 @@ def test_page_1_names_the_raw_text_and_has_the_family(document: ReportDocument) 
     ("size", "told"),
     [
         ({"restarts": 90}, "Restarts: 90."),
-        ({"stages": 20, "datasets": 5, "prefix": "a-dataset-or-run-with-a-long-name-"}, "14 stages are omitted"),
-        ({"datasets": 300}, "and 297 more"),
+        ({"stages": 20, "datasets": 5, "prefix": "a-dataset-or-run-with-a-long-name-"}, "20. a-dataset-or-run"),
+        ({"datasets": 300}, "and 290 more"),
     ],
 )
 def test_page_1_summarises_a_long_training(size: dict[str, Any], told: str) -> None:
-    page = read_first_page(report_story(make_long_training(**size), model=root(CHAT)))
-    assert all(text in page for text in (told, "part-0-raw", "THIS MODEL"))
+    first, *later = read_pages(report_story(make_long_training(**size), model=root(CHAT)))
+    assert all(text in first for text in ("part-0-raw", "not who is right"))
+    assert told in " ".join(later)

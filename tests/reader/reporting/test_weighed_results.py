@@ -70,15 +70,19 @@ def list_flagged_boxes(document: ReportDocument) -> list[str]:
 def test_a_model_that_nobody_claims_gets_its_evidence_and_no_author(algorithm: str, tmp_path: Path) -> None:
     world = examine_outsider(algorithm).grow()
     log, digest, document = write_log(world, tmp_path), root("outsider").hex(), report_about(world, "outsider")
-    headline, status = read_summary(document)[3:5]
-    assert headline.startswith(f"{EXAMINER} reports evidence that links “outsider” with “tuned” by {LAB}")
-    assert status == "“outsider” is flagged: evidence of reuse."
+    assert "FLAGGED: outsider" in read_summary(document)
+    headline = f"{EXAMINER} reports evidence that links “outsider” with “tuned” by {LAB}"
+    assert any(text.startswith(headline) for text in read_sections(document))
     assert list_flagged_boxes(document) == ["outsider"]
     assessed = run_cli("model", "assess", digest, *log)
     assert (assessed.returncode, assessed.stdout.splitlines()[0]) == (3, "UNCLAIMED, and FLAGGED: Evidence of reuse")
     options = ["--policy-source", "A letter", "--question", "Was it distilled?", "--model", digest]
     run_cli("log", "report", *log, *options, "-o", tmp_path / "report.html")
-    for text in (" ".join(read_summary(document)), assessed.stdout, (tmp_path / "report.html").read_text()):
+    for text in (
+        " ".join([*read_summary(document), *read_sections(document)]),
+        assessed.stdout,
+        (tmp_path / "report.html").read_text(),
+    ):
         assert "correlates with the watermark" in text
         for wrong in (
             f"“outsider” by {EXAMINER}",
@@ -155,10 +159,9 @@ def test_accusations_do_not_push_an_examiners_result_down_the_first_page() -> No
             story.add(f"{name} accuses", Step(rival, finding, members=pair, about=subject(TENSORS, "student")))
     document = report_story(story.add("found", Step(EXAMINER, graded())), model=root("student"))
     summary = read_summary(document)
-    order = [text for text in summary[: summary.index("Results that flag the model")] if "was logged first" in text]
-    assert (len(order), order[0].startswith("“tuned”")) == (4, True)
-    assert sum("it stated: " in text for text in summary) == 4
-    assert sum("it stated: " in text for text in read_sections(document)) == 8
+    assert summary[summary.index("why") + 1].startswith(f"{EXAMINER} reports evidence")
+    assert summary.index("why") < summary.index("statements")
+    assert sum("it stated: " in text for text in read_sections(document)) == 12
 
 
 def test_a_report_that_0_6_signed_still_verifies(tmp_path: Path) -> None:

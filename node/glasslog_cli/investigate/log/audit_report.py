@@ -13,7 +13,6 @@ import typer
 from glasslog.encoding.statement import to_json
 from glasslog.errors import ProtocolError
 from glasslog.report import ReportDocument, ReportInputs, make_statement
-from glasslog.text.sentences import say
 from glasslog_api.audit_report import (
     OriginalReport,
     choose_copy,
@@ -21,16 +20,15 @@ from glasslog_api.audit_report import (
     make_order,
     reproduce_report,
 )
-from glasslog_cli.investigate.assessment_summary import describe_claims, describe_headline
+from glasslog_cli.investigate.answer_text import describe_answer
 from glasslog_cli.options import Against, JsonFlag, PolicyOption, Publisher, Trust, location_option, with_headings
 from glasslog_cli.output import print_error, print_json, print_line, print_lines
 from glasslog_cli.verify.any_proof import print_outcome, verify_report
-from glasslog_cli.verify.audit import describe_answers
 from glasslog_host.contexts import PolicyUsed, describe_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.output_files import write_output
 from glasslog_host.install_command_hints import advise_extra
-from glasslog_reader._reporting.shared_wording import name_verdict
+from glasslog_reader._reporting import shared_wording as wording
 from glasslog_reader._reporting.signature import ExaminerKeys, open_examiner_keys
 
 EXIT_DIFFERS = 3  # the reproduced report differs from the one in the bundle
@@ -231,14 +229,16 @@ def _make_statement(document: ReportDocument) -> bytes:
 def _print_summary(
     document: ReportDocument, output: Path | None, original: OriginalReport | None, policy: PolicyUsed, *, json: bool
 ) -> None:
-    """Print the report's summary and, for a replay, how it compares with the original."""
+    """Print the report's result and, for a replay, how it compares with the original."""
     digest, verdicts = document.digest.hex(), document.to_value()["verdicts"]
     differing = None if original is None else original.differing
     if json:
+        answer = document.summary.answer
         file = None if output is None else str(output)
         is_identical = None if differing is None else not differing
         value = {
             "report_sha256": digest,
+            "answer": None if answer is None else answer.to_value(),
             "verdicts": verdicts,
             "result": document.result,
             "file": file,
@@ -247,17 +247,9 @@ def _print_summary(
         }
         print_json({**value, **document.labels.to_value(), "trust_policy": policy.to_value()})
         return
-    for sentence in (*document.summary.warning, *document.labels.cautions(), *document.asked.describe_trust()):
-        print_line(sentence)
-    if count := document.summary.unexamined:
-        print_line(say("page.conclusion.unexamined", count=count, size=document.log.size))
-    if document.verdicts.ledger == "intact":
-        print_lines(describe_headline(document.summary.headline))
-    print_lines([*describe_claims(document.summary.claims), *describe_answers(document.summary.model)])
-    for answer in document.summary.answers:
-        print_line(f"{say(f'verdict.{answer.of}')}: {name_verdict(answer)}. {answer.sentence}")
-        for point in answer.points:
-            print_line(f"  {point}")
+    # Whoever reproduces a report already has its answer, unless that has changed.
+    is_repeated = original is not None and differing is not None and not original.concludes_otherwise
+    print_lines(_describe_result(document, is_brief=is_repeated))
     print_line(policy.line)
     print_line(f"report       {digest} (SHA-256 of its JSON)")
     if output is not None:
@@ -272,6 +264,22 @@ def _print_summary(
             print_line("             the original has an older format: reproduce it with the software that made it")
     if original is not None and original.concludes_otherwise:
         print_line("conclusion   this version's rules conclude otherwise than the bundle's report; see above")
+
+
+def _describe_result(document: ReportDocument, *, is_brief: bool) -> list[str]:
+    """Return a fork's warning, the answer or the conclusion, and what a reader must know about the log."""
+    summary = document.summary
+    cautions = [f"{wording.title_verdict(fault)}. {fault.sentence}" for fault in wording.list_log_faults(document)]
+    cautions += wording.describe_unexamined(document)
+    cautions += document.labels.cautions()
+    cautions += document.asked.describe_trust()
+
+    if summary.answer is None:
+        conclusion, _ = wording.conclude(document)
+        return [*summary.warning, conclusion, *wording.count_links(document), *cautions]
+    if is_brief:
+        return [*summary.warning, summary.answer.heading, *cautions]
+    return [*summary.warning, *describe_answer(summary.answer, cautions), summary.answer.caveat]
 
 
 def _print_keys(keys: ExaminerKeys, *, json: bool) -> None:

@@ -22,7 +22,7 @@ from glasslog.text.sentences import say
 
 STAGES_MAX = 50  # in JSON and in a report's table; the others are counted
 DATASETS_MAX = 100  # in one list of the JSON
-STAGES_SHOWN = 6  # in an answer, and on a report's first page
+STAGES_SHOWN = 6  # in the reply to the question about training
 NAMES_SHOWN = 4  # datasets in one sentence
 _AVERAGES_SHOWN = 2
 

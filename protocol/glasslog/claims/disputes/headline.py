@@ -58,11 +58,6 @@ class Headline:
     points: tuple[Point, ...]
     discounted: tuple[int, ...]
 
-    @property
-    def covered(self) -> set[int]:
-        """The log indices that the points cite or that do not count, which a summary need not repeat."""
-        return {*self.discounted, *(index for point in self.points for index in point.indices)}
-
     def to_value(self) -> dict[str, object]:
         """Return the headline as JSON values, with the fields that it has in a report."""
         return {
