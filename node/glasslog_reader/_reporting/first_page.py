@@ -85,7 +85,7 @@ def _summarise_model(document: ReportDocument, answer: ModelAnswer) -> Iterator[
     for row in answer.rows:
         rows.append((row.label, [quote(item.text, _ITEM_MAX) + format_log_indices(item.indices) for item in row.items]))
     # The label keeps the heading from reading as the reply to the examiner's question.
-    yield Text(say("page.answer"), "subheading")
+    yield Text(say("page.answer"), "strong")
     yield Text(quote(answer.heading), "name", tone)
     yield Facts(rows, answer.caveat)
 

@@ -51,7 +51,7 @@ _SHRINK = 0.7  # the smallest scale at which a drawing stays on the current page
 _PADDING, _GAP = 2.4, 2.4  # inside and between panels
 _LABEL = 24  # the width of the labels beside facts
 _BETWEEN = 1.3  # between facts, and above and below the line between their rows
-_FACT_SIZES = (9.5, 8.5, 7.5, 6.5)
+_FACT_SIZE, _FACT_SIZE_MIN = 9.5, 5.5
 _ENTRY = 5.2  # the height of an entry of the contents
 _DASHES = {"dash": 1.3, "gap": 0.9}
 
@@ -223,14 +223,10 @@ class _ReportPdf(Typesetter):
     # --- facts ---
 
     def _write_facts(self, facts: Facts) -> None:
-        """Write facts in the largest font that keeps them on this page. If none does, they continue on the next."""
-        room = self.page_break_trigger - self.y
-        fitting = (size for size in _FACT_SIZES if self._measure_facts(facts, size) < room)
-        size = next(fitting, _FACT_SIZES[-1])
-        for label, paragraphs in facts.rows:
+        for (label, paragraphs), size in zip(facts.rows, self._fit_facts(facts), strict=True):
             self._need(2 * _BETWEEN + size * _LEADING)
             self._draw_separator()
-            self._ink(_Look(min(size, 8.5), "B", SOFT))
+            self._ink(_Look(8.5, "B", SOFT))
             self.cell(_LABEL, size * _LEADING, label)
             self._ink(_Look(size))
             with self._within(self.l_margin + _LABEL, self.epw - _LABEL):
@@ -242,12 +238,28 @@ class _ReportPdf(Typesetter):
         self._draw_separator()
         self._write_text(Text(facts.note))
 
-    def _measure_facts(self, facts: Facts, size: float) -> float:
+    def _fit_facts(self, facts: Facts) -> list[float]:
+        """Return each row's font size. If even the smallest do not fit this page, the rows continue on the next.
+
+        The tallest row shrinks first, so that rivals' long statements do not make the other rows hard to read.
+        """
+        room = self.page_break_trigger - self.y - _BETWEEN - self._height(Text(facts.note), self.epw)
+        rows = [paragraphs for _, paragraphs in facts.rows]
+        sizes = [_FACT_SIZE] * len(rows)
+        heights = [self._measure_facts(row, _FACT_SIZE) for row in rows]
+        while sum(heights) > room:
+            reducible = [place for place, size in enumerate(sizes) if size > _FACT_SIZE_MIN]
+            if not reducible:
+                break
+            tallest = max(reducible, key=lambda place: heights[place])
+            sizes[tallest] -= 1
+            heights[tallest] = self._measure_facts(rows[tallest], sizes[tallest])
+        return sizes
+
+    def _measure_facts(self, paragraphs: Sequence[str], size: float) -> float:
         self._ink(_Look(size))
-        paragraphs = [paragraph for _, row in facts.rows for paragraph in row]
         lines = sum(self.count_lines(paragraph, self.epw - _LABEL) for paragraph in paragraphs)
-        spaces = len(paragraphs) + len(facts.rows) + 1
-        return lines * size * _LEADING + spaces * _BETWEEN + self._height(Text(facts.note), self.epw)
+        return lines * size * _LEADING + (len(paragraphs) + 1) * _BETWEEN
 
     def _draw_separator(self) -> None:
         with self.local_context(draw_color=LINE):

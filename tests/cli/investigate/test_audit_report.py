@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import re
 import zipfile
 from pathlib import Path
 
@@ -69,7 +68,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
         "statement.json",
     )
     assert done.returncode == 0, done.stderr
-    assert re.match(r".* rules? fails?: tuned by ", done.stdout)
+    assert done.stdout.startswith("NOT FLAGGED, but 1 custody rule fails: tuned@1 by ")
     return folder
 
 

@@ -35,7 +35,7 @@ def tell_unflagged() -> Story:
 
 
 def tell_unknown() -> Story:
-    return tell_unflagged().drop("student")
+    return tell_unflagged().drop("study", "study-1", "student")
 
 
 def tell_flagged() -> Story:
@@ -62,7 +62,7 @@ def tell_longest() -> Story:
                 "suspect": names(TENSORS, "student"),
                 "reference": names(TENSORS, name),
                 "outcome": "inconclusive",
-                "limitations": f"{number}" + "\u202e" * 400,
+                "limitations": f"{number}" + "\U000e0001" * 400,
             }
             story.add(name, Step(rival, model(name)))
             story.add(f"{name} accuses", Step(rival, finding, members=members, about=subject(TENSORS, "student")))
@@ -143,7 +143,8 @@ def test_page_1_has_exactly_the_answer_of_assess(tell: Callable[[], Story], stat
 @pytest.mark.parametrize("name", ["student", "unknown"])
 def test_doubts_about_the_log_come_before_the_answer(name: str) -> None:
     world = tell_unflagged().grow()
-    other_policy = World(origin="another.example/log").policy.format()
+    strangers = [replace(member, name=f"x-{member.name}") for member in world.policy.bft().members]
+    other_policy = world.policy.build("ledger.example/other", "other", strangers).format()
     document = report_on(world.source(), make_order(other_policy, model=root(name)))
     asked = replace(document.asked, trust=(RIVALS[0],))
     document = replace(document, asked=asked, summary=replace(document.summary, unexamined=7))

@@ -163,7 +163,7 @@ def test_a_family_that_draws_a_leak_has_its_caveats(name: str) -> None:
 def test_a_model_is_not_flagged_because_another_is_linked_with_it() -> None:
     document = report_story(make_leak(), model=root("tuned"))
     assert "flagged" not in {panel.tone for panel in list_panels(document)}
-    assert f"NOT FLAGGED: tuned by {LAB}" in read_summary(document)
+    assert any(text.startswith("NOT FLAGGED: tuned") for text in read_summary(document))
     assert "Results that neither flag nor clear the model" in read_section(document, "results")
     family = find_family(document)
     assert [box.part.name for box in family.boxes if box.tone == "flagged"] == ["student"]

@@ -74,8 +74,8 @@ def test_a_model_that_nobody_claims_gets_its_evidence_and_no_author(algorithm: s
     headline = f"{EXAMINER} reports evidence that links “outsider” with “tuned” by {LAB}"
     assert any(text.startswith(headline) for text in read_sections(document))
     assert list_flagged_boxes(document) == ["outsider"]
-    assessed = run_cli("model", "assess", digest, *log)
-    assert (assessed.returncode, assessed.stdout.splitlines()[0]) == (3, "UNCLAIMED, and FLAGGED: Evidence of reuse")
+    assessed = run_cli("model", "assess", digest, *log, "--verbose")
+    assert (assessed.returncode, assessed.stdout.splitlines()[0]) == (3, "FLAGGED: outsider")
     options = ["--policy-source", "A letter", "--question", "Was it distilled?", "--model", digest]
     run_cli("log", "report", *log, *options, "-o", tmp_path / "report.html")
     for text in (
