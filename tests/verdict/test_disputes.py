@@ -302,12 +302,16 @@ def test_every_reader_gives_the_right_headline(play, scene):
     first_page = pages[0].get_textpage().get_text_range()
     whole_report = "".join(page.get_textpage().get_text_bounded(bottom=50) for page in pages)  # without the footers
     assert squeeze(summary["answer"]["heading"]) in squeeze(first_page)
-    printed = scene.assess().stdout
+    printed = scene.assess("--verbose").stdout
     last_point = summary["headline"]["points"][-1]["sentence"][-40:]
     for fact in (*facts, f"{ALPHA} was logged first", last_point):
         assert squeeze(fact) in squeeze(whole_report)
         assert squeeze(fact) in squeeze(printed)
-    assert ("FLAGGED" in printed, " 0 updates" in printed, "theft" in whole_report) == (bool(flags), False, False)
+    assert (printed.startswith("FLAGGED"), " 0 updates" in printed, "theft" in whole_report) == (
+        bool(flags),
+        False,
+        False,
+    )
 
 
 def test_match_asks_for_an_unmeasured_common_base_and_names_no_bystander(scene):

@@ -74,8 +74,12 @@ def test_a_model_that_nobody_claims_gets_its_evidence_and_no_author(algorithm: s
     headline = f"{EXAMINER} reports evidence that links “outsider” with “tuned” by {LAB}"
     assert any(text.startswith(headline) for text in read_sections(document))
     assert list_flagged_boxes(document) == ["outsider"]
+    answer = run_cli("model", "assess", digest, *log).stdout
+    assert answer.splitlines()[0] == "FLAGGED: outsider"
+    assert all(fact in answer for fact in (EXAMINER, "evidence", "watermark", "tuned", "No author"))
     assessed = run_cli("model", "assess", digest, *log, "--verbose")
-    assert (assessed.returncode, assessed.stdout.splitlines()[0]) == (3, "FLAGGED: outsider")
+    assert assessed.returncode == 3
+    assert "UNCLAIMED, and FLAGGED: Evidence of reuse" in assessed.stdout.splitlines()
     options = ["--policy-source", "A letter", "--question", "Was it distilled?", "--model", digest]
     run_cli("log", "report", *log, *options, "-o", tmp_path / "report.html")
     for text in (
