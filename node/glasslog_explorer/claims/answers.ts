@@ -171,7 +171,7 @@ export async function listTerms(claims: Claims, lineage: Lineage): Promise<Cited
   const terms = await flatMapAsync(listNodes(lineage), async (part) => {
     if (part.pin && !part.stated?.length) return describeCardLicences(claims, lineage, part, part.pin);
     if (part.kind === "run" || !part.stated?.length) return [];
-    const others = lineage.parts.filter((other) => other !== part && artifactKey(other) === artifactKey(part));
+    const others = (lineage.partsByDigest.get(artifactKey(part)) ?? []).filter((other) => other !== part);
     const [licences, rights] = await Promise.all([
       describeLicences(claims, part, others, lineage),
       listRights(claims, part),
@@ -300,8 +300,8 @@ function describeEdge(lineage: Lineage, edge: Edge): CitedSentence[] {
   const { source, target, by, basis, authors } = edge;
   if (source.kind === "run") return [];
   const model = findModel(lineage, edge);
-  const isRepeated = (other: Edge) => other.target === model && artifactKey(other.source) === artifactKey(source);
-  if (model !== target && lineage.edges.some(isRepeated)) return []; // the model names the base that its run started from
+  const isRepeated = lineage.edgesBySource.get(artifactKey(source))?.some((other) => other.target === model);
+  if (model !== target && isRepeated) return []; // the model names the base that its run started from
   const [{ work }, pin, name] = [source, findHubReference(edge), nameSource(lineage, edge)];
   const count = work?.kind === "dataset:v1" && basis !== "digest" ? work.predicate.records : undefined;
   const origin =
@@ -331,8 +331,8 @@ function describeReference(lineage: Lineage, reference: Reference, origin: Sente
 }
 
 /** Return the model that a referenced run produced, if the same author attests it; else the reference's target. */
-function findModel({ edges }: Lineage, { target, by }: Reference): Artifact {
-  const gave = target.kind === "run" ? edges.filter(({ source }) => artifactKey(source) === artifactKey(target)) : [];
+function findModel({ edgesBySource }: Lineage, { target, by }: Reference): Artifact {
+  const gave = target.kind === "run" ? (edgesBySource.get(artifactKey(target)) ?? []) : [];
   return (
     gave.find((edge) => edge.target.kind === "model" && edge.target.stated?.[0]?.author === by.author)?.target ?? target
   );

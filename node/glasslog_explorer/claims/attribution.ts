@@ -204,6 +204,7 @@ export async function resolve(
   // "The only author" can be said only if the search got past the reference.
   const isSure = !claims.isCut || logged.some((work) => work.author !== by.author && work.index > by.index);
   if (count > 1) return found("ambiguous", works);
+  if (!isSure) claims.cut(); // the source may be among the other authors' unread attestations
   return count && isSure ? found("digest", works) : found("none", [], cited?.entries ?? ownLogged);
 }
 

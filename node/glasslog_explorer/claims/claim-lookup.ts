@@ -3,6 +3,7 @@
 import type { CreditedEntry, Finder, Paging, Query, SearchResult } from "../search/types.ts";
 import { equal, toHex } from "../verifier/bytes.ts";
 import { isMap } from "../verifier/cbor.ts";
+import { Limiter } from "../verifier/limiter.ts";
 import type { Log } from "../verifier/log.ts";
 import { sponsorOf } from "../verifier/publishers.ts";
 import {
@@ -32,7 +33,16 @@ import { type Kind, TYPE_PREFIX } from "./predicate-parser.ts";
 const HITS_MAX = 32;
 /** The same limit for one author on whom an answer relies. */
 const RELIED_HITS_MAX = 256;
-const RESULTS: readonly Kind[] = ["replay:v1", "finding:v1", "finding:v2", "weight-watermark-finding:v1"];
+/** The types by which a validator can flag another author's work. */
+const OF_VALIDATORS: readonly Kind[] = [
+  "replay:v1",
+  "finding:v1",
+  "finding:v2",
+  "weight-watermark-finding:v1",
+  "compromise-notice:v1",
+];
+/** The most searches of one page that run at a time. A large mixture needs tens of thousands. */
+const SEARCHES_AT_ONCE = 256;
 /** If a digest is the subject of at most this many entries, one look-up serves all types. */
 const FEW = 16;
 const WITHDRAWAL_PREFIX = `${TYPE_PREFIX}withdrawal:`;
@@ -57,6 +67,11 @@ interface Shared {
   /** For each files digest that was seen, in hexadecimal, one of the files by which its attestations can be found. */
   files: Map<string, Uint8Array>;
   isUncovered: boolean;
+  searches: Limiter;
+}
+
+function startShared(): Shared {
+  return { asked: new Map(), files: new Map(), isUncovered: false, searches: new Limiter(SEARCHES_AT_ONCE) };
 }
 
 /** The cached look-ups for one page. They omit publishers' claims, unless that publisher or envelope is asked for (PB11). */
@@ -66,11 +81,12 @@ export class Claims {
   readonly #cache = new Map<string, Promise<unknown>>();
   #parent: Claims | null = null;
   #isCut = false;
+  #mayHideFlags = false;
   #countsRetracted = false;
   /** The publishers whose attestations count like members', each below a log index. */
   #weighed: ReadonlyMap<string, number> = new Map();
 
-  constructor(finder: Finder, shared: Shared = { asked: new Map(), files: new Map(), isUncovered: false }) {
+  constructor(finder: Finder, shared = startShared()) {
     this.#finder = finder;
     this.#shared = shared;
   }
@@ -90,9 +106,15 @@ export class Claims {
     return this.#isCut || this.#shared.isUncovered;
   }
 
-  cut(): void {
+  /** Like `isCut`, but false if all that is unread is other authors' entries, which cannot flag an author's work. */
+  get mayHideFlags(): boolean {
+    return this.#mayHideFlags || this.#shared.isUncovered;
+  }
+
+  cut({ mayHideFlags = true } = {}): void {
     this.#isCut = true;
-    this.#parent?.cut();
+    this.#mayHideFlags ||= mayHideFlags;
+    this.#parent?.cut({ mayHideFlags });
   }
 
   /** Return a view that shares this cache, but tracks separately whether its results were truncated. */
@@ -159,7 +181,7 @@ export class Claims {
   /** Return the raw hits. The caller must check `hasMore`. */
   find(query: Query, paging: Paging): Promise<SearchResult> {
     const key = JSON.stringify([query.by === "digest" ? { ...query, digest: toHex(query.digest) } : query, paging]);
-    const found = this.#shared.asked.get(key) ?? this.#finder.find(query, paging);
+    const found = this.#shared.asked.get(key) ?? this.#shared.searches.run(() => this.#finder.find(query, paging));
     this.#shared.asked.set(key, found);
     return found;
   }
@@ -278,9 +300,10 @@ export class Claims {
         return readLogged(mentioning).filter(({ index }) => index < before);
       }),
     ]);
-    if (isIncomplete(found)) this.cut();
+    // A caller that asks for one entry wants only the first.
+    const further = isIncomplete(found) && most > 1 ? await this.#findCopiesOfEach(id, citing, found) : [];
     const all = prioritize(
-      [...relayed, ...readLogged(found)],
+      [...relayed, ...inLogOrder([...readLogged(found), ...further])],
       ({ author }) => author === citing && !!sponsorOf(citing),
     );
     const entries = distinct(all, ({ index }) => index).filter((claim) =>
@@ -288,6 +311,17 @@ export class Claims {
     );
     for (const claim of entries) this.rememberFiles(claim);
     return entries;
+  }
+
+  /** Return each member's first entries of an attestation, so that one member's many copies hide no other's. */
+  async #findCopiesOfEach(id: Uint8Array, citing: string, first: SearchResult): Promise<Claim[]> {
+    this.cut({ mayHideFlags: hasUnchecked(first) });
+    const members = distinct(await this.log.membersOfAllEpochs(), ({ name }) => name);
+    return flatMapAsync(members, async ({ name: member }) => {
+      const found = await this.find({ by: "digest", digest: id, as: ["id"], member }, { most: FEW });
+      if (hasUnchecked(found) || (found.hasMore && member === citing)) this.cut();
+      return readLogged(found);
+    });
   }
 
   /** Return the withdrawals that name an attestation (Q14), in log order. `listWithdrawals` adds those of VD2. */
@@ -358,9 +392,12 @@ export class Claims {
   }
 
   async #findAny<K extends Kind>(kind: K, digest: Uint8Array, as: Role[], author?: string | null) {
-    const view = this.within();
+    const view = this.apart();
     const first = await view.read(kind, { by: "digest", digest, as });
-    const found = view.#isCut && RESULTS.includes(kind) ? await this.fromEach(kind, digest, as) : first;
+    const isOfValidators = OF_VALIDATORS.includes(kind);
+    // The look-ups below read what the author and the validators logged, and report their own limits.
+    if (view.#isCut) this.cut({ mayHideFlags: !author && !isOfValidators });
+    const found = view.#isCut && isOfValidators ? await this.fromEach(kind, digest, as) : first;
     if (author && sponsorOf(author)) {
       return inLogOrder([...found, ...(await this.read(kind, { by: "digest", digest, as, from: author }))]);
     }
@@ -417,6 +454,11 @@ function counts(claim: Claim): boolean {
   return claim.kind !== "withdrawal:v1" || !isDisowned(claim);
 }
 
-function isIncomplete({ entries, hasMore }: SearchResult): boolean {
-  return hasMore || entries.some(({ rejection }) => rejection?.reason === "limit");
+function isIncomplete(found: SearchResult): boolean {
+  return found.hasMore || hasUnchecked(found);
+}
+
+/** Return whether a limit kept one of the envelopes from being checked. */
+function hasUnchecked({ entries }: SearchResult): boolean {
+  return entries.some(({ rejection }) => rejection?.reason === "limit");
 }

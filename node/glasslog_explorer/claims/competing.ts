@@ -3,7 +3,7 @@
 import type { Finder } from "../search/types.ts";
 import { type Sentence, say } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
-import { type Artifact, toArtifactRef } from "./artifact.ts";
+import { type Artifact, asShown, authorOf, toArtifactRef } from "./artifact.ts";
 import type { ArtifactRef } from "./artifact-ref.ts";
 import { type Claimant, listClaimants, resolve, selectResolved } from "./attribution.ts";
 import {
@@ -23,6 +23,7 @@ import {
 import { Claims } from "./claim-lookup.ts";
 import { describeEntry, listNamedResources } from "./entry.ts";
 import { describeOrigin, resourceName, truncate, withdrawalValues } from "./formatting.ts";
+import { assertsAuthorship, listCommitments } from "./root-commitments.ts";
 import { findProducingRuns } from "./runs.ts";
 import type { AuthorClaim, CitedSentence, CompetingClaims } from "./types.ts";
 import { listWithdrawals } from "./withdrawals.ts";
@@ -51,6 +52,18 @@ export async function describeClaims(
     contested,
     isContested: kind === "model" && listConflicts(contesting).length > 0,
   };
+}
+
+/**
+ * Return whether an earlier claim, which could contest an artifact's claim, may be unread.
+ * `claims` is the view in which the claims were read. Later claims contest nothing, however many they are.
+ */
+export async function mayHideEarlierClaim(claims: Claims, part: Artifact): Promise<boolean> {
+  if (!claims.isCut) return false;
+  const commitments = await listCommitments(claims, part.digest);
+  const author = authorOf(asShown(part));
+  const first = commitments.find((each) => assertsAuthorship(each) && (!each.entry.relayed || each.author === author));
+  return first?.author !== author;
 }
 
 function listConflicts(claims: readonly AuthorClaim[]): Sentence[] {

@@ -11,13 +11,12 @@ import { resolve } from "./attribution.ts";
 import { ALGORITHMS, type Claim, distinct, filterKinds, flatMapAsync, inLogOrder } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Resource } from "./declarations.ts";
-import { listReferences, type Relation } from "./lineage.ts";
+import { listReferences, PARTS_MAX, type Relation, SOURCES_MAX } from "./lineage.ts";
 import { findContinuedRun } from "./predecessors.ts";
 import { listRunReferences, resolveRun } from "./runs.ts";
 
-/** Limits: the parts whose references are followed, and the references of each. */
-const VISITS_MAX = 128;
-const REFERENCES_MAX = 64;
+/** The most visits. A part is visited again if another path to it has another author or horizon. */
+const VISITS_MAX = 2 * PARTS_MAX;
 const TYPES = { model: "model:v1", dataset: "dataset:v1", run: "training-run:v1" } as const;
 
 /** A model, dataset or run that a reference leads to. */
@@ -176,7 +175,7 @@ async function listReferencesOf(
     const releases = isStart && !stated.length ? filterKinds(await listCounted("release:v1"), "release:v1") : [];
     references.push(...releases.map((by): Reference => ({ kind, by, relation: "base", what: by.predicate.model })));
   }
-  return claims.bound(references, REFERENCES_MAX, (reference) => reference.kind !== "dataset");
+  return claims.bound(references, SOURCES_MAX, (reference) => reference.kind !== "dataset");
 }
 
 /** Return the parts that a reference leads to, each with the visit by which the lineage continues, if it does. */

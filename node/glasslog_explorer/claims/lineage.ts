@@ -13,10 +13,13 @@ import { findContinuedRun } from "./predecessors.ts";
 import { findProducingRuns, resolveRun } from "./runs.ts";
 import type { CitedSentence } from "./types.ts";
 
-/** Limits: artifacts followed, sources per artifact, and candidates tried per reference. */
-const PARTS_MAX = 64;
-const SOURCES_MAX = 64;
+/** The most artifacts that are followed: nine stages of 900 datasets, each of which is derived from another. */
+export const PARTS_MAX = 16_384;
+/** The most sources of one artifact. An attestation has room for about 900, and an author can log several. */
+export const SOURCES_MAX = 4_096;
+/** The most candidates that are tried for one reference. */
 const CANDIDATES_MAX = 4;
+const GAPS_SHOWN = 24;
 
 export type Relation =
   | NonNullable<Model["baseModelRelation"]>
@@ -60,9 +63,13 @@ export interface Lineage {
   root: Artifact;
   /** From the root upwards, each digest once for each author through whom it was followed. */
   parts: Artifact[];
+  /** The same artifacts by their hexadecimal digest. */
+  partsByDigest: Map<string, Artifact[]>;
   /** The artifacts that the root reaches through binding references only. Only their withdrawals are warnings. */
   cited: Set<Artifact>;
   edges: Edge[];
+  /** The same edges by the hexadecimal digest of their source. */
+  edgesBySource: Map<string, Edge[]>;
   /** The references that give only a name or URL. */
   named: Reference[];
   /** The models whose authors attest neither a run nor a base model. */
@@ -70,8 +77,10 @@ export interface Lineage {
   missing: CitedSentence[];
   /** The versions of the models, by the log index of each attestation that has one. */
   versions: Map<number, string>;
-  /** A limit left sources unread. */
+  /** A limit left entries unread, so the gaps are not known. */
   isCut: boolean;
+  /** A source may be among those entries. */
+  mayHideFlags: boolean;
 }
 
 export function trace(claims: Claims, root: Artifact): Promise<Lineage> {
@@ -79,10 +88,15 @@ export function trace(claims: Claims, root: Artifact): Promise<Lineage> {
 }
 
 /** Return one artifact per digest: the first that has an attestation. */
-export function listNodes({ parts }: Lineage): Artifact[] {
-  return distinct(parts, artifactKey).map(
-    (first) => parts.find((part) => artifactKey(part) === artifactKey(first) && part.stated?.length) ?? first,
-  );
+export function listNodes({ partsByDigest }: Lineage): Artifact[] {
+  return [...partsByDigest.values()].flatMap((same) => same.find(({ stated }) => stated?.length) ?? same.slice(0, 1));
+}
+
+/** Return the first gaps, and count the others. Each dataset of a large mixture may be one. */
+export function listGaps({ missing }: Lineage): CitedSentence[] {
+  if (missing.length <= GAPS_SHOWN) return missing;
+  const rest = { sentence: say("model.more", { count: missing.length - GAPS_SHOWN }), indices: [] };
+  return [...missing.slice(0, GAPS_SHOWN), rest];
 }
 
 /** Return the hexadecimal digests whose weights or records went into the root: all but those behind a teacher (Q24). */
@@ -111,13 +125,16 @@ class LineageWalk {
     this.#lineage = {
       root,
       parts: [],
+      partsByDigest: new Map(),
       cited: new Set([root]),
       edges: [],
+      edgesBySource: new Map(),
       named: [],
       untrained: [],
       missing: [],
       versions: new Map(),
       isCut: false,
+      mayHideFlags: false,
     };
   }
 
@@ -150,7 +167,9 @@ class LineageWalk {
     for (const { source, pin } of lineage.edges) {
       for (const part of this.#sameAs(source)) part.pin ??= pin ?? source.pin;
     }
+    lineage.edgesBySource = Map.groupBy(lineage.edges, ({ source }) => artifactKey(source));
     lineage.isCut = claims.isCut;
+    lineage.mayHideFlags = claims.mayHideFlags;
     await Promise.all([claims.isCut || this.#recordGaps(), this.#isProbe || this.#recordVersions()]);
     return lineage;
   }
@@ -169,17 +188,18 @@ class LineageWalk {
    * Add an artifact, unless its digest is known through the same author, or through a citation while this is uncited.
    */
   #addArtifact(part: Artifact): boolean {
-    const { root, parts, cited } = this.#lineage;
+    const { root, parts, partsByDigest, cited } = this.#lineage;
     const known = this.#sameAs(part);
     const isSettled = artifactKey(part) === artifactKey(root) || !cited.has(part);
     const isKnown = (other: Artifact) => authorOf(other) === authorOf(part) || (isSettled && !!other.stated?.length);
     if (known.some(isKnown) || (known.length && !authorOf(part))) return false;
     parts.push(part);
+    partsByDigest.set(artifactKey(part), [...known, part]);
     return true;
   }
 
   #sameAs(part: Artifact): Artifact[] {
-    return this.#lineage.parts.filter((other) => artifactKey(other) === artifactKey(part));
+    return this.#lineage.partsByDigest.get(artifactKey(part)) ?? [];
   }
 
   /** Return the other authors' models that the root's author releases, if it attests no model itself. */
@@ -290,7 +310,7 @@ class LineageWalk {
 
   async #describeGap(part: Artifact): Promise<CitedSentence> {
     const { kind, digest } = part;
-    const edge = this.#lineage.edges.find(({ source }) => source === part);
+    const edge = this.#lineage.edgesBySource.get(artifactKey(part))?.find(({ source }) => source === part);
     const citing = onlyPublisher(edge?.by.author ?? authorOf(part));
     const type = kind === "run" ? "training-run:v1" : (`${kind}:v1` as const);
     const entered = await this.#claims.of(type, ALGORITHMS[kind], digest, citing);

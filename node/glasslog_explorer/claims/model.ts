@@ -30,13 +30,13 @@ import {
   TENSORS,
 } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
-import { describeClaims, listClaimIndices } from "./competing.ts";
+import { describeClaims, listClaimIndices, mayHideEarlierClaim } from "./competing.ts";
 import { isExaminer } from "./examiner-checks.ts";
 import { buildAncestorTree, listIndices } from "./family.ts";
 import { listExaminations } from "./findings.ts";
 import { formatDate, truncate } from "./formatting.ts";
 import { writeHeadline } from "./headline.ts";
-import { type Lineage, trace } from "./lineage.ts";
+import { type Lineage, listGaps, trace } from "./lineage.ts";
 import { listCitedSources, listParts } from "./lineage-parts.ts";
 import { listPinsOfWeights } from "./logged-pins.ts";
 import { findVersion } from "./logged-releases.ts";
@@ -82,6 +82,7 @@ export async function describeModel(
     const isAttested = competing.claims.length > 0 || (await findRequested(claims, "model", digest)).entry;
     return isAttested ? { publisher, competing, isCut: claims.isCut } : describeModel(finder, digest, log);
   }
+  const mayBeContested = await mayHideEarlierClaim(claims, root);
   const finding = await findUnclaimed(claims, root);
   const first =
     root.stated?.[0] ?? root.withdrawn?.[0] ?? root.entry ?? finding ?? (await findFirstMention(claims, root));
@@ -100,6 +101,7 @@ export async function describeModel(
     ...content,
     indices: [...all].sort((index, other) => index - other),
     isCut: claims.isCut,
+    isPartlyRead: content.isPartlyRead || mayBeContested,
   };
 }
 
@@ -113,8 +115,9 @@ async function findFirstMention(claims: Claims, root: Artifact): Promise<Claim |
 async function describeFacts(claims: Claims, log: Log, read: ModelFacts, trustedAs?: string) {
   const { lineage, examinations, retracted } = read;
   const weighing = claims.within();
+  const flagging = claims.within();
   const [{ warnings, notes }, about, results] = await Promise.all([
-    describeObjections(claims, log, lineage, trustedAs),
+    describeObjections(flagging, log, lineage, trustedAs),
     describeAbout(claims, read),
     findShownWork(weighing, lineage.root).then((model) => weighForHeadline(weighing, model)),
   ]);
@@ -144,7 +147,8 @@ async function describeFacts(claims: Claims, log: Log, read: ModelFacts, trusted
     answers,
     timeline: timeline.map(({ indices, ...event }) => event),
     up,
-    missing: lineage.missing,
+    missing: listGaps(lineage),
+    isPartlyRead: lineage.mayHideFlags || flagging.mayHideFlags,
     indices: [
       ...cited.flatMap(({ indices }) => indices),
       ...examinations.flatMap(({ withdrawnAt }) => withdrawnAt ?? []),
@@ -213,11 +217,11 @@ async function listCitedWithdrawn(
   lineage: Lineage,
   work: Claim,
 ): Promise<ModelFacts["citedWithdrawn"]> {
-  const sources = listCitedSources(await listParts(claims, work, lineage.root));
+  const sources = Map.groupBy(listCitedSources(await listParts(claims, work, lineage.root)), artifactKey);
   return flatMapAsync(
     lineage.parts.filter((part) => lineage.cited.has(part)),
     async (part) => {
-      const source = sources.find((each) => artifactKey(each) === artifactKey(part) && each.author === authorOf(part));
+      const source = sources.get(artifactKey(part))?.find(({ author }) => author === authorOf(part));
       const [withdrawal] = source ? await listSourceWithdrawals(claims, source.attestations) : [];
       return withdrawal ? [{ part, withdrawal }] : [];
     },

@@ -254,15 +254,17 @@ async function checkLineage(claims: Claims, log: Log, work: Claim): Promise<Obje
   const others = parts.filter((part) => !equal(part.digest, digest));
   const named = await nameEntry(claims, digest, work);
   const pinned = await listPinnedSources(claims, links, [], work.author);
+  const noting = claims.apart(); // step 6 gives only notes
   const found = await Promise.all([
     flatMapAsync(listCitedSources(parts), (source) => checkSource(claims, log, source)),
     flatMapAsync(listCitedSources(parts), (source) => checkUnreadableSource(claims, work, source)),
     checkPinnedBases(claims, pinned, work),
     checkCitedBases(claims, links, work),
     weighResults(claims, named).then((results) => checkTests(work, results)),
-    listUncitedWithdrawals(claims, work.author, others),
-    listCompetingClaims(claims, work.author, itself),
+    listUncitedWithdrawals(noting, work.author, others),
+    listCompetingClaims(noting, work.author, itself),
   ]);
+  if (noting.isCut) claims.cut({ mayHideFlags: false });
   return found.flat();
 }
 
@@ -351,15 +353,16 @@ function checkTests(work: Claim, { findings, replays }: WeighedResults): Objecti
 
 /** Step 6: list the withdrawals for cause of any attestation of a source, by members, `author` and cited publishers. */
 function listUncitedWithdrawals(claims: Claims, author: string, parts: readonly Part[]): Promise<Objection[]> {
-  const sources = listCitedSources(parts);
+  const sources = Map.groupBy(listCitedSources(parts), artifactKey);
+  const resolved = new Set(parts.filter(({ attestations }) => attestations.length).map(artifactKey));
   return flatMapAsync(distinct(parts, artifactKey), async ({ kind, digest }) => {
     if (kind === "run") return [];
-    const citedAuthors = sources.filter((source) => equal(source.digest, digest)).map((source) => source.author);
+    const citedAuthors = (sources.get(toHex(digest)) ?? []).map((source) => source.author);
     const types = kind === "model" ? OF_WEIGHTS : (["dataset:v1"] as const);
     const works = await flatMapAsync([author, ...citedAuthors], (weighed) =>
       flatMapAsync(types, (type): Promise<Claim[]> => claims.of(type, ALGORITHMS[kind], digest, weighed)),
     );
-    const isResolved = parts.some((part) => equal(part.digest, digest) && part.attestations.length);
+    const isResolved = resolved.has(toHex(digest));
     const named = works.filter((work) => isResolved || !findAddress(work));
     return flatMapAsync(inLogOrder(named), async (work) =>
       (await listObjecting(claims, work)).map((withdrawal) => objection("uncited-withdrawal", work, [withdrawal])),

@@ -47,7 +47,7 @@ export interface ProducingRun {
 }
 
 /** The most runs that are looked up as producers of one model. */
-const RUNS_MAX = 8;
+const RUNS_MAX = 64;
 /** For a run with more segments, only this many from the start and the last few are read. */
 export const SEGMENTS_MAX = 24;
 const LAST_SEGMENTS = 4;

@@ -38,8 +38,8 @@ export function nameSource(lineage: Lineage, reference: Source): string | Senten
   if (!isEdge(reference)) return called ? truncate(called) : say("lineage.unnamed");
   const [{ source, basis }, pin] = [reference, findHubReference(reference)];
   if (pin) return formatHubReference(pin);
-  const isSame = (part: Artifact) => artifactKey(part) === artifactKey(source) && authorOf(part) === authorOf(source);
-  const part = (basis === "id" || basis === "own") && (lineage.parts.find(isSame) ?? source);
+  const followed = lineage.partsByDigest.get(artifactKey(source))?.find((part) => authorOf(part) === authorOf(source));
+  const part = (basis === "id" || basis === "own") && (followed ?? source);
   return part && toArtifactRef(part).name === called
     ? nameWithVersion(lineage, part)
     : displayName(called, source.digest);

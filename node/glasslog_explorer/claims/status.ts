@@ -19,6 +19,7 @@ import { findRequested } from "./attribution.ts";
 import { type Claim, cites, distinct, flatMapAsync, hasDigest, inLogOrder, RECORDS } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims } from "./competing.ts";
+import type { Resource } from "./declarations.ts";
 import { type AnyFinding, findSuspect, isExaminer, listFindings } from "./examiner-checks.ts";
 import { sentenceKey } from "./formatting.ts";
 import { type Lineage, trace } from "./lineage.ts";
@@ -177,12 +178,15 @@ async function listContaminated(claims: Claims, lineage: Lineage): Promise<Warni
   const { root } = lineage;
   if (root.kind !== "model") return [];
   const author = authorOf(asShown(root));
+  const view = claims.within();
   const [results, releases] = await Promise.all([
-    findAttestationsAbout(claims, root, "evaluation:v1", author),
+    findAttestationsAbout(view, root, "evaluation:v1", author),
     findAttestationsAbout(claims, root, "release:v1", author),
   ]);
   const own = await claims.effective(releases.filter((release) => release.author === author));
   const cited = own.flatMap(({ predicate }) => predicate.evaluations);
+  const isRead = (what: Resource) => results.some((result) => cites(what, result));
+  if (view.isCut && !cited.every(isRead)) claims.cut();
   const contaminated = results
     .filter((result) => result.author === author || cited.some((what) => cites(what, result)))
     .filter((result) => isTrainedOn(lineage, result));

@@ -208,6 +208,11 @@ export interface ModelPage {
   indices: number[];
   /** A limit left entries unread. */
   isCut: boolean;
+  /**
+   * A limit, or a gap in the search index, left something unread that could flag the model. It implies `isCut`.
+   * A file that cannot be fetched fails the whole page instead.
+   */
+  isPartlyRead: boolean;
 }
 
 export interface DatasetPage {

@@ -14,6 +14,9 @@ import { NAMING, type Named, readNamed } from "./matching.ts";
 export const WAVE = 8;
 export const BYTES_MAX = 2 ** 27;
 
+/** After this many searches, a table of a bundle's digests costs less than further scans of its bytes. */
+const SCANS_MAX = 64;
+
 const BYTEWISE = new TextDecoder("latin1");
 
 export class Bundle {
@@ -26,6 +29,9 @@ export class Bundle {
   readonly #text: string;
   #terms: Terms[] | undefined;
   #ids: Set<string> | undefined;
+  #scans = 0;
+  /** For each digest in hexadecimal, the positions of the leaves that have it. */
+  #byDigest: Map<string, number[]> | undefined;
 
   constructor(number: number, leaves: readonly Uint8Array[]) {
     const count = (kind: Kind) => leaves.filter((leaf) => kindOf(leaf) === kind).length;
@@ -67,13 +73,24 @@ export class Bundle {
 
   /** Return the matching leaves in log order. Most bundles are ruled out without being decoded. */
   hits(question: Question): { index: number; terms: Terms }[] {
-    if (!this.#has(utf8(question.type ?? "")) || !question.wanted.every((term) => this.#mayHave(term))) return [];
     const { where } = question;
-    return this.#leaves.flatMap((leaf, at) => {
-      const terms = this.terms[at] ?? {};
+    return this.#listCandidates(question).flatMap((at) => {
+      const [leaf, terms] = [this.#leaves[at] as Uint8Array, this.terms[at] ?? {}];
       const isHit = matchesQuestion(terms, question) && (!where || where(readLeafOf("statement", leaf).statement));
       return isHit ? [{ index: this.#first + at, terms }] : [];
     });
+  }
+
+  /** Return the positions of the leaves that may match. */
+  #listCandidates({ wanted, type = "" }: Question): readonly number[] {
+    const digest = wanted.find(isDigest);
+    if (digest && this.#scans >= SCANS_MAX) {
+      this.#byDigest ??= groupByDigest(this.terms);
+      return this.#byDigest.get(digest.value) ?? [];
+    }
+    this.#scans += 1;
+    const mayMatch = this.#has(utf8(type)) && wanted.every((term) => this.#mayHave(term));
+    return mayMatch ? range(0, this.#leaves.length) : [];
   }
 
   /** Attestations' IDs and words are computed. Every other value appears literally in its leaf, a digest possibly in hex (J3). */
@@ -87,6 +104,16 @@ export class Bundle {
   #has(bytes: Uint8Array): boolean {
     return this.#text.includes(BYTEWISE.decode(bytes));
   }
+}
+
+function groupByDigest(leaves: readonly Terms[]): Map<string, number[]> {
+  const positions = new Map<string, number[]>();
+  for (const [at, { subject = [], mention = [], id = [] }] of leaves.entries()) {
+    for (const digest of new Set([...subject, ...mention, ...id])) {
+      positions.set(digest, [...(positions.get(digest) ?? []), at]);
+    }
+  }
+  return positions;
 }
 
 export class Bundles {

@@ -57,6 +57,9 @@ export class IndexFolder {
   readonly #lists = new Cache<number, Uint8Array | null>(LISTS_KEPT);
   readonly #shards = new Cache<string, Uint8Array | null>(SHARD_BYTES_KEPT, (rows) => (rows?.length ?? 0) + 1024);
   readonly #names = new Cache<string, string>(SHARD_BYTES_KEPT, (text) => text.length + 1024);
+  /** The shards whose rows are known to be valid. A large mixture reads each shard hundreds of times. */
+  readonly #checked = new WeakSet<Uint8Array>();
+  readonly #tags = new Map<string, Uint8Array>();
 
   constructor(source: Source) {
     this.#source = source;
@@ -89,8 +92,6 @@ export class IndexFolder {
     without: readonly string[] = [],
   ): Promise<Row[]> {
     const key = keyOf(roles[0] ?? "subject", value);
-    const tag = type === undefined ? null : keyOf("type", type).subarray(0, 4);
-    const omitted = without.map((other) => keyOf("type", other).subarray(0, 4));
     const leaves = range.end - range.start;
     const shard = ((((key[0] ?? 0) << 8) | (key[1] ?? 0)) * (leaves / 64)) >> 16;
     const path = `index/${leaves}/${range.start / leaves}/${shard}`;
@@ -99,22 +100,25 @@ export class IndexFolder {
       (await this.#shards.get(name, () => this.#readShard(path, shard, range))) ??
       (await this.#shards.get(`${name} ${toHex(key)}`, () => this.#streamShard(path, shard, range, key))) ??
       missingFile(path);
-    const rows: Row[] = [];
-    for (let at = 0; at < data.length; ) {
-      const row = data.subarray(at, at + ROW_BYTES_MIN + (data[at + 12] ?? 0));
+    if (!this.#checked.has(data)) checkRows(path, data, leaves);
+    this.#checked.add(data);
+    const ofKey: Uint8Array[] = [];
+    selectRows(data, key.subarray(1, 6), ofKey);
+    return ofKey.flatMap((row) => {
       const role = ROLES[row[5] ?? -1];
-      at += ROW_BYTES_MIN + (row[12] ?? 0);
-      if (at > data.length || !role || row.subarray(13).some((place) => place * WIDTH >= leaves)) {
-        throw new Refusal("index", "a shard of the search index has an invalid row", path);
-      }
-      if (equal(row.subarray(0, 5), key.subarray(1, 6)) && roles.includes(role)) {
-        if (tag && (role === "sealer" || !equal(row.subarray(6, 10), tag))) continue;
-        if (omitted.some((other) => equal(row.subarray(6, 10), other))) continue;
-        const bundles = Array.from(row.subarray(13), (place) => range.start / WIDTH + place);
-        rows.push({ role, count: (row[10] ?? 0) * 256 + (row[11] ?? 0) + 1, bundles });
-      }
-    }
-    return rows;
+      const hasType = (other: string) => equal(row.subarray(6, 10), this.#tagOf(other));
+      if (!role || !roles.includes(role) || without.some(hasType)) return [];
+      if (type !== undefined && (role === "sealer" || !hasType(type))) return [];
+      const bundles = Array.from(row.subarray(13), (place) => range.start / WIDTH + place);
+      return [{ role, count: (row[10] ?? 0) * 256 + (row[11] ?? 0) + 1, bundles }];
+    });
+  }
+
+  /** Return the bytes by which a row names a predicate type. */
+  #tagOf(type: string): Uint8Array {
+    const tag = this.#tags.get(type) ?? keyOf("type", type).subarray(0, 4);
+    this.#tags.set(type, tag);
+    return tag;
   }
 
   /**
@@ -177,12 +181,23 @@ export class IndexFolder {
   }
 }
 
+function checkRows(path: string, data: Uint8Array, leaves: number): void {
+  for (let at = 0; at < data.length; ) {
+    const row = data.subarray(at, at + ROW_BYTES_MIN + (data[at + 12] ?? 0));
+    at += ROW_BYTES_MIN + (row[12] ?? 0);
+    if (at > data.length || !ROLES[row[5] ?? -1] || row.subarray(13).some((place) => place * WIDTH >= leaves)) {
+      throw new Refusal("index", "a shard of the search index has an invalid row", path);
+    }
+  }
+}
+
 /** Add the complete rows with a prefix to `kept`, and return the bytes after the last complete row. */
 function selectRows(data: Uint8Array, prefix: Uint8Array, kept: Uint8Array[]): Uint8Array {
   for (let at = 0; ; ) {
     const end = at + ROW_BYTES_MIN + (data[at + 12] ?? 0);
     if (end > data.length) return data.subarray(at);
-    if (data[at] === prefix[0] && equal(data.subarray(at, at + prefix.length), prefix)) kept.push(data.slice(at, end));
+    const mayMatch = data[at] === prefix[0] && data[at + 1] === prefix[1];
+    if (mayMatch && equal(data.subarray(at, at + prefix.length), prefix)) kept.push(data.slice(at, end));
     at = end;
   }
 }

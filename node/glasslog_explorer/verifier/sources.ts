@@ -1,6 +1,7 @@
 /** Read a copy's files from a URL (specs/protocol/auditing.md, Over HTTP; P7) or from local files. */
 
 import { join, toHex } from "./bytes.ts";
+import { Limiter } from "./limiter.ts";
 import { Refusal } from "./refusal.ts";
 import type { Condense, Source } from "./types.ts";
 
@@ -31,22 +32,15 @@ export class TooLongError extends Refusal {}
 export function webSource(url: string, limits: Partial<WebLimits> = {}): Source {
   const within = { ...LIMITS, ...limits };
   const base = url.replace(/\/*$/, "/");
-  const waiting: (() => void)[] = [];
-  let free = within.inFlight;
+  const requests = new Limiter(within.inFlight);
   const read = async (path: string, limit: number | Condense, bypassCache = false) => {
-    if (free-- <= 0) await new Promise<void>((go) => waiting.push(go));
     const cache = bypassCache ? "reload" : path.startsWith("tile/") ? "default" : "no-cache";
     const get = () => request(base, path, limit, cache, within);
-    try {
-      return await get().catch(async (error) => {
+    return requests.run(() => get().catch(async (error) => {
         if (!(error instanceof TransientError)) throw error;
         await new Promise((go) => setTimeout(go, within.pause));
         return get();
-      });
-    } finally {
-      free += 1;
-      waiting.shift()?.();
-    }
+      }));
   };
   return { name: url, read, stream: read };
 }
