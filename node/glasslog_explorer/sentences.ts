@@ -19,6 +19,8 @@ export type SentenceValue =
 export interface Sentence {
   name: string;
   values: Readonly<Record<string, SentenceValue>>;
+  /** What the sentence names, so that a page can link it. */
+  about?: object;
 }
 
 export function say(name: string, values: Sentence["values"] = {}): Sentence {
@@ -31,6 +33,8 @@ export type Catalogue = Readonly<Record<string, string | Readonly<Record<string,
 export interface Piece {
   text: string;
   isForeign: boolean;
+  /** The `about` of the sentence that the piece belongs to. */
+  about?: object;
 }
 
 /** The jurisdiction of a single operator that declares none (L17). */
@@ -64,9 +68,11 @@ export class Language {
     if ("sentences" in input) {
       return input.sentences.flatMap((sentence, place) => [...trustedText(place ? " " : ""), ...this.pieces(sentence)]);
     }
-    return this.#template(input)
+    const pieces = this.#template(input)
       .split(/\{(\w+)\}/)
       .flatMap((part, place) => (place % 2 ? this.pieces(input.values[part] ?? "") : trustedText(part)));
+    const { about } = input;
+    return about ? pieces.map((piece) => ({ ...piece, about })) : pieces;
   }
 
   #template({ name, values }: Sentence): string {

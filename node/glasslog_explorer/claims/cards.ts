@@ -75,7 +75,7 @@ function gap(detail: Detail[], indices: number[] = []): Content {
  * Return the references to training data: of all stages in order, and of the other runs that the lineage cites.
  * If the model's own runs state no data, all data is of the second kind, so that it cannot pass for complete.
  */
-function listData({ lineage, training }: ModelFacts): [own: Source[], earlier: Source[]] {
+export function listData({ lineage, training }: Pick<ModelFacts, "lineage" | "training">): [own: Source[], earlier: Source[]] {
   const runs = listOwnRuns(lineage);
   const contents = listContents(lineage);
   const data = [...lineage.edges, ...lineage.named].filter(
@@ -88,7 +88,7 @@ function listData({ lineage, training }: ModelFacts): [own: Source[], earlier: S
 }
 
 /** Return the base models that the model declares, or else those that its runs declare. */
-function listBases(lineage: Lineage): Source[] {
+export function listBases(lineage: Lineage): Source[] {
   const runs = listOwnRuns(lineage);
   const sources = [...lineage.edges, ...lineage.named].filter(
     (source) => source.kind === "model" && source.relation !== "has-part" && passesOnContents(source),

@@ -106,7 +106,8 @@ export function summarizeLink(
   };
 }
 
-function describeFigure(
+/** Return the one number that stands for a link; null if it has none (Z10). */
+export function describeFigure(
   { test, statistic, threshold, share, rules }: GradedFinding,
   { log10Bound, isOrderDoubted }: SupportedGrade,
 ) {

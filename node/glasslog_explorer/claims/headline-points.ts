@@ -247,7 +247,7 @@ function quoteReason(reason: string | undefined): Sentence | null {
 }
 
 /** Return how many tensors changed in a gap; 0 if its reason does not say. */
-function countChanged({ reason = "" }: Seam): number {
+export function countChanged({ reason = "" }: Seam): number {
   const found = CHANGED_TENSORS.exec(reason);
   return found ? 1 + Number((found[1] ?? "0").replaceAll(",", "")) : 0;
 }

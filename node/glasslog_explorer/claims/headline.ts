@@ -22,12 +22,23 @@ type Decision = Pick<Headline, "kind" | "sentence" | "examiner">;
 const NO_HEADLINE: Decision = { kind: "none", sentence: null, examiner: null };
 const NO_DERIVATIVES = /(^| AND )CC-BY(-NC)?-ND-[1-4]\.[05](-[A-Z]{2,3})?\+?( |$)/;
 
-/** Return the headline for the results of `weighForHeadline`. `claims` are the look-ups that found them. */
-export async function writeHeadline(claims: Claims, results: WeighedResults): Promise<Headline> {
+/** The runs that a model's author names, and their matching replays that count. */
+export interface Recorded {
+  runs: RecordedRun[];
+  replayed: ReplayedRun[];
+}
+
+/** Read the runs for the results of `weighForHeadline`. `claims` are the look-ups that found those. */
+export async function readRecorded(claims: Claims, results: WeighedResults): Promise<Recorded> {
   const { work: model, findings, replays } = results;
   const isExamined = replays.length > 0 || findings.some(({ work, later }) => work === model || work === later);
   const runs = await listRecordedRuns(claims, model, isExamined);
-  const replayed = await matchReplays(claims, results, runs);
+  return { runs, replayed: await matchReplays(claims, results, runs) };
+}
+
+/** Return the headline for the results of `weighForHeadline`. `claims` are the look-ups that found them. */
+export async function writeHeadline(claims: Claims, results: WeighedResults, { runs, replayed }: Recorded): Promise<Headline> {
+  const { work: model, replays } = results;
   const writer = new Writer(claims, results);
   const adverse = writer.stateAdverse();
   // An entry that a limit left unread could outrank any conclusion but an adverse one.
@@ -55,6 +66,24 @@ async function matchReplays(claims: Claims, { work, findings, replays }: Weighed
   return prioritize(replayed, ({ shortfall }) => !shortfall);
 }
 
+/** Leave out measurements, searches that found nothing, and what does not count against another's source. */
+export function listShownFindings({ work: model, findings }: WeighedResults): WeighedFinding[] {
+  return findings.filter((finding) => {
+    const { outcome, reference, test, work, weight } = finding;
+    if (outcome === "pending" || !(reference.digest.length || isLink(finding) || !test)) return false;
+    if (work.author !== model.author) return isAdverse(finding) && (weight === "counts" || weight === "uncited");
+    return !test || (weight !== "itself" && (isLink(finding) || !finding.isDeclared));
+  });
+}
+
+/** Return other examiners' results that count, and found no link by the same test of the same two works (DS4). */
+export function listOpposed({ findings }: WeighedResults, { claim, test, earlier, later }: WeighedFinding): Claim[] {
+  return findings
+    .filter((each) => each.test === test && isSameRoot(each.earlier, earlier) && isSameRoot(each.later, later))
+    .filter((each) => each.claim.author !== claim.author && each.outcome === "not-linked" && each.weight === "counts")
+    .map((each) => each.claim);
+}
+
 /** Words the headline. `shown` are the findings on the page, and `disputes` those that question the model. */
 class Writer {
   readonly shown: WeighedFinding[];
@@ -67,16 +96,8 @@ class Writer {
     this.#claims = claims;
     this.#results = results;
     this.#model = results.work;
-    this.shown = results.findings.filter((finding) => this.#isShown(finding));
+    this.shown = listShownFindings(results);
     this.disputes = rankDisputes(this.shown.filter((finding) => this.#isDispute(finding)));
-  }
-
-  /** Leave out measurements, searches that found nothing, and what does not count against another's source. */
-  #isShown(finding: WeighedFinding): boolean {
-    const { outcome, reference, test, work, weight } = finding;
-    if (outcome === "pending" || !(reference.digest.length || isLink(finding) || !test)) return false;
-    if (work.author !== this.#model.author) return isAdverse(finding) && (weight === "counts" || weight === "uncited");
-    return !test || (weight !== "itself" && (isLink(finding) || !finding.isDeclared));
   }
 
   #isDispute({ claim, outcome, key, later, work, test, isDeclared, weight }: WeighedFinding): boolean {
@@ -139,12 +160,9 @@ class Writer {
   }
 
   #stateLink(finding: WeighedFinding): Sentence {
-    const { claim, test, work, earlier, later } = finding;
+    const { claim, work } = finding;
     const model = this.#results.former.get(claim.index) ?? this.#model;
-    const opposed = this.#results.findings
-      .filter((each) => each.test === test && isSameRoot(each.earlier, earlier) && isSameRoot(each.later, later))
-      .filter((each) => each.claim.author !== claim.author && each.outcome === "not-linked" && each.weight === "counts")
-      .map((each) => each.claim);
+    const opposed = listOpposed(this.#results, finding);
     return joinSentences(
       say(`headline.link.${finding.grade}`, namePair(finding)),
       !finding.key && finding.weight === "counts" && say("headline.link.first", namePair(finding)),

@@ -1,5 +1,7 @@
 /** The API through which pages get descriptions of models, datasets, labs and entries. */
 
+export { writeUnknown } from "./answer/model-answer.ts";
+export type { AnswerItem, ModelAnswer, State } from "./answer/rows.ts";
 export { addressOf } from "./artifact.ts";
 export type * from "./artifact-ref.ts";
 export { describeCompeting, listAbout } from "./competing.ts";

@@ -3,6 +3,7 @@
 import type { Finder } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
+import { writeAnswer } from "./answer/model-answer.ts";
 import { answerAll, answerSame, answerUnclaimed, listTerms, type ModelFacts } from "./answers.ts";
 import {
   type Artifact,
@@ -35,7 +36,7 @@ import { isExaminer } from "./examiner-checks.ts";
 import { buildAncestorTree, listIndices } from "./family.ts";
 import { listExaminations } from "./findings.ts";
 import { formatDate, truncate } from "./formatting.ts";
-import { writeHeadline } from "./headline.ts";
+import { readRecorded, writeHeadline } from "./headline.ts";
 import { type Lineage, listGaps, trace } from "./lineage.ts";
 import { listCitedSources, listParts } from "./lineage-parts.ts";
 import { listPinsOfWeights } from "./logged-pins.ts";
@@ -45,7 +46,7 @@ import { weighReplay } from "./replay-weighing.ts";
 import { describeOtherLinks, weighExaminations } from "./result-flags.ts";
 import { findShownWork, weighForHeadline } from "./result-weighing.ts";
 import { listClaiming } from "./root-commitments.ts";
-import { describeObjections, findUnclaimed } from "./status.ts";
+import { findUnclaimed, listAllObjections, selectShown } from "./status.ts";
 import { summarizeClaim } from "./summaries.ts";
 import { buildTimeline } from "./timeline.ts";
 import { listConcerningWeights } from "./training-stages.ts";
@@ -89,8 +90,12 @@ export async function describeModel(
   if (first === undefined) return null;
   const others = competing.claims.flatMap(({ thing }) => thing.author ?? []).filter((name) => name !== first.author);
   const known = await loadModelFacts(claims.within(), root, first, others);
-  const { indices, ...content } = await describeFacts(claims, log, known, toTrustedAs(requested, first.author));
-  const all = new Set([...indices, ...listClaimIndices(competing).flatMap((cited) => cited.indices)]);
+  const trustedAs = toTrustedAs(requested, first.author);
+  const { indices, facts, ...content } = await describeFacts(claims, log, known, trustedAs);
+  const isPartlyRead = content.isPartlyRead || mayBeContested;
+  const answer = await writeAnswer(claims, { ...facts, competing, isPartlyRead });
+  const cited = [...listClaimIndices(competing), ...answer.rows.flatMap(({ items }) => items)];
+  const all = new Set([...indices, ...cited.flatMap((each) => each.indices)]);
   const { name: called } = finding
     ? await findShownWork(claims, root)
     : (first.subjects.find((subject) => digestOf(subject, TENSORS)) ?? {});
@@ -98,10 +103,11 @@ export async function describeModel(
   return {
     thing: known.isUnclaimed ? thing : { ...thing, author: first.author, index: first.index },
     competing,
+    answer,
     ...content,
     indices: [...all].sort((index, other) => index - other),
     isCut: claims.isCut,
-    isPartlyRead: content.isPartlyRead || mayBeContested,
+    isPartlyRead,
   };
 }
 
@@ -116,15 +122,17 @@ async function describeFacts(claims: Claims, log: Log, read: ModelFacts, trusted
   const { lineage, examinations, retracted } = read;
   const weighing = claims.within();
   const flagging = claims.within();
-  const [{ warnings, notes }, about, results] = await Promise.all([
-    describeObjections(flagging, log, lineage, trustedAs),
+  const [objections, about, results] = await Promise.all([
+    listAllObjections(flagging, log, lineage, trustedAs),
     describeAbout(claims, read),
     findShownWork(weighing, lineage.root).then((model) => weighForHeadline(weighing, model)),
   ]);
+  const { warnings, notes } = selectShown(objections.flags, objections.notes);
+  const recorded = await readRecorded(weighing, results);
   const known = { ...read, examinations: await weighExaminations(claims, lineage.parts, examinations, results) };
   const timeline = buildTimeline(known, warnings);
   const [headline, found, cards] = await Promise.all([
-    writeHeadline(weighing, results),
+    writeHeadline(weighing, results, recorded),
     describeOtherLinks(claims, results),
     listCards(claims.within(), known, warnings, results),
   ]);
@@ -136,6 +144,7 @@ async function describeFacts(claims: Claims, log: Log, read: ModelFacts, trusted
   }));
   const cited = [same, ...answers, ...warnings, ...notes, ...cards, ...releases, ...timeline, ...known.rights];
   return {
+    facts: { lineage, training: read.training, results, recorded, cards, flags: objections.flags },
     releases,
     headline,
     warnings,

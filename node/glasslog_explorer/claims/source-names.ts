@@ -29,6 +29,13 @@ export function nameWithVersion({ versions }: Pick<Lineage, "versions">, part: A
   return addVersion(truncate(name), index === null ? undefined : versions.get(index));
 }
 
+/** Return an edge's source as the lineage followed it; nothing unless the edge cites an attestation. */
+export function findCitedPart(lineage: Lineage, { source, basis }: Edge): Artifact | undefined {
+  if (basis !== "id" && basis !== "own") return undefined;
+  const followed = lineage.partsByDigest.get(artifactKey(source))?.find((part) => authorOf(part) === authorOf(source));
+  return followed ?? source;
+}
+
 /**
  * Return the citing author's name for a source: its Hub reference, else its name, else the start of its digest.
  * A model that is cited under its logged name has its version.
@@ -36,10 +43,9 @@ export function nameWithVersion({ versions }: Pick<Lineage, "versions">, part: A
 export function nameSource(lineage: Lineage, reference: Source): string | Sentence {
   const { called } = reference;
   if (!isEdge(reference)) return called ? truncate(called) : say("lineage.unnamed");
-  const [{ source, basis }, pin] = [reference, findHubReference(reference)];
+  const [{ source }, pin] = [reference, findHubReference(reference)];
   if (pin) return formatHubReference(pin);
-  const followed = lineage.partsByDigest.get(artifactKey(source))?.find((part) => authorOf(part) === authorOf(source));
-  const part = (basis === "id" || basis === "own") && (followed ?? source);
+  const part = findCitedPart(lineage, reference);
   return part && toArtifactRef(part).name === called
     ? nameWithVersion(lineage, part)
     : displayName(called, source.digest);

@@ -131,6 +131,17 @@ export async function describeObjections(
   lineage: Lineage,
   trustedAs?: string,
 ): Promise<Pick<Status, "warnings" | "notes">> {
+  const { flags, notes } = await listAllObjections(claims, log, lineage, trustedAs);
+  return selectShown(flags, notes);
+}
+
+/** Like `describeObjections`, but with all flags and notes, and not only the first ones. */
+export async function listAllObjections(
+  claims: Claims,
+  log: Log,
+  lineage: Lineage,
+  trustedAs?: string,
+): Promise<{ flags: Warning[]; notes: Remark[] }> {
   const { root } = lineage;
   const entry = asShown(root).stated?.[0] ?? root.entry;
   const [prohibited, objections, results] = await Promise.all([
@@ -145,10 +156,13 @@ export async function describeObjections(
     listContaminated(claims, lineage),
     flatMapAsync(objections, (objection) => toNotes(claims, objection)),
   ]);
-  return selectShown([...flags, ...tested, ...prohibited, ...contaminated], [...notes, ...links]);
+  const all = [...flags, ...tested, ...prohibited, ...contaminated];
+  const byKind = FLAGS.flatMap((kind) => withoutRepeats(all.filter((flag) => flag.kind === kind)));
+  return { flags: byKind, notes: [...notes, ...links] };
 }
 
-function selectShown(all: readonly Warning[], notes: readonly Remark[]): Pick<Status, "warnings" | "notes"> {
+/** Return the first flags of each kind, and the first notes. */
+export function selectShown(all: readonly Warning[], notes: readonly Remark[]): Pick<Status, "warnings" | "notes"> {
   const warnings = FLAGS.flatMap((kind) =>
     withoutRepeats(all.filter((flag) => flag.kind === kind)).slice(0, FLAGS_MAX),
   );

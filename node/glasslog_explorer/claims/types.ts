@@ -2,6 +2,7 @@
 
 import type { Sentence } from "../sentences.ts";
 import type { Entry } from "../verifier/types.ts";
+import type { ModelAnswer } from "./answer/rows.ts";
 import type { ArtifactRef } from "./artifact-ref.ts";
 import type { Level } from "./objections.ts";
 
@@ -190,9 +191,10 @@ export interface MissingClaim {
 export interface ModelPage {
   thing: ArtifactRef;
   competing: CompetingClaims;
+  answer: ModelAnswer;
   releases: CitedSentence[];
   headline: Headline;
-  /** The flags at the top of the page, and the notes below them. */
+  /** The first flags of each kind, and the objections that are no flags. */
   warnings: Warning[];
   notes: Remark[];
   /** The findings that link other models with this one. They are nothing against it. */

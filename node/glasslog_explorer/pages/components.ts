@@ -9,7 +9,7 @@ import { href, hrefOf } from "./routes.ts";
 import { sanitizeLines, suggestsApproval } from "./sanitize.ts";
 
 const SOURCES_SHOWN = 12;
-/** A longer description would push the status off a phone's first screen. The entry's page has all of it. */
+/** The most characters of a description. The entry's page has all of it. */
 const DESCRIPTION_MAX = 400;
 const BYTE_UNITS = ["byte", "kilobyte", "megabyte", "gigabyte", "terabyte", "petabyte"];
 
@@ -21,6 +21,7 @@ const ICONS = {
   checked: "M3 8.5l3.5 3.5L13 4.5",
   flagged: "M8 2l6.5 11.5h-13zM8 6.5v3M8 11.5v.1",
   unable: "M5.3 5.5a2.8 2.8 0 1 1 4.2 2.4C8.5 8.5 8 9 8 10.2M8 13v.1",
+  neutral: "M8 2a6 6 0 1 0 0 12A6 6 0 0 0 8 2",
   contradicts: "M4 4l8 8M12 4l-8 8",
 };
 

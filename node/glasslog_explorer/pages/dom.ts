@@ -1,6 +1,6 @@
 /** Create DOM elements. All text reaches the page through this module, and is never parsed as HTML. */
 
-import type { SentenceValue } from "../sentences.ts";
+import type { Piece, SentenceValue } from "../sentences.ts";
 import { language } from "./languages.ts";
 import { sanitizeLine } from "./sanitize.ts";
 
@@ -12,12 +12,14 @@ function nodes(child: Child): Node[] {
   if (child === null || child === undefined || child === false) return [];
   if (child instanceof Node) return [child];
   if (Array.isArray(child)) return child.flatMap(nodes);
-  return language.pieces(child as SentenceValue).map(({ text, isForeign }) => {
-    if (!isForeign) return textNode(text);
-    const isolated = Object.assign(document.createElement("bdi"), { translate: false });
-    isolated.append(sanitizeLine(text));
-    return isolated;
-  });
+  return language.pieces(child as SentenceValue).map(renderPiece);
+}
+
+export function renderPiece({ text, isForeign }: Piece): Node {
+  if (!isForeign) return textNode(text);
+  const isolated = Object.assign(document.createElement("bdi"), { translate: false });
+  isolated.append(sanitizeLine(text));
+  return isolated;
 }
 
 export function element<Tag extends keyof HTMLElementTagNameMap>(

@@ -1,4 +1,4 @@
-/** The model page: its status, four cards, the family and the training, with facts and a timeline at the side. */
+/** The model page: its answer, the family, what the answer rests on and the training, with facts and a timeline at the side. */
 
 import { Claims } from "../claims/claim-lookup.ts";
 import {
@@ -10,6 +10,7 @@ import {
   listUnweighedAbout,
   type ModelPage,
   type TimelineEvent,
+  writeUnknown,
 } from "../claims/index.ts";
 import { findPins } from "../claims/logged-pins.ts";
 import { readHubRepository } from "../search/matching.ts";
@@ -17,6 +18,7 @@ import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import type { Log } from "../verifier/log.ts";
 import { sponsorOf } from "../verifier/publishers.ts";
+import { showAnswer } from "./answer.ts";
 import { describeDay, leadWithClaims, readClaimPlace, showUnclaimed, titleOf } from "./claims.ts";
 import {
   answer,
@@ -37,7 +39,6 @@ import {
   limits,
   list,
   nameCaution,
-  notice,
   panel,
   paragraph,
   popup,
@@ -51,16 +52,17 @@ import {
 import { type Child, element, joined, plainText, svg } from "./dom.ts";
 import { showUnweighed } from "./entries.ts";
 import { drawFamily } from "./family.ts";
+import { distinguishLinks } from "./link-texts.ts";
 import { showSearch } from "./look-up.ts";
 import { showPin } from "./pin.ts";
 import { showPinsOfWeights } from "./pin-rows.ts";
 import { offerPolicy, offerProofs, POLICY_FILE } from "./proofs.ts";
 import { describeSeat, showPublisher } from "./publishers.ts";
 import { href, hrefOf } from "./routes.ts";
-import type { Page, Screen } from "./screen.ts";
+import { MAIN, type Page, type Screen } from "./screen.ts";
 import { type Visit, visit } from "./session.ts";
 import { showStages } from "./stages.ts";
-import { isFlagged, listFlags, showHeadline, showNotes, showWarning, statusNotices, unreadNotice } from "./status.ts";
+import { listFlags, showHeadline, showNotes, showWarning, statusNotices, unreadNotice } from "./status.ts";
 import { describeCoverage } from "./verification-state.ts";
 
 /** The most files and timeline events that are shown without unfolding. */
@@ -76,10 +78,10 @@ export const showModel: Page = async (screen, argument) => {
   const content = await describeModel(finder, digest, log, publisher);
   if (!content) return showUnknown(screen, opened, digest);
   if ("publisher" in content) return showUnclaimed(screen, opened, content);
-  const { thing, competing, warnings, notes, about } = content;
+  const { thing, competing, notes, about } = content;
   const [claims, byline, credit, days, unweighed, family, training, pins] = await Promise.all([
     leadWithClaims(log, competing, thing.author),
-    describeByline(opened, thing, about.organisation),
+    describeByline(opened, thing),
     describePublisher(opened, thing),
     Promise.all(content.timeline.map(({ index }) => describeDay(log, index))),
     listUnweighedAbout(finder, content.up).then((found) => showUnweighed(opened, found)),
@@ -88,34 +90,25 @@ export const showModel: Page = async (screen, argument) => {
     showPinsOfWeights(opened, thing.digest),
   ]);
   const isClaimed = thing.author !== null;
-  const own = element(
-    "div",
-    {},
-    nameCaution(thing.name),
-    byline ?? aside(content.same.says, ...content.same.more),
-    description(thing.author, about.description),
-    showChips(content),
-  );
+  const own = [nameCaution(thing.name), byline ?? aside(content.same.says, ...content.same.more)];
   // Until the reader selects a claim, the top of the page takes no side.
   const isUndecided = !!claims && publisher === undefined;
   const authors = competing.claims.flatMap((claim) => claim.thing.author ?? []).map(labLink);
+  const { organisation } = about;
+  const described = element(
+    "div",
+    { class: "described" },
+    isUndecided && own,
+    !!organisation && element("p", { class: "soft small" }, say("site.model.organisation", { organisation })),
+    description(thing.author, about.description),
+    showChips(content),
+  );
   await screen.show(opened, {
     kicker: say("site.claims.kind.model"),
     title: titleOf(competing, thing.name, publisher),
     byline: isUndecided ? aside(say("model.claims.author"), joined(authors, " · ")) : own,
     actions: await offerActions(screen, opened, content),
-    lead: [
-      claims,
-      isUndecided && own,
-      statusNotices({ warnings }),
-      showHeadline(content.headline),
-      content.isCut
-        ? unreadNotice()
-        : !isFlagged(content) && element("p", { class: "unflagged" }, say("site.model.unflagged")),
-      showNotes(notes),
-      summaryCards(content.cards.filter(({ key }) => isClaimed || key === "checked").map(toSummary)),
-      family,
-    ],
+    lead: [showAnswer(content.answer), claims, described, showNotes(notes), family, showGrounds(content)],
     body: [
       training,
       content.found.length > 0 &&
@@ -127,7 +120,20 @@ export const showModel: Page = async (screen, argument) => {
     ],
     side: [credit, panel(say("site.model.facts"), showFacts(content)), showTimeline(content, days)],
   });
+  if (screen.isLive) distinguishLinks(MAIN);
 };
+
+/** Render what the answer summarises: each flag, the headline and the cards. */
+function showGrounds({ thing, warnings, headline, cards, isCut, isPartlyRead }: ModelPage): Child {
+  const shownCards = cards.filter(({ key }) => thing.author !== null || key === "checked");
+  return [
+    element("h2", { class: "grounds" }, say("site.model.grounds")),
+    statusNotices({ warnings }),
+    showHeadline(headline),
+    isPartlyRead ? unreadNotice() : isCut && aside(say("site.cut")),
+    summaryCards(shownCards.map(toSummary)),
+  ];
+}
 
 /** Say that no model has this digest. A single pin of it is shown instead, and anything else as a search shows it. */
 async function showUnknown(screen: Screen, opened: Visit, digest: Uint8Array): Promise<void> {
@@ -141,8 +147,8 @@ async function showUnknown(screen: Screen, opened: Visit, digest: Uint8Array): P
   if (things.length || others.length) return screen.isLive ? showSearch(screen, toHex(digest)) : undefined;
   const isSearched = coverage.read === coverage.indexed && !hasMore;
   const said = [
-    isSearched && paragraph(say("site.model.unknown.about")),
-    paragraph(say("site.unknown.no-accusation")),
+    isSearched && paragraph(say("site.unknown.digest"), say("site.model.unknown.about")),
+    !isSearched && paragraph(say("site.unknown.unsure"), say("site.unknown.no-accusation")),
     paragraph(say("site.fingerprint"), showDigest(toHex(digest))),
     element("p", { class: "soft small" }, joined(describeCoverage(coverage))),
   ];
@@ -151,26 +157,20 @@ async function showUnknown(screen: Screen, opened: Visit, digest: Uint8Array): P
     kicker: say("site.claims.kind.model"),
     title: say(isSearched ? "site.model.unknown" : "site.model.title"),
     lead: [
-      notice("missing", say(isSearched ? "site.unknown.digest" : "site.unknown.unsure"), said),
+      showAnswer(writeUnknown(digest, { isSearched })),
+      element("div", {}, said),
       panel(say("site.further"), [paragraph(say("site.model.unknown.next")), paragraph(check)]),
     ],
   });
 }
 
-/** Describe who attested an artifact, in which jurisdiction, and when. `organisation` is the author's own word. */
-export async function describeByline(
-  { log, finder }: Visit,
-  { index }: ArtifactRef,
-  organisation = "",
-): Promise<Child> {
+/** Describe who attested an artifact, in which jurisdiction, and when. */
+export async function describeByline({ log, finder }: Visit, { index }: ArtifactRef): Promise<Child> {
   const entry = index === null ? null : await finder.entry(index);
   if (!entry) return null;
   const by = joined([say("model.claims.author"), labLink(entry.author.name)]);
   const parts = [by, describeSeat(entry), await describeDay(log, entry.index), sources([entry.index])];
-  return [
-    aside(joined(parts, " · ")),
-    organisation !== "" && element("p", { class: "soft small" }, say("site.model.organisation", { organisation })),
-  ];
+  return aside(joined(parts, " · "));
 }
 
 /** Render the ID and admissions of an artifact's publisher. Null if a member attested it. */

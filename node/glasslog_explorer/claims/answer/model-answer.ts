@@ -1,0 +1,90 @@
+/** Decide a model's state, and assemble the rows of its answer (AN1, AN2), as in `model_answer.py`. */
+
+import { type Sentence, say } from "../../sentences.ts";
+import type { Claims } from "../claim-lookup.ts";
+import { type LoggedWork, toWork } from "../declared-bases.ts";
+import type { Recorded } from "../headline.ts";
+import type { Lineage } from "../lineage.ts";
+import type { WeighedResults } from "../result-weighing.ts";
+import type { TrainingSummary } from "../training-summary.ts";
+import type { Card, CompetingClaims, Warning } from "../types.ts";
+import { listOtherClaims } from "./other-claims.ts";
+import { type Flag, flagContest, listReasons } from "./reason-rows.ts";
+import { listTestedWorks, ResultRows } from "./result-rows.ts";
+import { type AnswerItem, type ModelAnswer, makeItem, makeRow, type RowKey, type State } from "./rows.ts";
+import { type Cards, DeclaredSources, describeDataSummary, describeEvaluation, listUnstated } from "./source-rows.ts";
+import { TrainingRow } from "./training-row.ts";
+import { formatTitle, WorkNames } from "./work-names.ts";
+
+/** What a page found about a model, which is `results.work`. */
+export interface AnswerFacts {
+  lineage: Lineage;
+  training: TrainingSummary;
+  results: WeighedResults;
+  recorded: Recorded;
+  cards: readonly Card[];
+  competing: CompetingClaims;
+  /** All its flags besides `contested` (Q17). */
+  flags: readonly Warning[];
+  /** A limit left something unread that could flag the model. */
+  isPartlyRead: boolean;
+}
+
+/** Return the answer about a model that the log has attestations or findings about. `claims` found the facts. */
+export async function writeAnswer(claims: Claims, facts: AnswerFacts): Promise<ModelAnswer> {
+  const model = facts.results.work;
+  const sources = new DeclaredSources(facts.lineage, facts.training);
+  const names = new WorkNames(model, [...sources.listWorks(), ...listTestedWorks(facts.results)]);
+  const results = new ResultRows(facts.results, names);
+  const training = new TrainingRow(facts.lineage, facts.results, facts.recorded);
+  const cards = Object.fromEntries(facts.cards.map((card) => [card.key, card])) as Cards;
+  const flags = [...flagContest(facts.competing), ...facts.flags];
+  // A replay or an evaluation may be unread although nothing that could flag the model is.
+  const isAllRead = !facts.isPartlyRead && !claims.mayHideFlags;
+
+  const reasons = await listReasons(claims, flags, results);
+  let unstated: AnswerItem[] = [];
+  if (facts.isPartlyRead) reasons.push(makeItem([say("answer.why.unread")]));
+  else if (model.author === undefined) reasons.push(makeItem([say("answer.why.unclaimed")]));
+  else if (isAllRead) unstated = listUnstated(facts.lineage, sources, cards, facts.training, training);
+
+  const rows: [RowKey, AnswerItem[]][] = [
+    ["why", reasons],
+    // What a limit hides of another author's claim decides nothing about this one.
+    ["other-claims", await listOtherClaims(claims.apart(), model, facts.competing)],
+    ["made-from", [...sources.describe(names), ...describeDataSummary(sources, cards.data)]],
+    ["training", training.describe({ isAllRead })],
+    ["tests", results.listTests()],
+    ["evaluation", describeEvaluation(cards.result)],
+    ["statements", results.listStatements()],
+    ["not-stated", unstated],
+  ];
+  const state = decideState(flags, facts);
+  return {
+    state,
+    heading: writeHeading(state, model),
+    rows: rows.filter(([, items]) => items.length > 0).map(([key, items]) => makeRow(key, items)),
+    caveat: say("answer.caveat"),
+  };
+}
+
+/** Return the answer if nothing was found about some weights. `isSearched`: the whole log was searched. */
+export function writeUnknown(root: Uint8Array, { isSearched }: { isSearched: boolean }): ModelAnswer {
+  const reason = makeItem([say(isSearched ? "answer.why.nothing" : "answer.why.partial")]);
+  const heading = say("answer.heading", { state: say("answer.state.unknown"), name: toWork(root, undefined).name });
+  return { state: "unknown", heading, rows: [makeRow("why", [reason])], caveat: say("answer.caveat") };
+}
+
+function decideState(flags: readonly Flag[], { results, isPartlyRead }: AnswerFacts): State {
+  if (flags.some(({ kind }) => kind === "withdrawn")) return "withdrawn";
+  if (flags.length > 0) return "flagged";
+  // Nobody has declared a lineage for an unclaimed model, so nothing of it was checked.
+  if (isPartlyRead || results.work.author === undefined) return "unknown";
+  return "not-flagged";
+}
+
+function writeHeading(state: State, { name, version, author }: LoggedWork): Sentence {
+  let title = formatTitle(name, version);
+  if (author !== undefined) title = say("finding.with-author", { name: title, author });
+  return say("answer.heading", { state: say(`answer.state.${state}`), name: title });
+}

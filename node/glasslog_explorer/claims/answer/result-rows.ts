@@ -1,0 +1,237 @@
+/** Word the findings and replays about a model: reasons, other tests and statements (AN4), as in `result_rows.py`. */
+
+import { type Sentence, say } from "../../sentences.ts";
+import { type Claim, prioritize } from "../claim.ts";
+import { isSameRoot, type LoggedWork } from "../declared-bases.ts";
+import { isExaminer, marksRecords } from "../examiner-checks.ts";
+import { describeFigure, nameTest } from "../finding-text.ts";
+import { isLink, type WeighedFinding } from "../finding-weighing.ts";
+import { truncate } from "../formatting.ts";
+import { gradeLogged } from "../grading.ts";
+import { listOpposed, listShownFindings } from "../headline.ts";
+import { isClaim, isExplained } from "../headline-points.ts";
+import { matches, type WeighedReplay } from "../replay-weighing.ts";
+import { explainWeight } from "../result-sentences.ts";
+import { flags, type WeighedResult, type WeighedResults } from "../result-weighing.ts";
+import { listFirstNames } from "../source-names.ts";
+import { type AnswerItem, type Candidate, countOthers, makeItem, QUOTED_MAX, select } from "./rows.ts";
+import { formatTitle, NAMES_MAX, type WorkNames } from "./work-names.ts";
+
+const TESTS_MAX = 3;
+const STATEMENTS_MAX = 3;
+
+/** Return the works that the sentences about these results may name. */
+export function listTestedWorks(results: WeighedResults): LoggedWork[] {
+  return listShownFindings(results).flatMap((finding) => {
+    const bases = isExplained(finding) ? finding.commonBases : [];
+    return [finding.later, finding.earlier, ...bases];
+  });
+}
+
+/** Words the weighed results about one model. Each result appears in one row only. */
+export class ResultRows {
+  readonly #model: LoggedWork;
+  readonly #results: WeighedResults;
+  readonly #names: WorkNames;
+  readonly #findings: WeighedFinding[];
+
+  constructor(results: WeighedResults, names: WorkNames) {
+    this.#model = results.work;
+    this.#results = results;
+    this.#names = names;
+    this.#findings = listShownFindings(results);
+  }
+
+  // --- the results that flag the model ---
+
+  /** Return the links of one grade that flag the model, those about the model itself first. */
+  listLinks(grade: "evidence" | "lead"): Candidate[] {
+    const links = this.#findings.filter((each) => flags(each) && each.grade === grade);
+    const ranked = prioritize(links, ({ work }) => work === this.#model);
+    return ranked.map((link) => ({ author: link.claim.author, item: this.#describeFlaggingLink(link) }));
+  }
+
+  /** Return the diverged replays that flag the model. */
+  listDivergences(): Candidate[] {
+    return this.#results.replays.filter(flags).map((replay) => {
+      const { claim, run, opposed } = replay;
+      const values = { author: claim.author, run: formatTitle(run.predicate.name), owner: run.author };
+      const sentences = [say("answer.replay.diverged", values), ...this.#markFormer(replay)];
+      if (opposed.length > 0) sentences.push(say("answer.disagree.replay", { names: joinAuthors(opposed) }));
+      const indices = [claim.index, ...opposed.map(({ index }) => index)];
+      return { author: claim.author, item: makeItem(sentences, indices) };
+    });
+  }
+
+  #describeFlaggingLink(link: WeighedFinding): AnswerItem {
+    const model = this.#results.former.get(link.claim.index) ?? this.#model;
+    const sentences = this.#describeLink(link, { isOfSource: !isSameRoot(link.work, model) });
+    // Only a watermark has a direction of its own.
+    if (!link.key) sentences.push(say("answer.link.first", { name: this.#names.name(link.earlier) }));
+    const opposed = listOpposed(this.#results, link);
+    if (opposed.length > 0) sentences.push(say("answer.disagree.link", { names: joinAuthors(opposed) }));
+    sentences.push(...this.#markFormer(link), ...listCaveats(link));
+    return makeItem(sentences, [link.claim.index, ...opposed.map(({ index }) => index)]);
+  }
+
+  // --- examiners' other results ---
+
+  /** Return the examiners' tests that flag nothing. Links come first, because they leave a question open. */
+  listTests(): AnswerItem[] {
+    const opposed = this.#findings.filter(flags).flatMap((link) => listOpposed(this.#results, link));
+    const told = new Set(opposed.map(({ index }) => index));
+    const tests = prioritize(
+      this.#findings.filter((each) => each.test && !flags(each) && !isClaim(each) && !told.has(each.claim.index)),
+      ({ weight }) => weight !== "declared" && weight !== "replaced",
+      ({ grade }) => grade === "evidence",
+      isLink,
+    );
+    const replays = this.#listOtherReplays().filter((replay) => !isClaim(replay));
+    const candidates = [
+      ...replays.map((replay) => this.#describeReplay(replay)),
+      ...tests.map((test) => ({ author: test.claim.author, item: this.#describeTest(test) })),
+    ];
+    const { items, others } = select(candidates, TESTS_MAX);
+    return [...items, ...countOthers(others)];
+  }
+
+  #describeTest(test: WeighedFinding): AnswerItem {
+    const values = this.#namePair(test);
+    let sentences: Sentence[];
+    if (isExplained(test)) {
+      const { author, suspect, reference } = values;
+      const base = this.#names.join(test.commonBases);
+      sentences = [say("answer.test.common-base", { author, suspect, reference, base })];
+    } else if (isLink(test)) {
+      // A link that counts is in this row only if it flags the other work.
+      const reason = explainWeight(test) ?? say("answer.test.flags-other", { name: this.#names.name(test.later) });
+      sentences = [...this.#describeLink(test), reason];
+    } else if (test.outcome === "not-linked" || test.outcome === "unable") {
+      sentences = [say(`headline.result.${test.outcome}`, values)];
+    } else {
+      sentences = [say("headline.result.inconclusive", values)];
+    }
+    return makeItem([...sentences, ...this.#markFormer(test), ...listCaveats(test)], [test.claim.index]);
+  }
+
+  // --- what is only somebody's word ---
+
+  /** Return accusations, refusals and the results that do not count. Examiners' and adverse ones come first. */
+  listStatements(): AnswerItem[] {
+    const statements: WeighedResult[] = [
+      ...this.#findings.filter((each) => !flags(each) && (!each.test || isClaim(each))),
+      ...this.#listOtherReplays().filter(isClaim),
+    ];
+    statements.sort((one, other) => one.claim.index - other.claim.index);
+    const ranked = prioritize(
+      statements,
+      ({ claim }) => isExaminer(claim),
+      (statement) => statement.outcome !== "not-linked" && !matches(statement),
+    );
+
+    const candidates = ranked.map((statement) => {
+      if ("run" in statement) return this.#describeReplay(statement);
+      return { author: statement.claim.author, item: this.#describeStatement(statement) };
+    });
+    const { items, others } = select(candidates, STATEMENTS_MAX);
+    // A reply reads best after what it replies to.
+    items.sort((one, other) => (one.indices[0] ?? 0) - (other.indices[0] ?? 0));
+    return [...items, ...countOthers(others + this.#results.unread.size)];
+  }
+
+  #describeStatement(finding: WeighedFinding): AnswerItem {
+    const { claim, outcome, suspect } = finding;
+    const values = this.#namePair(finding);
+    let sentences: Sentence[];
+    if (claim.kind !== "finding:v1") {
+      const result = ["linked", "not-linked", "unable"].includes(outcome) ? outcome : "inconclusive";
+      const reason = explainWeight(finding) ?? say("headline.discounted.party");
+      sentences = [say(`headline.result.${result}`, values), reason, ...listCaveats(finding)];
+    } else if (outcome !== "inconclusive") {
+      sentences = [say(`headline.ungraded.${outcome}`, values)];
+    } else {
+      // An accusation or a refusal has its words in the limitations.
+      const quotation = { author: claim.author, text: truncate(claim.predicate.limitations, QUOTED_MAX) };
+      if (suspect === this.#model) sentences = [say("answer.statement", quotation)];
+      else sentences = [say("answer.statement.about", { name: this.#names.name(suspect), ...quotation })];
+    }
+    return makeItem([...sentences, ...this.#markFormer(finding)], [claim.index]);
+  }
+
+  // --- sentences that several rows share ---
+
+  #namePair({ claim, test, key, owner, earlier, later }: WeighedFinding) {
+    const isOfRecords = marksRecords(key);
+    let reference = this.#names.name(earlier);
+    if (isOfRecords) {
+      reference = say("finding.records", { owner: owner?.author ?? "" });
+    } else if (owner && earlier.author === undefined) {
+      // Only a watermark's plan names the model.
+      reference = say("answer.name.author", { name: reference, author: owner.author });
+    }
+    const suspect = this.#names.name(later);
+    return { author: claim.author, suspect, reference, test: test ? nameTest(test, isOfRecords) : "" };
+  }
+
+  /** Return who reports which link, with its grade and its figure. */
+  #describeLink(link: WeighedFinding, { isOfSource = false } = {}): Sentence[] {
+    const { claim } = link;
+    if (claim.kind === "finding:v1") return []; // it has no grade, and so is never a link
+    const graded = claim.predicate;
+    let { suspect, reference } = this.#namePair(link);
+    if (isOfSource) suspect = say("answer.link.source", { name: suspect, model: this.#names.name(this.#model) });
+    if (link.test !== "imprint" && link.test !== "overlap" && link.suspect !== link.later) {
+      // The other tests measure only their suspect, even if it is the earlier work.
+      [suspect, reference] = [reference, suspect];
+    }
+    if (graded.test === "weight-watermark" && graded.copy) {
+      reference = say("answer.link.copy", { number: String(graded.copy.number), name: reference });
+    }
+
+    const test = marksRecords(link.key) ? "dataset-watermark" : link.test;
+    const reported = say(`answer.link.claim.${test}`, { suspect, reference });
+    const sentences = [say(`answer.link.${link.grade}`, { author: claim.author, claim: reported })];
+
+    const { found, asked } = graded.share ?? {};
+    const figure = describeFigure(graded, gradeLogged(claim));
+    if (link.test === "overlap" && found !== undefined && asked !== undefined) {
+      sentences.push(say("answer.link.passages", { found, asked }));
+    } else if (figure) {
+      sentences.push(say("finding.figure", { figure }));
+    }
+    return sentences;
+  }
+
+  /** Return the replays that do not count. The rows on reasons and on training have the others. */
+  #listOtherReplays(): WeighedReplay[] {
+    return this.#results.replays.filter(({ weight }) => weight !== "counts");
+  }
+
+  #describeReplay(replay: WeighedReplay): Candidate {
+    const { author, index } = replay.claim;
+    const run = formatTitle(replay.run.predicate.name);
+    const outcome = matches(replay) ? "matched" : replay.outcome;
+    const sentences = [say(`answer.replay.claimed.${outcome}`, { author, run }), ...this.#markFormer(replay)];
+    const reason = explainWeight(replay);
+    if (reason) sentences.push(reason);
+    return { author, item: makeItem(sentences, [index]) };
+  }
+
+  #markFormer({ claim }: WeighedResult): Sentence[] {
+    return this.#results.former.has(claim.index) ? [say("answer.former")] : [];
+  }
+}
+
+/** Return what must accompany a link of this test wherever it is mentioned (Z7, Z10). */
+function listCaveats({ claim, outcome }: WeighedFinding): Sentence[] {
+  if (outcome !== "linked" || claim.kind === "finding:v1") return [];
+  const graded = claim.predicate;
+  if (graded.test === "weight-watermark") return [say("finding.weights.caveats")];
+  const isOfOutputs = graded.test === "coins" || graded.test === "draws";
+  if (isOfOutputs && graded.access !== "weights") return [say("answer.link.outputs", { author: claim.author })];
+  return [];
+}
+
+function joinAuthors(results: readonly Claim[]): Sentence {
+  return listFirstNames([...new Set(results.map(({ author }) => author))], NAMES_MAX);
+}

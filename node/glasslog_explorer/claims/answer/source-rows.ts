@@ -1,0 +1,148 @@
+/** Word what a model's author says that it was made from, and what it does not state (AN5), as in `source_rows.py`. */
+
+import { type Sentence, say } from "../../sentences.ts";
+import { artifactKey, authorOf } from "../artifact.ts";
+import { listBases, listData } from "../cards.ts";
+import { distinct, filterKinds } from "../claim.ts";
+import type { LoggedWork } from "../declared-bases.ts";
+import { sentenceKey } from "../formatting.ts";
+import { type Lineage, listContents, listNodes } from "../lineage.ts";
+import { findDataset, isEdge, listFirstNames, type Source } from "../source-names.ts";
+import type { TrainingSummary } from "../training-summary.ts";
+import type { Card } from "../types.ts";
+import { type AnswerItem, makeItem, sortIndices } from "./rows.ts";
+import { findSourceWork, formatTitle, NAMES_MAX, type WorkNames } from "./work-names.ts";
+
+/** The relations to a model that is not the parent. */
+const OTHER_RELATIONS = ["has-part", "has-teacher", "loaded", "generated-by"];
+/** These make a model from its bases alone. */
+const WITHOUT_TRAINING = ["quantized", "merge"];
+
+export type Cards = Record<Card["key"], Card>;
+
+/**
+ * The direct sources of a model, by their role.
+ *
+ * The data is that of all stages of training. Teachers and generators are those of any weights or data that went
+ * into the model, because their withdrawal reaches it from there (Q24).
+ */
+export class DeclaredSources {
+  readonly bases: Source[];
+  readonly data: Source[];
+  readonly #lineage: Lineage;
+  readonly #groups: [role: string, sources: Source[]][];
+
+  constructor(lineage: Lineage, training: TrainingSummary) {
+    this.#lineage = lineage;
+    this.bases = listBases(lineage);
+    [this.data] = listData({ lineage, training });
+
+    // A base's relation says what was done to it. A run's parent has no such word.
+    const bases = Map.groupBy(this.bases, ({ relation }) => (relation === "continued-from" ? "base" : relation));
+    const data = new Set(this.data);
+    const rawData = training.listOtherRawSources(this.data).filter((source) => !data.has(source));
+    this.#groups = [...bases, ["data", this.data], ["raw-data", rawData]];
+
+    const contents = listContents(lineage);
+    const cited = new Set([...lineage.cited].map((part) => `${artifactKey(part)} ${authorOf(part)}`));
+    const references = [...lineage.edges, ...lineage.named].filter(
+      ({ target, by }) => contents.has(artifactKey(target)) && cited.has(`${artifactKey(target)} ${by.author}`),
+    );
+    references.sort((one, other) => one.by.index - other.by.index);
+    for (const role of OTHER_RELATIONS) {
+      this.#groups.push([role, references.filter(({ relation }) => relation === role)]);
+    }
+  }
+
+  /** Whether training is to be expected. A quantization or a merge has none of its own. */
+  get isTrained(): boolean {
+    return this.bases.length === 0 || this.bases.some(({ relation }) => !WITHOUT_TRAINING.includes(relation));
+  }
+
+  /** Return the works that the row may name. */
+  listWorks(): LoggedWork[] {
+    const edges = this.#groups.flatMap(([, sources]) => sources.filter(isEdge));
+    return edges.map((edge) => findSourceWork(this.#lineage, edge));
+  }
+
+  /** Return one item for each role that has a source. */
+  describe(names: WorkNames): AnswerItem[] {
+    const items: AnswerItem[] = [];
+    for (const [role, sources] of this.#groups) {
+      const described = sources.map((source) => this.#describeSource(source, names));
+      const phrases = distinct(described, sentenceKey);
+      if (phrases.length === 0) continue;
+      const sentence = say(`answer.made.${role}`, { names: listFirstNames(phrases, NAMES_MAX), count: phrases.length });
+      items.push(makeItem([sentence], sortIndices(sources.map(({ by }) => by.index))));
+    }
+    return items;
+  }
+
+  #describeSource(source: Source, names: WorkNames): Sentence {
+    if (!isEdge(source)) {
+      const name = source.called ? formatTitle(source.called) : say("lineage.unnamed");
+      return say("answer.source.named", { name });
+    }
+    const work = findSourceWork(this.#lineage, source);
+    const name = names.name(work);
+    if (work.author === undefined && !work.isOnHub) return say("answer.source.uncited", { name });
+    const dataset = findDataset(source);
+    if (!dataset) return name;
+
+    const { records, sourceCategory } = dataset.predicate;
+    const facts: Sentence[] = [];
+    if (records !== undefined) facts.push(say("answer.source.records", { count: records }));
+    for (const category of new Set(sourceCategory)) facts.push(say(`model.source.${category}`));
+    if (facts.length === 0) return name;
+    return say("answer.source.facts", { name, facts: { list: facts } });
+  }
+}
+
+/** Return the data of the author's summary of training data, if no run names any (Q16). */
+export function describeDataSummary(sources: DeclaredSources, dataCard: Card): AnswerItem[] {
+  if (sources.data.length > 0 || dataCard.tone === "missing") return [];
+  return [makeItem([say("answer.made.summary", { names: dataCard.value })], dataCard.indices.slice(-1))];
+}
+
+/** Return the result on a model's card (Q16), with its data and its author; nothing if there is none. */
+export function describeEvaluation(resultCard: Card): AnswerItem[] {
+  if (resultCard.tone === "missing") return [];
+  const sentence = say("answer.evaluation", { result: resultCard.value });
+  return [makeItem([sentence, ...resultCard.detail], resultCard.indices)];
+}
+
+/** Return one item that lists what a reader would expect of the author, and the log does not have. */
+export function listUnstated(
+  lineage: Lineage,
+  sources: DeclaredSources,
+  cards: Cards,
+  training: TrainingSummary,
+  { hasRun }: { hasRun: boolean },
+): AnswerItem[] {
+  const hasBase = sources.bases.length > 0;
+  const hasData = cards.data.tone !== "missing";
+  const missing: Sentence[] = [];
+  if (!hasBase && !hasData && !hasRun) missing.push(say("answer.unstated.origin"));
+  else if (!hasData && sources.isTrained) missing.push(say("answer.unstated.data"));
+  // The log cannot tell that from a random initialisation (Q21).
+  if (hasRun && !hasBase) missing.push(say("answer.unstated.start"));
+  if (!hasRun && sources.isTrained) missing.push(say("answer.unstated.training"));
+  const count = countUnnamedModels(lineage);
+  if (count > 0n) missing.push(say("answer.unstated.models", { count }));
+  if (cards.result.tone === "missing") missing.push(say("answer.unstated.evaluation"));
+
+  if (hasData && cards.rights.tone === "missing") {
+    missing.push(say("answer.unstated.licence"));
+  } else if (training.addSources(sources.data).some((source) => !findDataset(source))) {
+    missing.push(say("answer.unstated.some-licences"));
+  }
+
+  if (missing.length === 0) return [];
+  return [makeItem([say("site.claims.text", { text: { list: missing } })])];
+}
+
+/** Return the number of models that the runs loaded and do not name. */
+function countUnnamedModels(lineage: Lineage): bigint {
+  const runs = listNodes(lineage).flatMap(({ stated }) => filterKinds(stated ?? [], "training-run:v1").slice(0, 1));
+  return runs.reduce((sum, { predicate }) => sum + BigInt(predicate.unnamedModels ?? 0), 0n);
+}

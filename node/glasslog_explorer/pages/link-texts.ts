@@ -1,0 +1,31 @@
+/** Tell apart links that have the same text and lead to different places. Authors choose names, and often the same. */
+
+import { element, textNode } from "./dom.ts";
+
+const DIGEST_SHOWN = 16;
+const ROUTE = /^#\/[^/]+\/([^/]+)(?:\/(.+))?$/;
+
+/** Add to each such link what differs: the author of the work, or else its digest or the index of the entry. */
+export function distinguishLinks(container: Element): void {
+  for (const added of container.querySelectorAll("a > .which")) added.remove();
+  const links = [...container.querySelectorAll<HTMLAnchorElement>("a[href^='#/']")];
+  for (const same of Map.groupBy(links, (link) => link.textContent).values()) {
+    const places = [...new Set(same.map(({ hash }) => hash))];
+    if (places.length < 2) continue;
+    const authors = new Set(places.map((place) => readRoute(place).author).filter(Boolean));
+    const subjects = new Set(places.map((place) => readRoute(place).subject));
+    for (const link of same) {
+      const { subject, author } = readRoute(link.hash);
+      let difference = `${author} ${subject}`.trim();
+      if (authors.size === places.length) difference = author;
+      else if (subjects.size === places.length) difference = subject;
+      if (difference) link.append(element("span", { class: "which" }, textNode(" ("), difference, textNode(")")));
+    }
+  }
+}
+
+/** Return the start of the digest, or the index, that a route names, and the author whose claim it selects. */
+function readRoute(place: string): { subject: string; author: string } {
+  const [, subject = "", author = ""] = ROUTE.exec(place) ?? [];
+  return { subject: decodeURIComponent(subject).slice(0, DIGEST_SHOWN), author: decodeURIComponent(author) };
+}
