@@ -164,14 +164,26 @@ export async function findRequested(claims: Claims, kind: ArtifactKind, digest: 
  * Resolve a reference that the attestation `by` makes, in the log before `horizon`; null if it leads to no digest.
  * Another author is seen as it stood when `by` was logged, so nothing that it logs later changes the result.
  */
-export async function resolve(
-  whole: Claims,
+export function resolve(
+  claims: Claims,
   by: Claim,
   kind: ArtifactKind,
   what: Resource,
   horizon = Infinity,
 ): Promise<ResolvedReference | null> {
-  const claims = whole.within();
+  const compute = (view: Claims) => resolveInView(view, by, kind, what, horizon);
+  // Every walk of a lineage meets the same datasets. A model's result may change as its files become known.
+  return kind === "dataset" ? claims.once(what, `resolve ${by.index} ${horizon}`, compute) : compute(claims.within());
+}
+
+/** `claims` is a view that no other look-up has truncated. */
+async function resolveInView(
+  claims: Claims,
+  by: Claim,
+  kind: ArtifactKind,
+  what: Resource,
+  horizon: number,
+): Promise<ResolvedReference | null> {
   const pin = kind === "model" ? readHubReference(what, by) : undefined;
   const cited = await findCited(claims, by, kind, what, horizon);
   const digest = cited?.digest ?? digestOf(what, ALGORITHMS[kind]);

@@ -2,6 +2,7 @@
 
 import type { CreditedEntry, Finder, Paging, Query, SearchResult } from "../search/types.ts";
 import { equal, toHex } from "../verifier/bytes.ts";
+import { Cache } from "../verifier/cache.ts";
 import { isMap } from "../verifier/cbor.ts";
 import { Limiter } from "../verifier/limiter.ts";
 import type { Log } from "../verifier/log.ts";
@@ -43,6 +44,9 @@ const OF_VALIDATORS: readonly Kind[] = [
 ];
 /** The most searches of one page that run at a time. A large mixture needs tens of thousands. */
 const SEARCHES_AT_ONCE = 256;
+const RESULT_BYTES_KEPT = 2 ** 27;
+/** An estimate of the memory that a search result takes besides its entries. */
+const RESULT_BYTES = 512;
 /** If a digest is the subject of at most this many entries, one look-up serves all types. */
 const FEW = 16;
 const WITHDRAWAL_PREFIX = `${TYPE_PREFIX}withdrawal:`;
@@ -61,9 +65,19 @@ const CONTENT: Partial<Record<Kind, string>> = {
 export type Role = "subject" | "mention";
 type Key = [algorithm: string, digest: Uint8Array];
 
+/** A result with the view in which it was computed, which tells whether a limit applied. */
+interface Computed {
+  value: unknown;
+  view: Claims;
+}
+
+/** The results of each finder's searches. The parts of a page read the same lineage, each with its own `Claims`. */
+const SEARCHED = new WeakMap<Finder, Cache<string, SearchResult>>();
+
 /** What all views of one page's look-ups have in common. */
 interface Shared {
-  asked: Map<string, Promise<SearchResult>>;
+  /** The results of `once`, by their subject and key. */
+  computed: Map<object, Map<string, Promise<Computed>>>;
   /** For each files digest that was seen, in hexadecimal, one of the files by which its attestations can be found. */
   files: Map<string, Uint8Array>;
   isUncovered: boolean;
@@ -71,13 +85,14 @@ interface Shared {
 }
 
 function startShared(): Shared {
-  return { asked: new Map(), files: new Map(), isUncovered: false, searches: new Limiter(SEARCHES_AT_ONCE) };
+  return { computed: new Map(), files: new Map(), isUncovered: false, searches: new Limiter(SEARCHES_AT_ONCE) };
 }
 
 /** The cached look-ups for one page. They omit publishers' claims, unless that publisher or envelope is asked for (PB11). */
 export class Claims {
   readonly #finder: Finder;
   readonly #shared: Shared;
+  readonly #searched: Cache<string, SearchResult>;
   readonly #cache = new Map<string, Promise<unknown>>();
   #parent: Claims | null = null;
   #isCut = false;
@@ -89,6 +104,8 @@ export class Claims {
   constructor(finder: Finder, shared = startShared()) {
     this.#finder = finder;
     this.#shared = shared;
+    this.#searched = SEARCHED.get(finder) ?? new Cache(RESULT_BYTES_KEPT, estimateBytes);
+    SEARCHED.set(finder, this.#searched);
   }
 
   get log(): Log {
@@ -99,6 +116,22 @@ export class Claims {
   cached<T>(key: string, compute: () => Promise<T>): Promise<T> {
     if (!this.#cache.has(key)) this.#cache.set(key, compute());
     return this.#cache.get(key) as Promise<T>;
+  }
+
+  /** Like `cached`, but shared by all views in which the same attestations count. Each learns of a truncation. */
+  async once<T>(subject: object, name: string, compute: (view: Claims) => Promise<T>): Promise<T> {
+    const key = `${name} ${this.#countsRetracted} ${[...this.#weighed]}`;
+    const known = this.#shared.computed.get(subject) ?? new Map<string, Promise<Computed>>();
+    this.#shared.computed.set(subject, known);
+    let computing = known.get(key);
+    if (!computing) {
+      const view = this.apart();
+      computing = compute(view).then((value) => ({ value, view }));
+      known.set(key, computing);
+    }
+    const { value, view } = await computing;
+    if (view.#isCut) this.cut({ mayHideFlags: view.#mayHideFlags });
+    return value as T;
   }
 
   /** Whether a limit left entries unread. If so, the page must not claim that the log has no more. */
@@ -181,9 +214,7 @@ export class Claims {
   /** Return the raw hits. The caller must check `hasMore`. */
   find(query: Query, paging: Paging): Promise<SearchResult> {
     const key = JSON.stringify([query.by === "digest" ? { ...query, digest: toHex(query.digest) } : query, paging]);
-    const found = this.#shared.asked.get(key) ?? this.#shared.searches.run(() => this.#finder.find(query, paging));
-    this.#shared.asked.set(key, found);
-    return found;
+    return this.#searched.get(key, () => this.#shared.searches.run(() => this.#finder.find(query, paging)));
   }
 
   /** Return the readable attestations of one kind that match a query. */
@@ -325,7 +356,11 @@ export class Claims {
   }
 
   /** Return the withdrawals that name an attestation (Q14), in log order. `listWithdrawals` adds those of VD2. */
-  async withdrawing(claim: Claim): Promise<Claim<"withdrawal:v1">[]> {
+  withdrawing(claim: Claim): Promise<readonly Claim<"withdrawal:v1">[]> {
+    return this.once(claim, "withdrawing", (view) => view.#findWithdrawing(claim));
+  }
+
+  async #findWithdrawing(claim: Claim): Promise<Claim<"withdrawal:v1">[]> {
     const naming = await flatMapAsync(this.bound(listKeys(claim), FEW), async (key) => {
       const found = await this.byAuthor("withdrawal:v1", claim.author, key[1], ["subject", "mention"]);
       return found.filter((withdrawal) => isTarget(withdrawal, key));
@@ -439,6 +474,10 @@ function isTarget({ predicate, subjects }: Claim<"withdrawal:v1">, [algorithm, d
     algorithms.some((each) => [predicate.target, ...subjects].some((what) => digestOf(what, each))),
   );
   return !!decisive?.includes(algorithm) && named.some((what) => hasDigest(what, algorithm, digest));
+}
+
+function estimateBytes({ entries }: SearchResult): number {
+  return entries.reduce((sum, { leaf }) => sum + leaf.length, RESULT_BYTES);
 }
 
 function readAll(found: SearchResult): Claim[] {

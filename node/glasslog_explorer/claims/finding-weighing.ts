@@ -272,7 +272,8 @@ async function listMaintained(claims: Claims, pair: DatedPair, work: LoggedWork)
   const attested = await claims.effective(own.filter(({ kind }) => kind === `${work.kind}:v1`));
   if (!attested.length) return sources; // an author who retracts the whole work hides nothing
   const current = await listSources(claims, { ...pair, deadline: Infinity }, work);
-  return sources.filter((source) => includesWork(current, source));
+  const kept = new Set(current.map(artifactKey));
+  return sources.filter((source) => kept.has(artifactKey(source)));
 }
 
 async function findExplanations(claims: Claims, pair: DatedPair) {

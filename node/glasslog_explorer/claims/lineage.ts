@@ -147,7 +147,7 @@ class LineageWalk {
     };
     const { kind, digest } = lineage.root;
     // Gaps cannot be reported unless all of the root's own attestations were read.
-    if (kind !== "run") await claims.of(`${kind}:v1`, ALGORITHMS[kind], digest, onlyPublisher(authorOf(lineage.root)));
+    if (kind !== "run") await claims.of(`${kind}:v1`, ALGORITHMS[kind], digest, authorOf(lineage.root));
     for (const { part, binds } of await this.#findReleased()) queue(part, binds);
     while (cited.length || matched.length) {
       const left = Math.max(0, PARTS_MAX - lineage.parts.filter(authorOf).length);

@@ -36,11 +36,13 @@ export function webSource(url: string, limits: Partial<WebLimits> = {}): Source 
   const read = async (path: string, limit: number | Condense, bypassCache = false) => {
     const cache = bypassCache ? "reload" : path.startsWith("tile/") ? "default" : "no-cache";
     const get = () => request(base, path, limit, cache, within);
-    return requests.run(() => get().catch(async (error) => {
+    return requests.run(() =>
+      get().catch(async (error) => {
         if (!(error instanceof TransientError)) throw error;
         await new Promise((go) => setTimeout(go, within.pause));
         return get();
-      }));
+      }),
+    );
   };
   return { name: url, read, stream: read };
 }
