@@ -10,7 +10,7 @@ import type { CitedSentence } from "./types.ts";
 
 /** Describe a stage's steps and segments, and whether any is missing. Null if no segment was found. */
 export function describeSteps(stage: Stage): CitedSentence | null {
-  const { run, tree, segments, missing, isPathRead } = stage;
+  const { run, segments, missing, isPathRead } = stage;
   const last = segments.at(-1);
   if (!last) return null;
   const gaps = missing > 0n ? say("site.claims.run.gaps", { count: missing }) : say("site.claims.run.whole");
@@ -20,13 +20,19 @@ export function describeSteps(stage: Stage): CitedSentence | null {
     say("site.claims.run.steps", { ...values, count: BigInt(segments.length) + missing }),
     isPathRead ? gaps : say("site.claims.run.unread"),
     (hasGap || stage.lateGaps.length > 0) && say("site.claims.run.lost"),
-    hasLaterSteps(stage, last)
-      ? say("site.claims.run.later")
-      : isClosed(last)
-        ? say(last.predicate.closed === "finished" ? "site.claims.run.finished" : "site.claims.run.aborted")
-        : tree.isWhole && say("site.claims.run.open"),
+    describeEnd(stage, last),
   );
   return { sentence, indices: segments.map(({ index }) => index) };
+}
+
+/** Say how the run ended. The segment that closes it may have no steps, and then follows the last leading one. */
+function describeEnd(stage: Stage, last: Segment): Sentence | false {
+  if (hasLaterSteps(stage, last)) return say("site.claims.run.later");
+  const { tree } = stage;
+  const following = tree.segments.filter((segment) => tree.leadsTo(last, segment));
+  const closing = [last, ...following].findLast(isClosed);
+  if (!closing) return tree.isWhole && say("site.claims.run.open");
+  return say(closing.predicate.closed === "finished" ? "site.claims.run.finished" : "site.claims.run.aborted");
 }
 
 /** Return whether the run has steps that come after the model's, on any branch that may continue it. */
