@@ -34,10 +34,14 @@ _HERE = Path("config.toml")
 _TOKEN_HEADER = re.compile(rb"\s*\[\[\s*http\s*\.\s*tokens\s*\]\]")
 _HEADER = re.compile(rb"\s*\[")
 
+_SCOPE_HELP = (
+    f"What the token may do: {', '.join(SCOPES)}. A validator's submit token can log results that refuse a model."
+)
+
 
 def add(
     name: TokenName,
-    scope: Annotated[list[str], typer.Option(help=f"What the token may do: {', '.join(SCOPES)}.")],
+    scope: Annotated[list[str], typer.Option(help=_SCOPE_HELP)],
     expires: Annotated[
         str | None, typer.Option(metavar="WHEN", help="A duration such as 90d or 12h, or a date. Default: never.")
     ] = None,
