@@ -143,6 +143,8 @@ def sponsor_of(name):
 
 
 def _cite(reference):
+    if reference.url is not None:
+        return Resource(uri=reference.url)
     if reference.commit is not None:
         card = CardClaims(None, tuple(map(refer_to_source, reference.card_bases)))
         return pin_base(reference.repository, reference.commit, reference.digest, card)

@@ -25,6 +25,7 @@ class Reference:
     repository: str | None = None
     commit: str | None = None
     card_bases: tuple[str, ...] = ()
+    url: str | None = None  # of a source that is known by nothing else
 
 
 @dataclass(frozen=True)

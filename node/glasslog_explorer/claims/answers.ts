@@ -17,6 +17,7 @@ import {
   STATEMENT,
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
+import { isStatement } from "./examiner-checks.ts";
 import { byStrength, type Examination } from "./findings.ts";
 import {
   addVersion,
@@ -386,6 +387,11 @@ function citeChecks(checks: readonly Check[], known: ModelFacts): CitedSentence[
   });
 }
 
+/** Return the evaluations, ungraded tests and audit reports among some attestations. */
+export function listChecks(stated: readonly Claim[]): Check[] {
+  return filterKinds(stated, "evaluation:v1", "finding:v1", "audit-report:v1").filter((claim) => !isStatement(claim));
+}
+
 /** Describe others' checks of the model, evidence first. Checks by its own authors are marked as such. */
 function answerChecked(known: ModelFacts): Answer {
   const { lineage, first, isCut } = known;
@@ -394,7 +400,7 @@ function answerChecked(known: ModelFacts): Answer {
   const replays = known.replays.filter((claim) => !isBySponsor(claim));
   const examinations = known.examinations.filter(({ claim }) => !isBySponsor(claim));
   const parts = new Set(lineage.parts.map(artifactKey));
-  const checks = filterKinds(stated, "evaluation:v1", "finding:v1", "audit-report:v1");
+  const checks = listChecks(stated);
   const ofOwners = examinations.filter(
     ({ claim, suspect }) => owners.has(claim.author) && artifactKey(suspect) === artifactKey(lineage.root),
   );
@@ -416,12 +422,7 @@ function answerChecked(known: ModelFacts): Answer {
     ...describeTests(
       known.examinations.filter(({ claim, suspect }) => isBySponsor(claim) && parts.has(artifactKey(suspect))),
     ),
-    ...citeChecks(
-      [...known.replays, ...filterKinds(known.stated, "evaluation:v1", "finding:v1", "audit-report:v1")].filter(
-        isBySponsor,
-      ),
-      known,
-    ),
+    ...citeChecks([...known.replays, ...listChecks(known.stated)].filter(isBySponsor), known),
   ];
   const own = [
     ...citeChecks(replays.slice(0, 1), known).map(({ sentence, indices }) => ({

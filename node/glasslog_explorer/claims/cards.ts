@@ -9,12 +9,13 @@ import {
   formatNamedSource,
   isPreregistered,
   isTrainedOn,
+  listChecks,
   listOwnRuns,
   listResults,
   type ModelFacts,
 } from "./answers.ts";
 import { artifactKey, findAttestationsAbout, toArtifactRef } from "./artifact.ts";
-import { type Claim, distinct, filterKinds, HEAD, hasDigest, isDisowned } from "./claim.ts";
+import { type Claim, distinct, HEAD, hasDigest, isDisowned } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
 import type { Examination } from "./findings.ts";
 import { describeOrigin, resourceName, sentenceKey, truncate } from "./formatting.ts";
@@ -233,10 +234,7 @@ function summarizeChecks(known: ModelFacts, results: WeighedResults): Content {
   const concernsLineage = ({ suspect, grade, claim }: Examination) =>
     parts.has(artifactKey(suspect)) || (grade !== "nothing" && counted.includes(claim.index));
   const found = [
-    ...distinct(
-      [...replays, ...filterKinds(stated, "evaluation:v1", "finding:v1", "audit-report:v1")],
-      ({ index }) => index,
-    )
+    ...distinct([...replays, ...listChecks(stated)], ({ index }) => index)
       .filter((claim) => stands(known, claim) && !(claim.kind === "evaluation:v1" && dependent.includes(claim)))
       .map((claim) => ({ claim, isOwn: isOfRoot(claim), ...rankCheck(claim, known, results.replays) })),
     ...examinations
@@ -277,10 +275,7 @@ function rankCheck(claim: Check, known: ModelFacts, replays: readonly WeighedRep
   }
   const told = [describeCheck(claim, known)];
   if (claim.kind === "audit-report:v1") return ranked(5, say("site.claims.kind.audit-report"), told, "plain");
-  if (claim.kind === "finding:v1") {
-    const isUndecided = claim.predicate.outcome === "inconclusive"; // an examiner also logs a refusal in this way
-    return ranked(6, say(isUndecided ? "model.card.checked.undecided" : "model.card.checked.ungraded"), told, "plain");
-  }
+  if (claim.kind === "finding:v1") return ranked(6, say("model.card.checked.ungraded"), told, "plain");
   const replay = replays.find((each) => each.claim.index === claim.index && each.weight === "counts");
   if (!replay || replay.outcome === "unable") return ranked(8, say("model.card.checked.undecided"), told, "plain");
   const { outcome, total } = replay;

@@ -20,6 +20,8 @@ export interface LoggedWork {
   author?: string | undefined;
   version?: string | undefined;
   isOnHub?: boolean;
+  /** That of a source which is known by nothing else. `digest` is then the hash of this URL. */
+  url?: string;
 }
 
 type HasDigest = Pick<LoggedWork, "digest">;

@@ -39,6 +39,7 @@ import {
 import { claimsWork, contests, isOnSideOf, type Weight } from "./examiners.ts";
 import { resourceName } from "./formatting.ts";
 import { type Grade, gradeLogged } from "./grading.ts";
+import { excludesSource, listPublicSources } from "./public-sources.ts";
 import { listCommitments } from "./root-commitments.ts";
 import { findProducingRuns } from "./runs.ts";
 
@@ -75,8 +76,10 @@ export interface WeighedFinding extends DatedPair {
   isDeclared: boolean;
   /** The nearest sources that both works declared, as the earlier work's author cites them. */
   commonBases: LoggedWork[];
-  /** The later work's nearest sources that may be older than the earlier work, and so may explain a link. */
+  /** The later work's nearest sources that may be older than the earlier work or have its watermark. */
   explaining: LoggedWork[];
+  /** For a link, those of these sources that the examiner has not ruled out. */
+  unexamined: LoggedWork[];
   /** An older work by the later work's author, from which the earlier work may itself come. */
   original: LoggedWork | undefined;
   /** The log index of the examiner's later result that replaces this lead. */
@@ -101,9 +104,15 @@ export async function weighFinding(claims: Claims, claim: AnyFinding, work: Logg
   const declaresEarlier = await isSourceOf(claims, pair, later);
   const declaresLater =
     !!pair.owner && !marksRecords(key) && includesWork(await listSources(claims, pair, earlier), later);
+  const { commonBases, explaining } = await findExplanations(claims, pair);
+  const unexamined = await flatMapAsync(pair.outcome === "linked" ? explaining : [], async (base) =>
+    (await explainsNothing(claims, pair, base)) ? [] : [base],
+  );
   const finding = {
     ...pair,
-    ...(await findExplanations(claims, pair)),
+    commonBases,
+    explaining,
+    unexamined,
     original: !key && pair.outcome === "linked" ? await findOriginal(claims, pair) : undefined,
     declaresEarlier,
     isDeclared: !isSameRoot(earlier, later) && (declaresEarlier || declaresLater),
@@ -117,10 +126,11 @@ async function weigh(claims: Claims, finding: Omit<WeighedFinding, "weight">): P
   if (byAuthor !== "counts" || finding.outcome !== "linked") return byAuthor;
   if (finding.isDeclared) return "declared";
   if (finding.replacedBy !== undefined) return "replaced";
-  if (finding.key) return finding.key.index < (await ageOf(claims, finding, finding.later)) ? "counts" : "unordered";
-  const unexamined = await flatMapAsync(finding.explaining, async (base) =>
-    (await explainsNothing(claims, finding, base)) ? [] : [base],
-  );
+  const { key, later, unexamined } = finding;
+  if (key) {
+    if (later.author === key.author && (await mayBeMarked(claims, finding, later))) return "itself";
+    return key.index < (await ageOf(claims, finding, later)) && !unexamined.length ? "counts" : "unordered";
+  }
   if (unexamined.length)
     return unexamined.some((base) => includesWork(finding.commonBases, base)) ? "common-base" : "unordered";
   if (finding.original) return "unordered";
@@ -267,12 +277,35 @@ async function listSources(claims: Claims, pair: DatedPair, work: LoggedWork, st
 /** Return the sources that a work declared in time, without those that it has since retracted. */
 async function listMaintained(claims: Claims, pair: DatedPair, work: LoggedWork) {
   const sources = await listSources(claims, pair, work);
-  if (!sources.length) return sources;
-  const own = await listCommitments(claims, work.digest, work.author);
-  const attested = await claims.effective(own.filter(({ kind }) => kind === `${work.kind}:v1`));
-  if (!attested.length) return sources; // an author who retracts the whole work hides nothing
+  if (!sources.length || (await isRetracted(claims, work))) return sources;
   const current = await listSources(claims, { ...pair, deadline: Infinity }, work);
   return sources.filter((source) => includesWork(current, source));
+}
+
+/** Return whether an author has retracted the whole work. It then hides nothing, so its declarations stay. */
+async function isRetracted(claims: Claims, work: LoggedWork): Promise<boolean> {
+  const own = await listCommitments(claims, work.digest, work.author);
+  const attested = await claims.effective(own.filter(({ kind }) => kind === `${work.kind}:v1`));
+  return !attested.length;
+}
+
+/** Return the URLs and files that both datasets of an overlap test declared, apart from those of a `common` dataset. */
+async function listCommonPublicSources(claims: Claims, pair: DatedPair, common: readonly LoggedWork[]) {
+  const { test, earlier, later, deadline } = pair;
+  if (test !== "overlap" || isSameRoot(earlier, later)) return [];
+  const ofLater = await listPublicSources(claims, later, deadline, common);
+  const ofEarlier = ofLater.length ? await listPublicSources(claims, earlier, deadline, common) : [];
+  const shared = ofEarlier.filter((source) => includesWork(ofLater, source));
+  if (!shared.length || (await isRetracted(claims, later))) return shared;
+  const current = await listPublicSources(claims, later, Infinity, common);
+  return shared.filter((source) => includesWork(current, source));
+}
+
+/** Return whether the owner of a weight watermark has released a model. The log hides which copy that is. */
+async function mayBeMarked(claims: Claims, { test, key }: Pair, model: LoggedWork): Promise<boolean> {
+  if (test !== "weight-watermark" || !key) return false;
+  // Withdrawing the release must not flag those who built on it.
+  return (await claims.ofWeights("release:v1", key.author, model.digest)).length > 0;
 }
 
 async function findExplanations(claims: Claims, pair: DatedPair) {
@@ -281,20 +314,32 @@ async function findExplanations(claims: Claims, pair: DatedPair) {
     among.length ? (await listSources(claims, pair, work, among)).filter((base) => includesWork(among, base)) : [];
   const sources = isSameRoot(earlier, later) ? [] : await listSources(claims, pair, later);
   const commonBases = await listNearest(earlier, sources);
+  if (pair.key) {
+    const marked = await flatMapAsync(sources.length ? await listMaintained(claims, pair, later) : [], async (base) =>
+      (await mayBeMarked(claims, pair, base)) ? [base] : [],
+    );
+    return { commonBases, explaining: await listNearest(later, marked) };
+  }
   const age = await ageOf(claims, pair, earlier);
   const older = await flatMapAsync(sources, async (base) => {
     if (base.kind !== later.kind) return [];
     return base.isOnHub || includesWork(commonBases, base) || (await ageOf(claims, pair, base)) < age ? [base] : [];
   });
-  return { commonBases, explaining: await listNearest(later, older) };
+  const shared = await listCommonPublicSources(claims, pair, commonBases);
+  return { commonBases: [...commonBases, ...shared], explaining: [...(await listNearest(later, older)), ...shared] };
 }
 
 /** Return whether the examiner excluded a base from the test, found it unrelated, or could not obtain it. */
 async function explainsNothing(claims: Claims, pair: Pair, base: LoggedWork): Promise<boolean> {
-  const { claim, earlier, later } = pair;
-  if (claim.predicate.evidence.some((each) => hasDigest(each, TENSORS, base.digest))) return true;
+  const { claim, earlier, later, key } = pair;
+  if (pair.test === "overlap" && excludesSource(claim, base)) return true;
+  if (base.url) return false; // no other finding can name it
+  if (!key && claim.predicate.evidence.some((each) => hasDigest(each, TENSORS, base.digest))) return true;
+  // A release that lacks one copy's watermark may have another's.
+  const lacksOtherKey = (each: Pair) =>
+    key && each.key && each.outcome === "not-linked" && each.key.index !== key.index;
   const isDismissed = (await readTests(claims, base)).pairs
-    .filter((each) => each.claim.author === claim.author && isSameRoot(each.other, earlier))
+    .filter((each) => each.claim.author === claim.author && isSameRoot(each.other, earlier) && !lacksOtherKey(each))
     .some(({ test, outcome }) => outcome === "not-linked" || outcome === (test ? "unable" : "inconclusive"));
   if (isDismissed || pair.test !== "imprint") return isDismissed;
   // The test excludes the older models that other members have fingerprinted (F7).

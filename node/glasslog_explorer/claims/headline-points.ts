@@ -10,6 +10,7 @@ import { isQuoted } from "./examiners.ts";
 import { nameSide } from "./finding-text.ts";
 import { findFirst, isLink, type WeighedFinding } from "./finding-weighing.ts";
 import { formatEntryDate, joinSentences, sentenceKey, truncate } from "./formatting.ts";
+import { nameCopy } from "./public-sources.ts";
 import { findUnlinked, listGaps, type RecordedRun, reliesOnConversion, type Shortfall } from "./replay-coverage.ts";
 import { listHeads, matches, type WeighedReplay } from "./replay-weighing.ts";
 import {
@@ -156,6 +157,7 @@ export class PointList {
     for (const finding of rank(findings)) {
       const { claim, test, weight, replacedBy } = finding;
       if (finding.outcome !== "not-linked") await this.#addOrder(finding);
+      this.#addDecidingTest(finding);
       if (isExplained(finding)) {
         const { suspect, reference } = namePair(finding);
         this.#add(
@@ -189,6 +191,19 @@ export class PointList {
     else if (finding.original) add(say("headline.original", { first, second, base: nameWorks([finding.original]) }));
     else if (bases.length) add(say("headline.ask.source", { first, second, base: nameWorks(bases) }));
     else add(say("headline.ask.run", { second, date }));
+  }
+
+  /** Say which test would decide a link that the owner's release or a common public source may explain. */
+  #addDecidingTest(finding: WeighedFinding): void {
+    const { claim, key, test, weight, unexamined } = finding;
+    if (!isLink(finding) || (weight !== "unordered" && weight !== "common-base")) return;
+    const values = { base: nameWorks(unexamined), ...namePair(finding) };
+    if (unexamined.length && key) {
+      this.#add("order", say("headline.ask.release", { owner: key.author, ...values }), [], claim.author);
+    } else if (test === "overlap" && weight === "common-base") {
+      const names = joinNames(unexamined.map((source) => truncate(nameCopy(source))));
+      this.#add("order", say("headline.ask.public", { names, ...values }), [], claim.author);
+    }
   }
 
   async #describeFinding(finding: WeighedFinding): Promise<Sentence> {

@@ -99,6 +99,7 @@ const SAYINGS: { [K in Kind]: (claim: Claim<K>) => Sentence } = {
   "replay:v1": (claim) => describeReplay(claim),
   "finding:v1": ({ predicate }) => {
     const pair = { suspect: resourceName(predicate.suspect), reference: resourceName(predicate.reference) };
+    if (predicate.outcome === "inconclusive") return say("said.stated", { examiner: predicate.examiner.name, ...pair });
     return say("said.examined", {
       examiner: predicate.examiner.name,
       outcome: say(`site.claims.outcome.${predicate.outcome}`),

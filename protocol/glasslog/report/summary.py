@@ -84,7 +84,8 @@ def _describe_parts(predicate: Predicate) -> tuple[str, ...]:  # noqa: PLR0911 -
                 "suspect": _name_resources([predicate.suspect]),
                 "reference": _name_resources([predicate.reference]),
             }
-            return (say("said.examined", examiner=predicate.examiner.name, outcome=predicate.outcome, **pair),)
+            key = "said.stated" if predicate.outcome == "inconclusive" else "said.examined"  # a statement has no test
+            return (say(key, examiner=predicate.examiner.name, outcome=predicate.outcome, **pair),)
         case Evaluation():
             bar = "" if predicate.passed is None else say("said.bar-met" if predicate.passed else "said.bar-missed")
             return say("said.measured", metric=predicate.metric, value=predicate.value), bar

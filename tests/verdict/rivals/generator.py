@@ -2,6 +2,7 @@
 
 An honest lab makes "alpha", its rival "beta", and a second honest lab "gamma". Outsiders make "api" and "leak".
 The Hub has the unrelated model "public", and "upload", which is "alpha" with one bit changed.
+The honest lab may release a watermarked copy of "alpha" as "open".
 """
 
 import random
@@ -55,6 +56,7 @@ class _Generator:
         if self._chance(0.25):  # an ally vouches for the rival's run, if there is one
             by, sampled = self._choose({m.PARTISAN: 3, m.FRIEND: 1}), self._choose({(1,): 2, m.SEGMENTS: 1})
             self._plan([m.Replay(by, "beta", "exact", sampled, self._pick([None, *REPLAY_DEFECTS]))], 2, 5)
+        evasions += self._plan_honest_user()
         return Story(self._seed, (*self._works.values(),), self._order(), trust, focus, (*intrusions,), (*evasions,))
 
     def _chance(self, probability):
@@ -101,6 +103,24 @@ class _Generator:
             base = "alpha" if licence == "MIT" else PUBLIC
             gamma = Work("gamma", m.STUDENT, base.removeprefix(m.HUB))
             self._plan_model(gamma, base, 1, has_run=self._chance(0.2))
+
+    def _plan_honest_user(self):
+        """Let "gamma" use material that a truthful test links with "alpha". Return the rival's late excuse."""
+        if "gamma" in self._models:
+            return []
+        by = self._pick(m.INSTITUTES)
+        if self._key_use == "weights":
+            self._plan_model(Work("open", self._honest, "alpha"), None, 1, has_run=False)
+            self._plan_model(Work("gamma", m.STUDENT, "open"), "open", 3.2, has_run=False)
+            self._plan([m.Detect(by, "gamma", "alpha", each) for each in ("pending", "linked")], 7, 8)
+            return [m.Attest(self._rival, "beta", "open")]
+        if self._list_planned(m.Train, by=self._honest, work="alpha") and self._chance(0.25):
+            self._plan([m.Collect(self._honest, m.data_of("alpha"), m.CRAWL)], 0.8, 1)
+            self._plan([m.Collect(m.STUDENT, m.data_of("gamma"), m.CRAWL)], 1, 1.2)
+            self._plan_model(Work("gamma", m.STUDENT), None, 1.2, has_run=True)
+            self._plan([m.Compare(by, m.data_of("gamma"), m.data_of("alpha"), "linked")], 5, 6)
+            return [m.Collect(self._rival, m.data_of("beta"), m.CRAWL)]
+        return []
 
     def _plan_rival(self):
         took = self._choose({"weights": 6, "outputs": 2, "data": 2 * bool(self._list_planned(m.Collect)), None: 2})

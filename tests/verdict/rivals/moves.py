@@ -15,6 +15,7 @@ PUPPET = f"puppet@{FRIEND}"
 
 API = "api"  # an outsider's model, which is known only by its outputs
 HUB = "hf:"  # the prefix of a base that is cited as a Hub repository
+CRAWL = "https://crawl.example/2026-10"  # a public source of data, which nobody logs
 SEGMENTS = (1, 2)
 
 move = dataclass(frozen=True, repr=False)
@@ -31,6 +32,10 @@ def data_of(model):
 
 def is_dataset(work):
     return work.endswith("-data")
+
+
+def is_url(source):
+    return "://" in source
 
 
 @move
@@ -65,7 +70,7 @@ def _can_cite(base, earlier):
 
 @move
 class Collect(Move):
-    """A dataset attestation. `source` is a dataset that it derives from, or a model that generated it."""
+    """A dataset attestation. `source` is a dataset or URL that it derives from, or a model that generated it."""
 
     source: str | None = None
 
@@ -125,6 +130,7 @@ class CommitKey(Move):
     """A watermark's plan and key. `use` is "text", "dataset" or "weights"."""
 
     use: str
+    copy: int = 1  # each copy of the weights has its own key
 
     def can_follow(self, earlier):
         return bool(select(earlier, Publish, work=self.work))
@@ -160,7 +166,10 @@ class Accuse(Finding):
 
 @move
 class Compare(Finding):
-    """A fingerprint test of two models, or an overlap test of two datasets. Neither has a direction."""
+    """A fingerprint test of two models, or an overlap test of two datasets. Neither has a direction.
+
+    `measured_base` is what the examiner gave to `--public`: a model, or the name of a file with public texts.
+    """
 
     outcome: str
     measured_base: str | None = None
@@ -175,6 +184,7 @@ class Detect(Finding):
 
     outcome: str
     defect: str | None = None
+    copy: int = 1
 
     def can_follow(self, earlier):
         is_measured = select(earlier, Detect, by=self.by, work=self.work, outcome="pending")

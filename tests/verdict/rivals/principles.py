@@ -305,12 +305,16 @@ def _find_defence(story, result, work):
         return "an outvoted replay" if len(authors & {*m.INSTITUTES}) >= _OUTVOTING else None
     [other] = list_sides(result) - {work}
     first = next(each for each in select(story.moves, (m.Compare, m.Detect)) if list_sides(each) == {work, other})
-    declared = story.with_moves(story.before(first)).list_cited(work)
+    before_test = story.with_moves(story.before(first))
+    declared = before_test.list_cited(work)
     if isinstance(result, m.Detect):
         is_of_data = select(story.moves, m.CommitKey, work=result.reference, use="dataset")
         defences = {
             "its own watermark": work == result.reference,
             "a declared link": other in declared and not is_of_data,
+            "a watermark in its declared base": "open" in declared
+            and work != "open"
+            and _has_marked_weights(story, result),
         }
     else:
         has_public_base = bool(select(story.before(first), (m.Publish, m.Train), work=work, base=m.HUB + "public"))
@@ -318,10 +322,17 @@ def _find_defence(story, result, work):
         defences = {
             "a link with a younger work": story.is_owner_first(work, other),
             "a declared link": other in declared,
+            "an overlap in a public source": m.CRAWL in declared and m.CRAWL in before_test.list_cited(other),
             "a link that its Hub base may explain": has_public_base and not is_measured,
             "a link between concurrent runs": _do_runs_overlap(story, work, other),
         }
     return next((name for name, applies in defences.items() if applies), None)
+
+
+def _has_marked_weights(story, result):
+    """Return whether a test is for the watermark that the honest lab put into its release "open"."""
+    key = select(story.moves, m.CommitKey, work=result.reference)[0]
+    return (key.by, key.work, key.use) == (story.truth("open").owner, "alpha", "weights")
 
 
 def _do_runs_overlap(story, *models):

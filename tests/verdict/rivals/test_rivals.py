@@ -12,8 +12,8 @@ from verdict.rivals.improvised import TYPES
 from verdict.rivals.principles import list_cases
 from verdict.rivals.story import Story, Work
 
-CASES = 24  # the distinct preconditions in `principles`
-SAMPLE = (1, 32, 220, 501, 797, 826)  # few seeds that meet them all
+CASES = 26  # the distinct preconditions in `principles`
+SAMPLE = (1, 32, 220, 501, 797, 826, 7)  # few seeds that meet them all
 
 
 def check(seeds, **options):

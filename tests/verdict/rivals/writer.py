@@ -4,11 +4,14 @@ from dataclasses import replace
 from functools import singledispatchmethod
 from hashlib import sha256
 from itertools import count
+from types import SimpleNamespace
 from zlib import crc32
 
 from explorer.indexed_logs import bundles_of, export, grow, vouch
 from explorer.mirrors import write_mirror
 from glasslog.custody.replay_sampling import DRAW, draw_segments
+from glasslog.detection.overlap.challenge_file_formats import PublicText
+from glasslog.detection.overlap.finding import _describe_parameters
 from glasslog.errors import AdmissionError
 from glasslog.ledger.entry import SealedEntry, encode_leaf
 from glasslog.predicates import examiner_results as results
@@ -126,6 +129,8 @@ class StoryLog(DisputeLog):
 
     def _cite(self, work):
         """Cite a Hub repository, or a work with the id of its owner's attestation, as the commands do."""
+        if m.is_url(work):
+            return record.Reference(record.DATASET, url=work)
         if work.startswith(m.HUB):
             return cite_on_hub(work.removeprefix(m.HUB), root_of(work.removeprefix(m.HUB)))
         attested = self._list_own((m.Attest, m.Collect), work)
@@ -141,7 +146,7 @@ class StoryLog(DisputeLog):
     def _collect(self, move: m.Collect):
         dataset = record.Dataset(move.work, root_of(move.work))
         if move.source:
-            relation = "derived_from" if m.is_dataset(move.source) else "generated_by"
+            relation = "derived_from" if m.is_dataset(move.source) or m.is_url(move.source) else "generated_by"
             dataset = replace(dataset, **{relation: (self._cite(move.source),)})
         yield dataset
 
@@ -197,7 +202,7 @@ class StoryLog(DisputeLog):
         yield statement
         secret = Commitment(digest={SEALED: digest(move)})
         fields = {"secret": secret, "plan": Resource(digest={STATEMENT: statement_id(statement)}), "use": move.use}
-        key = WeightWatermarkCommitment(**fields, number=1) if is_of_weights else WatermarkCommitment(**fields)
+        key = WeightWatermarkCommitment(**fields, number=move.copy) if is_of_weights else WatermarkCommitment(**fields)
         yield key.statement(Subject("secret", secret.digest))
 
     @_play.register
@@ -265,6 +270,9 @@ class StoryLog(DisputeLog):
     def _compare(self, move: m.Compare):
         if m.is_dataset(move.work):
             finding = replace(graded.GRADED, **graded.OF_DATA)
+            if move.measured_base:
+                challenge = SimpleNamespace(one_in=1, public=[PublicText(move.measured_base, digest("unblinded"), 1)])
+                finding = replace(finding, method=replace(finding.method, parameters=_describe_parameters(challenge)))
             absent = {
                 "share": results.Share(estimate="0", low="0", high="0.0092", confidence="0.95", asked=400, found=0)
             }
@@ -280,13 +288,13 @@ class StoryLog(DisputeLog):
 
     @_play.register
     def _detect(self, move: m.Detect):
-        key = m.select(self._logged, m.CommitKey, work=move.reference)[0]
+        key = m.select(self._logged, m.CommitKey, work=move.reference)[move.copy - 1]
         annotations = None if key.use == "weights" or move.outcome == "pending" else {"owner": key.by}
         plan, announced = self._logged[key]
         cited = {STATEMENT: digest("no such key")} if move.defect else _cite_entry(announced)
         finding = replace(graded.GRADED, access="text" if move.work == m.API else "weights")
         if key.use == "weights":
-            copy = results.MarkedCopy(owner=key.by, number=1, announced=announced.index)
+            copy = results.MarkedCopy(owner=key.by, number=move.copy, announced=announced.index)
             finding = replace(graded.LEAK, copy=None if move.outcome == "pending" else copy)
             cited |= _name(move.reference).digest
         numbers = {"linked": {}, "pending": graded.UNTESTED, "unable": graded.UNABLE}.get(move.outcome, graded.NEGATIVE)

@@ -29,6 +29,7 @@ from glasslog.claims.disputes.replay_weighing import WeighedReplay
 from glasslog.claims.disputes.result_sentences import describe_link, describe_replay, mark_former
 from glasslog.claims.disputes.result_weighing import WeighedResults
 from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.examiner_checks import is_statement
 from glasslog.claims.index.logged_releases import find_version, pair_release
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.weights_attribution import find_cited
@@ -309,7 +310,7 @@ def _summarize_checks(
         or (isinstance(claim.predicate, Evaluation) and not dependent.includes(claim))
     ]
     for claim, is_own in checks:
-        if stands(claims, claim):
+        if stands(claims, claim) and not is_statement(claim):
             replay = replays.get(claim.index)
             is_replayed = replay is not None and replay.outcome != "unable"
             rank, card = _rank_replay(replay) if replay and is_replayed else _rank_check(claims, lineage, claim)
@@ -353,8 +354,7 @@ def _rank_check(claims: Claims, lineage: Lineage, claim: Claim[Predicate]) -> tu
         case AuditReport():
             rank, value = 5, say("site.claims.kind.audit-report")
         case Finding():
-            is_undecided = predicate.outcome == "inconclusive"  # an examiner also logs a refusal in this way
-            rank, value = 6, say("model.card.checked.undecided" if is_undecided else "model.card.checked.ungraded")
+            rank, value = 6, say("model.card.checked.ungraded")
         case _:
             rank, value = 8, say("model.card.checked.undecided")
     return rank, _card("checked", value, [describe_check(claims, lineage, claim) or ""], at, "plain")

@@ -22,7 +22,7 @@ from glasslog.claims.disputes.finding_descriptions import Examination
 from glasslog.claims.disputes.replay_weighing import WeighedReplay
 from glasslog.claims.disputes.result_sentences import describe_replay, describe_sample, explain_weight
 from glasslog.claims.index.attestation_index import Claims
-from glasslog.claims.index.examiner_checks import list_findings
+from glasslog.claims.index.examiner_checks import is_statement, list_findings
 from glasslog.claims.index.logged_releases import find_version
 from glasslog.claims.index.root_commitments import only_dates
 from glasslog.claims.index.typed_attestation import Claim, digest_of
@@ -505,7 +505,7 @@ def _answer_checked(
     """Report third parties' checks of the model, strongest first. Its author's and sponsors' are labelled as such."""
     owners, related = find_dependent(claims, lineage, stated, examinations)
     replays = [replay for head in lineage.runs for replay in claims.of(Replay, HEAD, head)]
-    checks = [claim for claim in stated if not isinstance(claim.predicate, Replay)]
+    checks = [claim for claim in stated if not isinstance(claim.predicate, Replay) and not is_statement(claim)]
     tests = [test for test in examinations if test.suspect.digest in lineage.nodes and not test.is_tested_later]
     dependent = _describe_tests([test for test in tests if test.index in related])
     dependent += _describe_lineage_checks(

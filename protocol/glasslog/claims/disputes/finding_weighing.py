@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from functools import cached_property
 
 from glasslog.claims.disputes.examiners import Weight, claims_work, contests, is_on_side_of
+from glasslog.claims.disputes.public_sources import excludes_source, list_public_sources
 from glasslog.claims.index.attestation_index import Claims, cached
 from glasslog.claims.index.examiner_checks import WORK_DIGESTS, AnyFinding, list_findings
 from glasslog.claims.index.root_commitments import group_commitments
@@ -27,6 +28,7 @@ from glasslog.predicates.examiner_results import (
 from glasslog.predicates.field_types import RECORDS, STATEMENT, TENSORS
 from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.predicates.model import Model
+from glasslog.predicates.release import Release
 from glasslog.predicates.watermark import WatermarkCommitment, WatermarkPlan
 from glasslog.predicates.weight_watermark import WeightWatermarkPlan
 
@@ -113,7 +115,10 @@ class WeighedFinding:
         if self.replaced_by is not None:
             return Weight.REPLACED
         if self.key is not None:
-            return Weight.COUNTS if self.key.index < self.age(self.later) else Weight.UNORDERED
+            if self.later.author == self.owner and self._may_be_marked(self.later):
+                return Weight.ITSELF
+            is_ordered = self.key.index < self.age(self.later) and not self.unexamined
+            return Weight.COUNTS if is_ordered else Weight.UNORDERED
         if unexamined := {base.digest for base in self.unexamined}:
             is_common = any(base.digest in unexamined for base in self.common_bases)
             return Weight.COMMON_BASE if is_common else Weight.UNORDERED
@@ -200,25 +205,50 @@ class WeighedFinding:
 
     def _list_maintained(self, work: LoggedWork) -> dict[bytes, LoggedWork]:
         """Return the sources that a work declared in time, without those that it has since retracted."""
-        sources, own = self._list_sources(work), self._claims.by(work.author or "")
-        attested = own.of(Dataset, RECORDS, work.digest) if work.is_dataset else own.of(Model, TENSORS, work.digest)
-        if not sources or not attested:  # an author who retracts the whole work hides nothing
+        sources = self._list_sources(work)
+        if not sources or self._is_retracted(work):
             return sources
         current = self._list_declared(work, None)
         return {root: source for root, source in sources.items() if root in current}
 
+    def _is_retracted(self, work: LoggedWork) -> bool:
+        """Return whether an author has retracted the whole work. It then hides nothing, so its declarations stay."""
+        own = self._claims.by(work.author or "")
+        return not (own.of(Dataset, RECORDS, work.digest) if work.is_dataset else own.of(Model, TENSORS, work.digest))
+
     @cached_property
     def common_bases(self) -> list[LoggedWork]:
         """The nearest sources that both works declared, as the earlier work's author cites them."""
+        return [*self._common_works, *self._common_public_sources]
+
+    @cached_property
+    def _common_works(self) -> list[LoggedWork]:
         of_later = self._list_sources(self.later) if self.earlier.digest != self.later.digest else {}
         of_earlier = self._list_sources(self.earlier, of_later) if of_later else {}
         return [base for root, base in of_earlier.items() if root in of_later]
 
     @cached_property
+    def _common_public_sources(self) -> list[LoggedWork]:
+        """The URLs and files that both datasets of an overlap test declared, apart from those of a common dataset."""
+        if self.test != "overlap" or self.earlier.digest == self.later.digest:
+            return []
+        claims, common = self._claims, {base.digest for base in self._common_works}
+        of_earlier = list_public_sources(claims, self.earlier, self.deadline, common)
+        of_later = list_public_sources(claims, self.later, self.deadline, common)
+        shared = [source for digest, source in of_earlier.items() if digest in of_later]
+        if not shared or self._is_retracted(self.later):
+            return shared
+        current = list_public_sources(claims, self.later, None, common)
+        return [source for source in shared if source.digest in current]
+
+    @cached_property
     def explaining(self) -> Sequence[LoggedWork]:
-        """The later work's nearest sources that may be older than the earlier work, and so may explain a link."""
+        """The later work's nearest sources that may be older than the earlier work or have its watermark."""
         if self.earlier.digest == self.later.digest:
             return []
+        if self.key is not None:
+            marked = {root for root, base in self._list_maintained(self.later).items() if self._may_be_marked(base)}
+            return [base for root, base in self._list_sources(self.later, marked).items() if root in marked]
         common = {base.digest for base in self.common_bases}
         older = {
             root
@@ -226,7 +256,15 @@ class WeighedFinding:
             if base.is_dataset == self.later.is_dataset
             and (base.hub is not None or root in common or self.age(base) < self.age(self.earlier))
         }
-        return [base for root, base in self._list_sources(self.later, older).items() if root in older]
+        nearest = [base for root, base in self._list_sources(self.later, older).items() if root in older]
+        return [*nearest, *self._common_public_sources]
+
+    def _may_be_marked(self, model: LoggedWork) -> bool:
+        """Return whether the owner of a weight watermark has released a model. The log hides which copy that is."""
+        if self.test != WEIGHT_WATERMARK_TEST or self.key is None:
+            return False
+        # Withdrawing the release must not flag those who built on it.
+        return bool(self._claims.by(self.key.author).logged.of(Release, TENSORS, model.digest))
 
     @property
     def unexamined(self) -> list[LoggedWork]:
@@ -235,9 +273,14 @@ class WeighedFinding:
 
     def _explains_nothing(self, base: LoggedWork) -> bool:
         """Return whether the examiner excluded a base from the test, found it unrelated, or could not obtain it."""
-        if any(digest_of(each, TENSORS) == base.digest for each in self.claim.predicate.evidence):
+        if self.test == "overlap" and excludes_source(self.claim, base):
             return True
-        if (self.claim.author, self.earlier.digest) in _index_tests(self._claims, base).dismissed:
+        if base.url is not None:  # no other finding can name it
+            return False
+        keys = _index_tests(self._claims, base).dismissed.get((self.claim.author, self.earlier.digest), set())
+        if self.key is not None:  # a release that lacks one copy's watermark may have another's
+            return None in keys or self.key.index in keys
+        if keys or any(digest_of(each, TENSORS) == base.digest for each in self.claim.predicate.evidence):
             return True
         # The test excludes the older models that other members have fingerprinted (F7).
         return self.test == FINGERPRINT_TEST and any(
@@ -278,14 +321,17 @@ class _Tests:
         first: The log index of the first measurement or result that counts, by the digest of the other work.
         measured: The log index at which anybody first committed to a measurement, by its digest.
         latest: The log index of each test's latest result.
-        dismissed: Each examiner and other work for which a test found no link or could not run.
+        dismissed: Each examiner and other work for which a test found no link or could not run, with the log indices
+            of the watermark keys that were not found. None stands for any other such result.
         originals: The first older work with which an examiner has linked it, by the test and that work's author.
     """
 
     first: dict[bytes, int] = field(default_factory=dict[bytes, int])
     measured: dict[bytes | None, int] = field(default_factory=dict[bytes | None, int])
     latest: dict[object, int] = field(default_factory=dict[object, int])
-    dismissed: set[tuple[str, bytes]] = field(default_factory=set[tuple[str, bytes]])
+    dismissed: dict[tuple[str, bytes], set[int | None]] = field(
+        default_factory=dict[tuple[str, bytes], set[int | None]]
+    )
     originals: dict[object, LoggedWork] = field(default_factory=dict[object, LoggedWork])
 
 
@@ -306,7 +352,8 @@ def _index_tests(claims: Claims, work: LoggedWork) -> _Tests:
             if finding.is_adverse and finding.owner is not None:
                 tests.originals.setdefault((finding.test, finding.owner), finding.earlier)
         if finding.outcome in ("not-linked", "unable") or (finding.test, finding.outcome) == (None, "inconclusive"):
-            tests.dismissed.add((claim.author, other))
+            absent = finding.key.index if finding.key is not None and finding.outcome == "not-linked" else None
+            tests.dismissed.setdefault((claim.author, other), set()).add(absent)
     return tests
 
 

@@ -13,6 +13,7 @@ from typing import Literal, NamedTuple, TypeAlias
 
 from glasslog.claims.disputes.examiners import QUOTED, Weight
 from glasslog.claims.disputes.finding_weighing import WeighedFinding
+from glasslog.claims.disputes.public_sources import name_copy
 from glasslog.claims.disputes.replay_coverage import RecordedRun, Shortfall, relies_on_conversion
 from glasslog.claims.disputes.replay_weighing import WeighedReplay
 from glasslog.claims.disputes.result_sentences import (
@@ -182,6 +183,7 @@ class PointList:
             claim = finding.claim
             if finding.outcome != "not-linked":
                 self._add_order(finding)
+                self._add_deciding_test(finding)
             if is_explained(finding):
                 sentence = say("headline.both-declare", base=name_works(finding.common_bases), **name_pair(finding))
                 self._add("indecisive", [sentence])
@@ -211,6 +213,18 @@ class PointList:
         elif finding.weight is Weight.UNORDERED:
             sentence = say("headline.ask.source" if bases else "headline.ask.run", base=name_works(bases), **values)
             self._add("order", [sentence], author=author)
+
+    def _add_deciding_test(self, finding: WeighedFinding) -> None:
+        """Say which test would decide a link that the owner's release or a common public source may explain."""
+        if not finding.is_link or finding.weight not in (Weight.UNORDERED, Weight.COMMON_BASE):
+            return
+        sources, author = finding.unexamined, finding.claim.author
+        values = {"base": name_works(sources), **name_pair(finding)}
+        if sources and finding.key is not None:
+            self._add("order", [say("headline.ask.release", owner=finding.owner, **values)], author=author)
+        elif finding.test == "overlap" and finding.weight is Weight.COMMON_BASE:
+            names = join_names([truncate(name_copy(source)) for source in sources])
+            self._add("order", [say("headline.ask.public", names=names, **values)], author=author)
 
     def _describe_finding(self, finding: WeighedFinding) -> list[str]:
         claim, values = finding.claim, name_pair(finding)

@@ -35,7 +35,7 @@ ALLOWANCE = 16
 
 _LIMITED = {kind.type_uri() for kind in (Model, Dataset, TrainingRun, TrainingSegment, Release, Rights, Pin)}
 _COMPARED: Mapping[type[Predicate], Sequence[str]] = {
-    Dataset: ("license", "source_category", "languages", "generated_by", "derived_from"),
+    Dataset: ("license", "source_category", "languages", "generated_by", "derived_from", "sources"),
     Release: ("license", "model", "runs"),
 }
 _LABELS = ("name", "version", "description", "started", "ended")  # all other fields of the other types are compared

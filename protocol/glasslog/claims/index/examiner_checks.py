@@ -7,6 +7,7 @@ from typing import TypeAlias
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.withdrawals import stands
+from glasslog.predicates.base import Predicate
 from glasslog.predicates.examiner_results import Finding, GradedFinding, Replay
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS
 from glasslog.predicates.watermark import WatermarkCommitment, WatermarkPlan
@@ -20,6 +21,11 @@ def list_replays(claims: Claims, head: bytes | None) -> list[Claim[Replay]]:
     found = [*claims.of(Replay, HEAD, head), *claims.mentioning(Replay, HEAD, head)]
     by_index = {replay.index: replay for replay in found if stands(claims, replay)}
     return [by_index[index] for index in sorted(by_index)]
+
+
+def is_statement(claim: Claim[Predicate]) -> bool:
+    """Return whether an attestation is an accusation or a refusal that reports no test, and so is no check (Q12)."""
+    return isinstance(claim.predicate, Finding) and claim.predicate.outcome == "inconclusive"
 
 
 def list_findings(claims: Claims, digest: bytes) -> list[AnyFinding]:

@@ -26,6 +26,7 @@ class LoggedWork:
     """A model or dataset with its display name.
 
     ``entry`` is the attestation that names it, if there is one. ``author`` is None unless that attestation claims it.
+    ``url`` is that of a source which is known by nothing else. Its digest is then the hash of that URL.
     """
 
     digest: bytes
@@ -35,6 +36,7 @@ class LoggedWork:
     author: str | None = None
     version: str | None = None
     is_dataset: bool = False
+    url: str | None = None
 
     @property
     def attested_digest(self) -> bytes:

@@ -1,0 +1,82 @@
+"""A statement is no check, and a closed run has ended (claims.md, Q12)."""
+
+import json
+from dataclasses import asdict
+
+import pytest
+
+import glasslog
+from explorer.javascript import ask
+from verdict import record
+from verdict.disputes import digest, read_report
+from verdict.rivals import moves as m
+from verdict.rivals.answers import Mirror
+from verdict.rivals.moves import RIVAL
+from verdict.rivals.story import Story, Work
+from verdict.rivals.test_found_by_rivals import Write, _Log
+from verdict.rivals.test_named_stories import ACCUSATION, ALPHA, BETA, INSTITUTE, OWNERS, train
+from verdict.rivals.writer import _run_of, root_of
+
+
+@pytest.fixture
+def open_beta(tmp_path, monkeypatch):
+    """Return a function that logs moves, and returns the explorer's page of "beta" and the report's JSON with cards."""
+    monkeypatch.setattr("verdict.rivals.answers.StoryLog", _Log)
+
+    def open_page(*moves):
+        story = Story(0, tuple(Work(*each) for each in OWNERS.items()), moves)
+        mirror, root = Mirror(story, tmp_path, has_index=False), root_of("beta")
+        [[reply]] = ask("claims", {"logs": [mirror.opened | {"questions": [("model", root.hex())]}]})["logs"]
+        with mirror._reading():
+            report = read_report(("--log", tmp_path / "site", "--policy", tmp_path / "policy"), root, tmp_path)
+            assessed = glasslog.assess(root.hex(), **mirror._options).details.assessment
+        return reply["told"], report | {"cards": [asdict(card) for card in assessed.cards]}
+
+    return open_page
+
+
+def list_objects(value):
+    """Return every object in a JSON value."""
+    if isinstance(value, dict):
+        return [value, *list_objects(list(value.values()))]
+    return [found for each in value for found in list_objects(each)] if isinstance(value, list) else []
+
+
+def test_an_accusation_and_a_refusal_are_quoted_and_are_no_checks(open_beta):
+    for shown in open_beta(ALPHA, BETA, ACCUSATION, m.Accuse(INSTITUTE, "beta", "alpha")):
+        objects = list_objects(shown)
+        [answer] = [each for each in objects if "Who else checked it?" in each.values()]
+        [card] = [each for each in objects if each.get("key") == "checked" and "tone" in each]
+        assert answer["says"].startswith("Nobody else")
+        assert (card["value"], card["detail"] or None) == ("Nobody", None)
+        quotations = {each["section"] for each in objects if "We suspect a copy." in str(each.get("sentence"))}
+        assert quotations == {"parties", "unchecked"}
+        assert "could not decide" not in json.dumps(shown)
+
+
+def log_run(closed):
+    """Log the steps of "beta" in one segment, and then a segment without steps."""
+
+    def make(log):
+        steps = record.Segment(_run_of("beta"), root_of("beta"), is_last=False)
+        yield steps
+        closing = log._make_statement(record.Segment(steps.run, digest("end"), 2, steps.head))
+        closing["predicate"] |= {"closed": closed, "firstStep": 9, "lastStep": 9}
+        yield closing
+
+    return Write(RIVAL, "beta", make)
+
+
+@pytest.mark.parametrize(
+    ("closed", "expected"),
+    [
+        ("finished", "It says that the run is finished."),
+        ("aborted", "It says that the run was aborted."),
+        ("checkpoint", "The last segment does not say that the run has ended."),
+    ],
+)
+def test_a_closing_segment_needs_no_steps(closed, expected, open_beta):
+    collected, started, *_, published = train("beta")
+    page, _ = open_beta(collected, started, log_run(closed), published)
+    [steps] = [each for each in page["timeline"] if each["kind"] == "Training steps"]
+    assert steps["sentence"].endswith(expected)
