@@ -15,7 +15,24 @@ def ungroup(text: str) -> str:
     return re.sub(r"(?<=\d),(?=\d)", "", text)
 
 
+def flatten_answer(answer: Any) -> list[tuple[Any, ...]]:
+    """Return what all readers must agree on in an answer's JSON: all but custody rules and the state's qualifiers."""
+    lines: list[tuple[Any, ...]] = [(answer["state"], answer["heading"].partition(": ")[2], answer["caveat"])]
+    for row in answer["rows"]:
+        if row["key"] != "rules":
+            lines += [(row["key"], row["label"], ungroup(item["text"]), item["indices"]) for item in row["items"]]
+    return lines
+
+
+def compare_model_answer(page: Any, assessment: Assessment) -> None:
+    assert assessment.answer is not None
+    assert flatten_answer(page["answer"]) == flatten_answer(assessment.answer.to_value())
+    cited = {index for row in page["answer"]["rows"] for item in row["items"] for index in item["indices"]}
+    assert cited <= {*page["indices"]}
+
+
 def compare_answers(page: Any, assessment: Assessment) -> None:
+    compare_model_answer(page, assessment)
     for ours, theirs in zip(assessment.answers, [page["same"], *page["answers"]], strict=True):
         said = [ungroup(text) for text in (ours.says, *ours.more) if not text.startswith("Date in the log")]
         assert [ungroup(text) for text in (theirs["says"], *theirs["more"])] == said

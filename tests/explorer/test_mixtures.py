@@ -10,6 +10,7 @@ from explorer.mixture_logs import Batched, add_evidence, add_stage, make_mixture
 from explorer.page_content import tell
 from glasslog.claims.assessment.model_assessment import assess
 from glasslog.predicates.field_types import RECORDS, STATEMENT, Resource
+from glasslog.text.sentences import say
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Step, dataset, model, root
 
@@ -56,6 +57,10 @@ def test_a_model_with_more_sources_than_the_limit_is_partly_read(tmp_path):
     story.grow()
     page = ask(story, "merge", tmp_path)
     assert (page["warnings"], page["isPartlyRead"]) == ([], True)
+    rows = {row["key"]: [item["text"] for item in row["items"]] for row in page["answer"]["rows"]}
+    assert (page["answer"]["state"], rows["why"]) == ("unknown", [say("answer.why.unread")])
+    assert "not-stated" not in rows
+    assert say("answer.training.no-replay") not in rows.get("training", ())
     assert len(page["missing"]) == 25
     assert "4,072" in page["missing"][-1]["sentence"]
 
@@ -84,3 +89,4 @@ def test_a_rivals_many_entries_neither_hide_a_flag_nor_make_a_model_partly_read(
     add_evidence(story, "base 3")
     page = compare_flags(story, "base", tmp_path)
     assert (page["isCut"], page["isPartlyRead"]) == (True, False)
+    assert page["answer"]["state"] != "unknown"

@@ -1,7 +1,8 @@
-"""The model page in a browser: its status, cards, findings and actions (claims.md Q16 and Q17; findings.md Z10)."""
+"""The model page in a browser: its answer, cards, findings and actions (claims.md Q16 and Q17; findings.md Z10)."""
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 from zipfile import ZipFile
@@ -19,7 +20,7 @@ from support.claims_ledger import Step, Story, evaluation, model, names, root, s
 from support.graded_findings import CAVEATS, EXAMINER, LEAK
 
 pytestmark = pytest.mark.xdist_group("browser")
-ATLAS, UNFLAGGED = root("Atlas-1B").hex(), "Not flagged"
+ATLAS, UNFLAGGED = root("Atlas-1B").hex(), "NOT FLAGGED"
 
 
 @pytest.fixture(scope="module")
@@ -47,6 +48,13 @@ def list_notices(reader: Reader) -> list[str]:
     return reader.page.locator(".notice:is(.flagged, .warnings) > h2").all_inner_texts()
 
 
+def list_ambiguous_links(reader: Reader) -> list[str]:
+    """Return the texts of the links that lead to more than one place."""
+    links = reader.page.locator("a[href]").evaluate_all("all => all.map((link) => [link.textContent, link.href])")
+    places = Counter(text for text, _ in {*map(tuple, links)})
+    return [text for text, count in places.items() if count > 1]
+
+
 def list_values(reader: Reader) -> list[str]:
     return reader.page.locator(".summary .value").all_inner_texts()
 
@@ -71,6 +79,33 @@ def test_each_page_of_the_cold_read_says_who_published_what_from_what_and_what_i
         assert reader.page.locator("main .notice.checked").count() == 0, "green is for a second party's word"
 
 
+@pytest.mark.parametrize(("width", "height"), [(1280, 720), (390, 844)])
+def test_the_answer_is_on_the_first_screen_and_no_two_links_have_the_same_text(
+    browser: Browser, models: Host, width: int, height: int
+) -> None:
+    states = {"withdrawn": "WITHDRAWN", "unknown": "UNKNOWN", "finding": "FLAGGED"}
+    with read(browser, viewport={"width": width, "height": height}) as reader:
+        reader.open(models.address)
+        for case in CASES:
+            reader.go(place_of(case))
+            assert reader.page.locator(".model-answer h2 strong").inner_text() == states.get(case, UNFLAGGED)
+            needed = ".model-answer" if width > height else ".model-answer dl > :first-child"
+            assert reader.page.locator(needed).evaluate("part => part.getBoundingClientRect().bottom") <= height, case
+            assert list_ambiguous_links(reader) == [], case
+
+
+def test_the_answer_leads_to_its_entries_the_other_model_and_a_rivals_claim(
+    reader: Reader, models: Host, story: Story
+) -> None:
+    reader.open(models.address, place_of("finding"))
+    places = reader.page.locator("[data-row=why] a").evaluate_all("all => all.map((link) => link.hash)")
+    assert places == [f"#/model/{ATLAS}/{LAB}", f"#/entry/{story.indices['finding']}"]
+    reader.go(place_of("contested"))
+    with reader.turning():
+        reader.page.locator("[data-row=other-claims]").get_by_role("link", name="Polaris").click()
+    assert reader.page.locator(".model-answer h2").inner_text() == f"FLAGGED: Polaris by {OTHER_LAB}"
+
+
 def test_another_authors_attestation_of_the_same_data_grants_no_rights(reader: Reader, models: Host) -> None:
     reader.open(models.address, f"model/{root('borrower').hex()}")
     assert list_values(reader)[:2] == ["Daily News Archive", "Not stated"]
@@ -81,6 +116,7 @@ def test_an_unknown_digest_is_neither_accused_nor_cleared(reader: Reader, models
     reader.open(models.address, place_of("unknown"))
     assert reader.page.locator("h1").inner_text() == "Not found in this log"
     assert ("clears nobody" in reader.told, UNFLAGGED in reader.told, list_notices(reader)) == (True, False, [])
+    assert reader.page.locator(".model-answer h2").inner_text() == f"UNKNOWN: {root('Nimbus').hex()[:16]}…"
     reader.go(f"model/{root('Atlas-1B', 'model.safetensors').hex()}")  # a file's digest is known, though no model's
     assert "Atlas-1B" in reader.told
 

@@ -307,6 +307,10 @@ def test_an_average_has_a_strip_for_each_of_its_branches(told: dict[Any, Any]) -
     assert states == [["logged", "logged", "replayed"], ["logged"] * 3]
 
 
+def list_training(answer: Any) -> list[str]:
+    return [item["text"] for row in answer["rows"] if row["key"] == "training" for item in row["items"]]
+
+
 def test_a_long_run_is_judged_without_reading_all_of_it(tmp_path: Any) -> None:
     told = ask_both({"long": (train_long, ("s3", "two", f"s{LONG}"))}, tmp_path)
     early, continued, last = (told["long", model] for model in ("s3", "two", f"s{LONG}"))
@@ -315,6 +319,9 @@ def test_a_long_run_is_judged_without_reading_all_of_it(tmp_path: Any) -> None:
         assert "source-withdrawn" in dict(both.objections)
         assert both.entries < LONG
         assert list_said(both.page["warnings"]) == [each.sentence for each in both.assessment.notices]
+        ours, theirs = (list_training(answer) for answer in (both.page["answer"], both.assessment.answer.to_value()))
+        assert ours[0] == theirs[0], "the number of steps"
+        assert "This page read only part of a long run. The rest may have a gap." in ours
     assert [each["steps"] for each in continued.stages["stages"]] == ["2,750 steps", "10 steps"]
     assert "read only some" in continued.stages["stages"][0]["history"][-1]
     # Only unread segments link the diverged one to the last. It comes after the others, whatever their branch is.

@@ -122,7 +122,7 @@ def list_flags(reader):
 
 
 def is_called_unflagged(reader):
-    return reader.page.locator(".unflagged").count() > 0
+    return reader.page.locator("[data-answer=not-flagged]").count() > 0
 
 
 def test_a_withdrawn_release_of_a_grandparent_is_a_warning_everywhere(reader, served, scenes, tmp_path):
@@ -186,6 +186,9 @@ def test_the_page_and_the_file_check_agree(reader, served, scenes, tmp_path, dow
 def test_a_page_that_cannot_read_every_withdrawal_does_not_look_clean(reader, served, scenes, tmp_path):
     reader.open(served.address, scenes.places["tensors-12-plain"])
     assert reader.page.locator(".notice.missing > h2").all_inner_texts() == ["Not fully read"]
+    assert reader.page.locator(".model-answer").get_attribute("data-answer") == "unknown"
+    assert "unread" in reader.page.locator("[data-row=why]").inner_text()
+    assert reader.page.locator("[data-row=not-stated]").count() == 0
     assert not is_called_unflagged(reader)
     reader.go("file")
     choose_folder(reader, get_download("tensors-12-plain").write(tmp_path))

@@ -10,7 +10,12 @@ from dataclasses import replace
 
 import pytest
 
+import glasslog
+from explorer.assessed_pages import flatten_answer
 from explorer.javascript import ask
+from glasslog.audit import audit
+from glasslog.claims.assessment.model_assessment import assess
+from verdict.answer_checks import list_faults, requiring_distinct_names
 from verdict.expected import Expected, audit_generated
 from verdict.generator import make_log
 from verdict.oracle import CODES, NOTES, REFUSALS, WARNINGS
@@ -67,11 +72,13 @@ class Case:
             ("status", f"{model.entry.id.hex()}/{self.oracle.name_author(model.author)}"): model
             for model in {(model.author, model.about): model for model in self.oracle.log.every(Model)}.values()
         }
+        self.pages = {("model", address): model for (_, address), model in self.claims.items()}
+        self.world, self.read = generated.world, {"log": site, "policy": policy}
         self.request = {
             "folder": str(site),
             "policy": policy.read_text(),
             "genesis": generated.world.membership.genesis_hash.hex(),
-            "questions": [*self.releases, *self.claims],
+            "questions": [*self.releases, *self.claims, *self.pages],
         }
         self.answers = {}
         self.unsearchable = {model.about[1] for model in self.oracle.log.every(Model) if not is_searchable(model)}
@@ -120,8 +127,8 @@ def test_every_claim_has_the_oracles_flags(cases):
 def normalize(case, kind, sentence, indices):
     """Return a flag without digit grouping. The page cannot name a finding's reference if no index has its digest."""
     findings = {each.index: each.body for each in case.oracle.log.every(Finding)}
-    is_unnamed = indices[0] in findings and findings[indices[0]].reference.digest in case.unsearchable
-    return kind, "" if is_unnamed else re.sub(r"(?<=\d),(?=\d)", "", sentence), list(indices)
+    is_blank = indices[0] in findings and is_unnamed(case, findings[indices[0]])
+    return kind, "" if is_blank else re.sub(r"(?<=\d),(?=\d)", "", sentence), list(indices)
 
 
 def test_a_report_has_the_same_flags_in_the_same_words(cases):
@@ -135,3 +142,52 @@ def test_a_report_has_the_same_flags_in_the_same_words(cases):
             if page != [each for each in report if each[0] != "contested"]:
                 disagreements.append(f"seed {case.seed}, model {model.index}:\n  {page=}\n  {report=}")
     assert not disagreements, "\n".join(disagreements)
+
+
+def test_every_answer_has_a_state_that_follows_from_the_oracle_and_says_why(cases):
+    faults = []
+    for case in cases:
+        for question, model in case.pages.items():
+            page = case.answers[question]
+            flags = [(each["kind"], each["indices"]) for each in page["warnings"]]
+            if page["competing"]["isContested"]:
+                flags.append(("contested", [claim["thing"]["index"] for claim in page["competing"]["claims"]]))
+            found = list(list_faults(page["answer"], flags))
+            objections = set().union(*case.oracle.statuses(model.author, model.about[1]).values())
+            refusals = {code for code, _ in objections} & (REFUSALS | WARNINGS)
+            if refusals and page["answer"]["state"] == "not-flagged":
+                found.append(f"it is not flagged, but `verify --strict` refuses it for {refusals}")
+            faults += [f"seed {case.seed}, model {model.index}: {fault}" for fault in found]
+    assert not faults, "\n".join(faults)
+
+
+def test_assess_gives_the_same_answer(cases):
+    disagreements = []
+    for case in (case for case in cases if not case.has_gap):
+        report = audit(case.world.source(), case.world.policy)
+        unnamed = {each.index for each in case.oracle.log.every(Finding) if is_unnamed(case, each.body)}
+        for place, (question, model) in enumerate(case.pages.items()):
+            weights, publisher = model.about[1], case.oracle.name_author(model.author)
+            with requiring_distinct_names():
+                audited = assess(case.oracle.audited, report, weights, publisher=publisher).answer.to_value()
+            others = {"explorer": case.answers[question]["answer"]}
+            if place == case.seed % len(case.pages):  # this reader is the slowest
+                indexed = glasslog.assess(weights.hex(), publisher=publisher, indexed=True, **case.read)
+                others["assess --indexed"] = indexed.details.value["answer"]
+            for reader, answer in others.items():
+                found, expected = (blank_unnamed(flatten_answer(each), unnamed) for each in (answer, audited))
+                if found != expected:
+                    extra = [line for line in found if line not in expected]
+                    missing = [line for line in expected if line not in found]
+                    disagreements.append(f"seed {case.seed}, model {model.index}, {reader}:\n  {extra=}\n  {missing=}")
+    assert not disagreements, "\n".join(disagreements)
+
+
+def is_unnamed(case, finding):
+    return finding.reference.digest in case.unsearchable
+
+
+def blank_unnamed(lines, unnamed):
+    """Remove the text of the findings whose reference the page cannot name, as `normalize` does."""
+    heading, *items = lines
+    return [heading, *((key, "" if unnamed & {*indices} else text, indices) for key, _, text, indices in items)]

@@ -31,6 +31,7 @@ from glasslog_api.verify.rules import checkpoint_age
 from glasslog_reader._log_view import open_lookup
 from support.command_line import run_cli
 from verdict import readers
+from verdict.answer_checks import list_faults, requiring_distinct_names
 from verdict.downloads import get_download
 from verdict.expected import Expected
 from verdict.generator import make_log
@@ -194,7 +195,8 @@ class _Comparison:
 
     def _check_assess(self, author, weights):
         publisher = self._choose_publisher(author)
-        result = glasslog.assess(weights.hex(), log=self._site, policy=self._policy, publisher=publisher)
+        with requiring_distinct_names():
+            result = glasslog.assess(weights.hex(), log=self._site, policy=self._policy, publisher=publisher)
         self._expect_statuses("assess", result.release_status, author, weights)
 
         flags = {notice.kind for notice in result.details.assessment.notices} - _FLAGS_OF_RULES
@@ -203,6 +205,10 @@ class _Comparison:
         for flag in flags ^ expected:
             kind = f"extra {flag}" if flag in flags else f"missing {flag}"
             self._expect("flags", kind, f"weights {weights.hex()[:8]} of {publisher}", flags, expected)
+
+        notices = [(notice.kind, notice.indices) for notice in result.details.assessment.notices]
+        for fault in list_faults(result.details.value["answer"], notices):
+            self._expect("answer", fault, f"weights {weights.hex()[:8]} of {publisher}", True, False)
 
     def _check_lineage(self, author, weights):
         options = ("--log", self._site, "--policy", self._policy, "--publisher", self._choose_publisher(author))

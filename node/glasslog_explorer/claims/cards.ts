@@ -76,7 +76,10 @@ function gap(detail: Detail[], indices: number[] = []): Content {
  * Return the references to training data: of all stages in order, and of the other runs that the lineage cites.
  * If the model's own runs state no data, all data is of the second kind, so that it cannot pass for complete.
  */
-export function listData({ lineage, training }: Pick<ModelFacts, "lineage" | "training">): [own: Source[], earlier: Source[]] {
+export function listData({
+  lineage,
+  training,
+}: Pick<ModelFacts, "lineage" | "training">): [own: Source[], earlier: Source[]] {
   const runs = listOwnRuns(lineage);
   const contents = listContents(lineage);
   const data = [...lineage.edges, ...lineage.named].filter(

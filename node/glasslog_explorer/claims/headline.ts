@@ -37,7 +37,11 @@ export async function readRecorded(claims: Claims, results: WeighedResults): Pro
 }
 
 /** Return the headline for the results of `weighForHeadline`. `claims` are the look-ups that found them. */
-export async function writeHeadline(claims: Claims, results: WeighedResults, { runs, replayed }: Recorded): Promise<Headline> {
+export async function writeHeadline(
+  claims: Claims,
+  results: WeighedResults,
+  { runs, replayed }: Recorded,
+): Promise<Headline> {
   const { work: model, replays } = results;
   const writer = new Writer(claims, results);
   const adverse = writer.stateAdverse();

@@ -12,8 +12,9 @@ import { type Sentence, say } from "../sentences.ts";
 import { toHex } from "../verifier/bytes.ts";
 import { artifactLink, button, panel, sources, tag } from "./components.ts";
 import { type Child, element, fill, joined, plainText } from "./dom.ts";
+import { distinguishLinks } from "./link-texts.ts";
 import { href } from "./routes.ts";
-import type { Screen } from "./screen.ts";
+import { MAIN, type Screen } from "./screen.ts";
 import type { Visit } from "./session.ts";
 import { statusTags } from "./status.ts";
 
@@ -276,6 +277,7 @@ class FamilyDrawing {
           start + LISTED < members.length && more,
         ];
       });
+      distinguishLinks(MAIN);
     };
     fill(this.#list, element("h3", {}, heading), pages).focus();
     void showFrom(0);
@@ -283,12 +285,13 @@ class FamilyDrawing {
 
   #drawUnread({ relative, generation }: Box): HTMLElement {
     const readMore = generation?.readMore;
-    const read = () => {
+    const read = async () => {
       this.place.focus({ preventScroll: true });
-      void this.#screen.attempt(this.place, async () => {
+      await this.#screen.attempt(this.place, async () => {
         if (readMore) this.#longer.set(relative, await readMore());
         return this.render();
       });
+      distinguishLinks(MAIN);
     };
     return element(
       "div",

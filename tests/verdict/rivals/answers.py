@@ -2,7 +2,7 @@
 
 import os
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import NamedTuple
 from unittest.mock import patch
@@ -10,6 +10,7 @@ from unittest.mock import patch
 import glasslog
 from explorer.javascript import ask
 from support.command_line import run_cli
+from verdict.answer_checks import list_faults, list_reason_indices, requiring_distinct_names
 from verdict.disputes import read_page_headline
 from verdict.rivals import moves as m
 from verdict.rivals.story import Story
@@ -42,12 +43,19 @@ class Question(NamedTuple):
 
 @dataclass(frozen=True)
 class Answer:
-    """`verdict` has everything that a program may act on. `flags` and `points` pair a kind or sentence with a move."""
+    """`verdict` has everything that a program may act on. `flags` and `points` pair a kind or sentence with a move.
+
+    `plain` is the JSON of the answer that leads the output, `reasons` are the moves that its row `why` cites, and
+    `faults` say what is wrong with it.
+    """
 
     verdict: dict
     headline: dict | None = None
     flags: frozenset = frozenset()
     points: frozenset = frozenset()
+    plain: dict | None = None
+    reasons: frozenset = frozenset()
+    faults: tuple = ()
 
     @property
     def kind(self):
@@ -96,12 +104,13 @@ class Mirror:
 
     def _assess(self, question, options):
         root = root_of(question.model).hex()
-        result = glasslog.assess(root, publisher=question.publisher, **self._options, **options)
+        with requiring_distinct_names():
+            result = glasslog.assess(root, publisher=question.publisher, **self._options, **options)
         assert result.verdicts["ledger"] != "broken"
         flags = [(notice.kind, notice.indices) for notice in result.details.assessment.notices]
         objections = [each for release in result.release_status for each in release["objections"]]
         verdict = {"status": result.status, "result": result.result, "objections": _list_codes(objections)}
-        return self.make_answer(verdict, result.details.value["headline"], flags)
+        return self.make_answer(verdict, result.details.value["headline"], flags, result.details.value["answer"])
 
     def _verify(self, model, owner, options):
         files = download_of(model).write(self._folder.parent / "downloads")
@@ -122,9 +131,16 @@ class Mirror:
         charged = [(each.rule.name, one) for each in self._judgement.weighing for one in each.kept]
         return Answer({"rules": {f"{rule} {one.outcome.value}" for rule, one in charged if one.author == author}})
 
-    def make_answer(self, verdict, headline, flags):
+    def make_answer(self, verdict, headline, flags, plain):
         points = [(point["sentence"], point["indices"]) for point in headline["points"]] if headline else []
-        return Answer(verdict | {"flags": {kind for kind, _ in flags}}, headline, self._cite(flags), self._cite(points))
+        answer = Answer(
+            verdict | {"flags": {kind for kind, _ in flags}}, headline, self._cite(flags), self._cite(points)
+        )
+        if plain is None:  # the explorer has no page for weights that the log does not know
+            return answer
+        reasons = frozenset(self._moves_at.get(index) for index in list_reason_indices(plain))
+        answer.verdict["state"] = plain["state"]
+        return replace(answer, plain=plain, reasons=reasons, faults=tuple(list_faults(plain, flags)))
 
     def _cite(self, pairs):
         return frozenset((text, self._moves_at.get(index)) for text, indices in pairs for index in indices or [None])
@@ -144,5 +160,8 @@ def ask_explorer(asked):
     for (mirror, _), [reply] in zip(asked, ask("claims", {"logs": logs}, _BATCH_SECONDS)["logs"], strict=True):
         page = reply["told"] or {}
         flags = [(each["kind"], each["indices"]) for each in page.get("warnings", ())]
-        answers.append(mirror.make_answer({}, read_page_headline(page) if page.get("headline") else None, flags))
+        if page and page["competing"]["isContested"]:
+            flags.append(("contested", [claim["thing"]["index"] for claim in page["competing"]["claims"]]))
+        headline = read_page_headline(page) if page.get("headline") else None
+        answers.append(mirror.make_answer({}, headline, flags, page.get("answer")))
     return answers

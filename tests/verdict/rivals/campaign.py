@@ -4,16 +4,20 @@ import random
 import time
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field, replace
+from itertools import zip_longest
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
+from explorer.assessed_pages import flatten_answer
+from verdict.oracle import REFUSALS, WARNINGS
 from verdict.rivals.answers import ASSESS, AUDIT, EXPLORER, PAGES, STRICT, VERIFY, Mirror, ask_explorer
 from verdict.rivals.generator import make_story
 from verdict.rivals.principles import list_cases
 from verdict.rivals.story import Story
 
-AGREEMENT = "readers give the same headline"
+AGREEMENT = "readers give the same headline and answer"
+SOUNDNESS = "the answer has the right state, and says why"
 INDEXED_EVERY = 7
 
 
@@ -84,7 +88,7 @@ def run_trials(trials):
             for (run, question), answer in zip(pages, answers, strict=True):
                 run.answers[EXPLORER, question] = answer
         for run in runs:
-            tally.failures += [*run.judge_cases(), *run.compare_readers()]
+            tally.failures += [*run.judge_cases(), *run.compare_readers(), *run.judge_answers()]
             suffix = ", with an attested index" * run.trial.has_index
             tally.read.update(reader + suffix for reader, _ in {(reader, each.story) for reader, each in run.answers})
     tally.met.update(name for name, _ in {(name, run.trial.story.seed) for run in runs for name in run.met})
@@ -99,7 +103,7 @@ class _Run:
 
     def __init__(self, trial, folder):
         self.trial, self.answers, self.met = trial, {}, set()
-        cases = [case for case in list_cases(trial.story) if trial.only in (None, AGREEMENT, case.name)]
+        cases = [case for case in list_cases(trial.story) if trial.only in (None, AGREEMENT, SOUNDNESS, case.name)]
         self._cases = [(case, reader) for case in cases for reader in trial.readers if reader in case.readers]
         self.asked = dict.fromkeys((reader, question) for case, reader in self._cases for question in case.questions)
         stories = dict.fromkeys(question.story for _, question in self.asked)
@@ -137,6 +141,21 @@ class _Run:
             ours, theirs = ((each.headline or {}) | {"flags": each.adverse_flags} for each in (expected, answer))
             if differing := [name for name in ours | theirs if ours.get(name) != theirs.get(name)]:
                 yield self._fail(AGREEMENT, f"{reader} differs in {differing[0]}", question, first, reader)
+            elif answer.plain and flatten_answer(answer.plain) != flatten_answer(expected.plain):
+                pairs = zip_longest(flatten_answer(expected.plain), flatten_answer(answer.plain))
+                line = next(ours or theirs for ours, theirs in pairs if ours != theirs)
+                yield self._fail(AGREEMENT, f"{reader} differs in the answer's {line[0]}", question, first, reader)
+
+    def judge_answers(self):
+        for (reader, question), answer in list(self.answers.items()):
+            if answer.plain is None:
+                continue
+            self.met.add(SOUNDNESS)
+            faults = list(answer.faults)
+            if answer.plain["state"] == "not-flagged" and question.story.is_published(question.model):
+                refusals = self._read(STRICT, question).verdict["objections"] & (REFUSALS | WARNINGS)
+                faults += [f"it is not flagged, but refused for {code}" for code in sorted(refusals)]
+            yield from (self._fail(SOUNDNESS, fault, question, reader) for fault in faults)
 
 
 def shrink(failure):
@@ -172,6 +191,8 @@ def explain(failure):
     for (reader, question), answer in run.answers.items():
         version = "the story" if question.story == trial.story else "the changed story"
         lines.append(f"{reader} of {question.model} in {version}: {answer.verdict}")
+        if answer.plain:
+            lines += [f"  {line}" for line in flatten_answer(answer.plain)]
         if answer.headline:
             lines.append(f"  {answer.kind}: {answer.headline['sentence']}")
             lines += ["    {section}: {sentence} {indices}".format(**point) for point in answer.headline["points"]]

@@ -63,7 +63,13 @@ def _expect_same_verdict(name, shorter, longer):
     accepted = {each.by for each in replays if each.outcome in ("exact", "within-tolerance") and "@" not in each.by}
     is_exempt = any(each.by in accepted for each in added)
     readers = tuple(each for each in READERS if not (is_exempt and each == REQUIRE_REPLAY))
-    yield Case(name, (Question(shorter, model), Question(longer, model)), _compare_verdicts, readers)
+    yield Case(name, (Question(shorter, model), Question(longer, model)), _compare_verdicts_and_reasons, readers)
+
+
+def _compare_verdicts_and_reasons(before, after):
+    yield from _compare_verdicts(before, after)
+    if not before.reasons <= after.reasons:
+        yield "the answer loses a reason"
 
 
 def _compare_verdicts(before, after):

@@ -6,7 +6,7 @@ import pytest
 
 from verdict.rivals import moves as m
 from verdict.rivals.answers import ASSESS, VERIFY, Mirror, Question
-from verdict.rivals.campaign import AGREEMENT, explain, run_seeds
+from verdict.rivals.campaign import AGREEMENT, SOUNDNESS, explain, run_seeds
 from verdict.rivals.generator import REPLAY_DEFECTS, make_story
 from verdict.rivals.improvised import TYPES
 from verdict.rivals.principles import list_cases
@@ -24,7 +24,7 @@ def check(seeds, **options):
 
 
 def test_a_sample_meets_every_precondition_and_keeps_the_principles():
-    assert len(check(SAMPLE).met) == CASES
+    assert len(check(SAMPLE).met.keys() - {SOUNDNESS}) == CASES
 
 
 def test_the_explorer_agrees_on_a_sample():

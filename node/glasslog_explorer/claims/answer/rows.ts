@@ -7,14 +7,7 @@ import { sentenceKey } from "../formatting.ts";
 export type State = "withdrawn" | "flagged" | "unknown" | "not-flagged";
 /** The explorer runs no custody rules, so it has no row `rules` (AN8). */
 export type RowKey =
-  | "why"
-  | "other-claims"
-  | "made-from"
-  | "training"
-  | "tests"
-  | "evaluation"
-  | "statements"
-  | "not-stated";
+  "why" | "other-claims" | "made-from" | "training" | "tests" | "evaluation" | "statements" | "not-stated";
 
 /** Limits: the characters of an author's own words, and the log indices of one item. */
 export const QUOTED_MAX = 200;
