@@ -5,6 +5,7 @@ import { globSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type BuildOptions, build } from "esbuild";
 import { gzipSync, strToU8 } from "fflate";
+import { encodeBase85 } from "./pages/base85.ts";
 import type { Translations } from "./pages/languages.ts";
 import type { Catalogue } from "./sentences.ts";
 
@@ -43,7 +44,7 @@ function describeLicences(...bundles: BuildOutput[]): string {
 
 /** Return the sentence keys that the page's sources use. */
 function listSentenceNames(): string[] {
-  const sources = globSync(["sentences.ts", "*/*.ts"], { cwd: HERE }).map(read).join("\n");
+  const sources = globSync(["sentences.ts", "*/*.ts", "claims/answer/*.ts"], { cwd: HERE }).map(read).join("\n");
   const literals = [...sources.replace(/\$\{[^}]*\}/g, "*").matchAll(/["`]([a-z]+\.[\w.*-]+)["`]/g)];
   const patterns = literals.map(([, name = ""]) => name.replaceAll(".", "\\.").replaceAll("*", ".*"));
   const pattern = new RegExp(`^(${patterns.join("|")})$`);
@@ -66,8 +67,8 @@ function collectSentences(): Translations {
 
 /** Return the loader with the script inside. Unlike Node.js's zlib, fflate gives the same bytes on every machine. */
 function packScript(code: string): Promise<BuildOutput> {
-  const packed = Buffer.from(gzipSync(strToU8(code), { level: 9, mem: 12, mtime: 0 })).toString("base64");
-  const define = { PACKED_SCRIPT: JSON.stringify(packed) };
+  const packed = gzipSync(strToU8(code), { level: 9, mem: 12, mtime: 0 });
+  const define = { PACKED_SCRIPT: JSON.stringify(encodeBase85(packed)), PACKED_LENGTH: String(packed.length) };
   return bundle("pages/loader.ts", { format: "iife", minify: true, define });
 }
 

@@ -38,7 +38,8 @@ def calls() -> Iterator[tuple[str, set[str] | None]]:
 def list_page_names() -> set[str]:
     """The names of sentences in the explorer's sources, known by their first word; ``*`` for what is filled in."""
     folder = ROOT / "node" / "glasslog_explorer"
-    sources = "".join(path.read_text("utf-8") for path in (*folder.glob("*.ts"), *folder.glob("*/*.ts")))
+    paths = *folder.glob("*.ts"), *folder.glob("*/*.ts"), *folder.glob("claims/answer/*.ts")
+    sources = "".join(path.read_text("utf-8") for path in paths)
     families = "|".join({name.partition(".")[0] for name in ENGLISH})
     found = set(re.findall(rf'["`]((?:{families})\.[\w.*-]+)["`]', re.sub(r"\$\{[^}]*\}", "*", sources)))
     return found - {"model.sig"}  # a file's name

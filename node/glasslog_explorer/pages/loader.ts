@@ -5,11 +5,13 @@
  * either is damaged or cannot run, the page keeps its no-script notice.
  */
 
-/** The script, as gzip in base64. */
-declare const PACKED_SCRIPT: string;
+import { decodeBase85 } from "./base85.ts";
 
-const packed = atob(PACKED_SCRIPT);
-const bytes = new Uint8Array(packed.length).map((_, place) => packed.charCodeAt(place));
+/** The script, as gzip in base 85, and its length in bytes as gzip. */
+declare const PACKED_SCRIPT: string;
+declare const PACKED_LENGTH: number;
+
+const bytes = decodeBase85(PACKED_SCRIPT, PACKED_LENGTH);
 new Response(new Blob([bytes]).stream().pipeThrough(new DecompressionStream("gzip"))).text().then((text) => {
   document.body.append(Object.assign(document.createElement("script"), { text }));
 });

@@ -24,7 +24,7 @@ import { folderSource } from "./folder.ts";
 
 type Question =
   /** A model or dataset is asked for as `DIGEST` or `DIGEST/PUBLISHER`. */
-  | [what: "model" | "dataset" | "descendants" | "status" | "attribution" | "unweighed" | "stages" | "trained" | "lab", of: string]
+  | [what: "model" | "answer" | "dataset" | "descendants" | "status" | "attribution" | "unweighed" | "stages" | "trained" | "lab", of: string]
   /** A release is asked for as `INDEX`, or as `INDEX/PUBLISHER` by a reader who gives that name or ID. */
   | [what: "objections", of: string]
   | [what: "identify", digests: string[]]
@@ -102,6 +102,10 @@ async function describePages(log: Log, finder: Finder, [what, of]: Question): Pr
     case "dataset": {
       const [digest = "", publisher] = of.split("/");
       return (what === "model" ? claims.describeModel : claims.describeDataset)(finder, fromHex(digest), log, publisher);
+    }
+    case "answer": {
+      const page = await claims.describeModel(finder, fromHex(of), log);
+      return page && "answer" in page ? page.answer : claims.writeUnknown(fromHex(of), { isSearched: true });
     }
     case "status": {
       const [digest = "", publisher] = of.split("/");

@@ -1,0 +1,28 @@
+"""The explorer gives the answer of ``glasslog model assess`` in each case of the cold read (answer.md, AN1 to AN8)."""
+
+from explorer.assessed_pages import flatten_answer
+from explorer.javascript import ask
+from glasslog_reader._mirror.verified_copy import VerifiedCopy
+from glasslog_reader._sources.static_tiles import TilesFolder
+from verdict.answer_cases import CASES, assess
+
+
+def make_request(folder, root):
+    _, epochs = VerifiedCopy(TilesFolder(folder / "site")).read_epochs()
+    return {
+        "folder": str(folder / "site"),
+        "policy": (folder / "policy").read_text(),
+        "genesis": epochs[0].members.genesis_hash.hex(),
+        "questions": [("answer", root)],
+    }
+
+
+def test_the_explorer_gives_the_same_answer_in_each_case(tmp_path):
+    expected, requests = {}, []
+    for number, (name, case) in enumerate(CASES.items()):
+        folder = tmp_path / str(number)
+        assessed = assess(case, folder, "--json").json
+        expected[name] = flatten_answer(assessed["answer"])
+        requests.append(make_request(folder, assessed["content_root"]))
+    replies = ask("claims", {"logs": requests})["logs"]
+    assert {name: flatten_answer(reply["told"]) for name, [reply] in zip(CASES, replies, strict=True)} == expected
