@@ -115,7 +115,7 @@ def test_another_authors_attestation_of_the_same_data_grants_no_rights(reader: R
 def test_an_unknown_digest_is_neither_accused_nor_cleared(reader: Reader, models: Host) -> None:
     reader.open(models.address, place_of("unknown"))
     assert reader.page.locator("h1").inner_text() == "Not found in this log"
-    assert ("clears nobody" in reader.told, UNFLAGGED in reader.told, list_notices(reader)) == (True, False, [])
+    assert ("nor clears anybody" in reader.told, UNFLAGGED in reader.told, list_notices(reader)) == (True, False, [])
     assert reader.page.locator(".model-answer h2").inner_text() == f"UNKNOWN: {root('Nimbus').hex()[:16]}…"
     reader.go(f"model/{root('Atlas-1B', 'model.safetensors').hex()}")  # a file's digest is known, though no model's
     assert "Atlas-1B" in reader.told
