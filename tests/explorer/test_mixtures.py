@@ -4,16 +4,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-import pytest
-
 from explorer.mixture_logs import Batched, add_evidence, add_stage, make_mixture, withdraw
 from explorer.page_content import tell
 from glasslog.claims.assessment.model_assessment import assess
 from glasslog.predicates.field_types import RECORDS, STATEMENT, Resource
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Step, dataset, model, root
-
-pytestmark = pytest.mark.extended
 
 FLOOD = 40  # more than one look-up reads
 
@@ -68,6 +64,16 @@ def test_a_model_is_partly_read_if_its_author_attested_a_source_too_often(tmp_pa
     assert ask(story, "base", tmp_path)["isPartlyRead"]
 
 
+def test_a_copier_is_partly_read_if_its_many_entries_may_hide_an_earlier_claim(tmp_path):
+    story = Batched().add("weights", Step(LAB, model("base")))
+    for number in range(FLOOD):
+        story.add(f"copy {number}", Step(OTHER_LAB, model("base", version=str(number))))
+    story.grow()
+    questions = [("model", f"{root('base').hex()}/{author}") for author in (LAB, OTHER_LAB)]
+    answers = tell({"log": (story.world, questions)}, tmp_path)["log"]
+    assert [answers[question]["told"]["isPartlyRead"] for question in questions] == [False, True]
+
+
 def test_a_rivals_many_entries_neither_hide_a_flag_nor_make_a_model_partly_read(tmp_path):
     story = make_small()
     story.change(
@@ -80,6 +86,7 @@ def test_a_rivals_many_entries_neither_hide_a_flag_nor_make_a_model_partly_read(
         story.add(f"same weights {number}", Step(OTHER_LAB, model("base", version=str(number))))
         story.add(f"same records {number}", Step(OTHER_LAB, dataset("base 2", version=str(number))))
         story.add(f"same attestation {number}", replace(story.steps["base 2"], author=OTHER_LAB))
+        story.add(f"same run {number}", replace(story.steps["base training"], author=OTHER_LAB))
     withdraw(story, "base 2")
     add_evidence(story, "base 3")
     page = compare_flags(story, "base", tmp_path)

@@ -19,7 +19,6 @@ import {
   hexOf,
   inLogOrder,
   isAbout,
-  onlyPublisher,
   STATEMENT,
   selectCited,
   subjectOf,
@@ -148,7 +147,7 @@ async function listCandidates(claims: Claims, by: Claim, what: Resource, horizon
     return listCounted((await claims.of("training-run:v1", HEAD, head, author)).filter(isOfAuthor));
   });
   if (byId.length) return { basis: "id", runs: inLogOrder(byId) } as const;
-  const runs = preferOwn(await listCounted(await findRuns(claims, head, onlyPublisher(by.author))));
+  const runs = preferOwn(await listCounted(await findRuns(claims, head, by.author)));
   return { basis: runs.some(isOwn) ? "own" : "digest", runs } as const;
 }
 
@@ -188,13 +187,18 @@ export function searchStep(claims: Claims, run: Run, step: number | bigint, befo
 }
 
 /** Return the runs that a head digest identifies: a run's own head, or the head of one of its segments. */
-async function findRuns(claims: Claims, head: Uint8Array | null, publisher: string | null): Promise<Run[]> {
+async function findRuns(claims: Claims, head: Uint8Array | null, citing: string): Promise<Run[]> {
   const [runs, segments] = await Promise.all([
-    claims.of("training-run:v1", HEAD, head, publisher),
-    claims.of("training-segment:v1", HEAD, head, publisher),
+    claims.of("training-run:v1", HEAD, head, citing),
+    claims.of("training-segment:v1", HEAD, head, citing),
   ]);
-  const owners = await flatMapAsync(claims.bound(segments, 2), async (segment) => {
-    const found = await claims.of("training-run:v1", HEAD, digestOf(segment.predicate.run, HEAD), publisher);
+  // Another author's run that only matches by its head cannot flag the citing author's work (Q6).
+  const isOwn = ({ author }: Segment) => author === citing;
+  const kept = claims.apart().bound(segments, 2, isOwn);
+  const dropped = segments.filter((segment) => !kept.includes(segment));
+  if (dropped.length) claims.cut({ mayHideFlags: dropped.some(isOwn) });
+  const owners = await flatMapAsync(kept, async (segment) => {
+    const found = await claims.of("training-run:v1", HEAD, digestOf(segment.predicate.run, HEAD), citing);
     return found.filter((run) => run.author === segment.author);
   });
   return distinct([...runs, ...owners], (run) => run.index);
@@ -210,7 +214,7 @@ async function reachedState(
   const root = digestOf(paramsRoot, TENSORS);
   if (!step || root === null) return false;
   const hasRoot = (segment: Segment) => listCommitted(segment).includes(toHex(root));
-  const naming = await claims.mentioning("training-segment:v1", root, onlyPublisher(run.author));
+  const naming = await claims.mentioning("training-segment:v1", root, run.author);
   if (
     (
       await claims.effective(
