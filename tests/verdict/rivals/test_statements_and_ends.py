@@ -1,11 +1,9 @@
 """A statement is no check, and a closed run has ended (claims.md, Q12)."""
 
 import json
-from dataclasses import asdict
 
 import pytest
 
-import glasslog
 from explorer.javascript import ask
 from verdict import record
 from verdict.disputes import digest, read_report
@@ -20,7 +18,7 @@ from verdict.rivals.writer import _run_of, root_of
 
 @pytest.fixture
 def open_beta(tmp_path, monkeypatch):
-    """Return a function that logs moves, and returns the explorer's page of "beta" and the report's JSON with cards."""
+    """Return a function that logs moves, and returns the explorer's page of "beta" and the report's JSON."""
     monkeypatch.setattr("verdict.rivals.answers.StoryLog", _Log)
 
     def open_page(*moves):
@@ -29,8 +27,7 @@ def open_beta(tmp_path, monkeypatch):
         [[reply]] = ask("claims", {"logs": [mirror.opened | {"questions": [("model", root.hex())]}]})["logs"]
         with mirror._reading():
             report = read_report(("--log", tmp_path / "site", "--policy", tmp_path / "policy"), root, tmp_path)
-            assessed = glasslog.assess(root.hex(), **mirror._options).details.assessment
-        return reply["told"], report | {"cards": [asdict(card) for card in assessed.cards]}
+        return reply["told"], report
 
     return open_page
 
