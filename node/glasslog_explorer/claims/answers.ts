@@ -17,6 +17,7 @@ import {
   STATEMENT,
 } from "./claim.ts";
 import type { Claims } from "./claim-lookup.ts";
+import { isStatement } from "./examiner-checks.ts";
 import { byStrength, type Examination } from "./findings.ts";
 import {
   addVersion,
@@ -171,7 +172,7 @@ export async function listTerms(claims: Claims, lineage: Lineage): Promise<Cited
   const terms = await flatMapAsync(listNodes(lineage), async (part) => {
     if (part.pin && !part.stated?.length) return describeCardLicences(claims, lineage, part, part.pin);
     if (part.kind === "run" || !part.stated?.length) return [];
-    const others = lineage.parts.filter((other) => other !== part && artifactKey(other) === artifactKey(part));
+    const others = (lineage.partsByDigest.get(artifactKey(part)) ?? []).filter((other) => other !== part);
     const [licences, rights] = await Promise.all([
       describeLicences(claims, part, others, lineage),
       listRights(claims, part),
@@ -300,8 +301,8 @@ function describeEdge(lineage: Lineage, edge: Edge): CitedSentence[] {
   const { source, target, by, basis, authors } = edge;
   if (source.kind === "run") return [];
   const model = findModel(lineage, edge);
-  const isRepeated = (other: Edge) => other.target === model && artifactKey(other.source) === artifactKey(source);
-  if (model !== target && lineage.edges.some(isRepeated)) return []; // the model names the base that its run started from
+  const isRepeated = lineage.edgesBySource.get(artifactKey(source))?.some((other) => other.target === model);
+  if (model !== target && isRepeated) return []; // the model names the base that its run started from
   const [{ work }, pin, name] = [source, findHubReference(edge), nameSource(lineage, edge)];
   const count = work?.kind === "dataset:v1" && basis !== "digest" ? work.predicate.records : undefined;
   const origin =
@@ -331,8 +332,8 @@ function describeReference(lineage: Lineage, reference: Reference, origin: Sente
 }
 
 /** Return the model that a referenced run produced, if the same author attests it; else the reference's target. */
-function findModel({ edges }: Lineage, { target, by }: Reference): Artifact {
-  const gave = target.kind === "run" ? edges.filter(({ source }) => artifactKey(source) === artifactKey(target)) : [];
+function findModel({ edgesBySource }: Lineage, { target, by }: Reference): Artifact {
+  const gave = target.kind === "run" ? (edgesBySource.get(artifactKey(target)) ?? []) : [];
   return (
     gave.find((edge) => edge.target.kind === "model" && edge.target.stated?.[0]?.author === by.author)?.target ?? target
   );
@@ -386,6 +387,11 @@ function citeChecks(checks: readonly Check[], known: ModelFacts): CitedSentence[
   });
 }
 
+/** Return the evaluations, ungraded tests and audit reports among some attestations. */
+export function listChecks(stated: readonly Claim[]): Check[] {
+  return filterKinds(stated, "evaluation:v1", "finding:v1", "audit-report:v1").filter((claim) => !isStatement(claim));
+}
+
 /** Describe others' checks of the model, evidence first. Checks by its own authors are marked as such. */
 function answerChecked(known: ModelFacts): Answer {
   const { lineage, first, isCut } = known;
@@ -394,7 +400,7 @@ function answerChecked(known: ModelFacts): Answer {
   const replays = known.replays.filter((claim) => !isBySponsor(claim));
   const examinations = known.examinations.filter(({ claim }) => !isBySponsor(claim));
   const parts = new Set(lineage.parts.map(artifactKey));
-  const checks = filterKinds(stated, "evaluation:v1", "finding:v1", "audit-report:v1");
+  const checks = listChecks(stated);
   const ofOwners = examinations.filter(
     ({ claim, suspect }) => owners.has(claim.author) && artifactKey(suspect) === artifactKey(lineage.root),
   );
@@ -416,12 +422,7 @@ function answerChecked(known: ModelFacts): Answer {
     ...describeTests(
       known.examinations.filter(({ claim, suspect }) => isBySponsor(claim) && parts.has(artifactKey(suspect))),
     ),
-    ...citeChecks(
-      [...known.replays, ...filterKinds(known.stated, "evaluation:v1", "finding:v1", "audit-report:v1")].filter(
-        isBySponsor,
-      ),
-      known,
-    ),
+    ...citeChecks([...known.replays, ...listChecks(known.stated)].filter(isBySponsor), known),
   ];
   const own = [
     ...citeChecks(replays.slice(0, 1), known).map(({ sentence, indices }) => ({

@@ -2,7 +2,9 @@
 
 import type { CreditedEntry, Finder, Paging, Query, SearchResult } from "../search/types.ts";
 import { equal, toHex } from "../verifier/bytes.ts";
+import { Cache } from "../verifier/cache.ts";
 import { isMap } from "../verifier/cbor.ts";
+import { Limiter } from "../verifier/limiter.ts";
 import type { Log } from "../verifier/log.ts";
 import { sponsorOf } from "../verifier/publishers.ts";
 import {
@@ -32,7 +34,19 @@ import { type Kind, TYPE_PREFIX } from "./predicate-parser.ts";
 const HITS_MAX = 32;
 /** The same limit for one author on whom an answer relies. */
 const RELIED_HITS_MAX = 256;
-const RESULTS: readonly Kind[] = ["replay:v1", "finding:v1", "finding:v2", "weight-watermark-finding:v1"];
+/** The types by which a validator can flag another author's work. */
+const OF_VALIDATORS: readonly Kind[] = [
+  "replay:v1",
+  "finding:v1",
+  "finding:v2",
+  "weight-watermark-finding:v1",
+  "compromise-notice:v1",
+];
+/** The most searches of one page that run at a time. A large mixture needs tens of thousands. */
+const SEARCHES_AT_ONCE = 256;
+const RESULT_BYTES_KEPT = 2 ** 27;
+/** An estimate of the memory that a search result takes besides its entries. */
+const RESULT_BYTES = 512;
 /** If a digest is the subject of at most this many entries, one look-up serves all types. */
 const FEW = 16;
 const WITHDRAWAL_PREFIX = `${TYPE_PREFIX}withdrawal:`;
@@ -51,28 +65,47 @@ const CONTENT: Partial<Record<Kind, string>> = {
 export type Role = "subject" | "mention";
 type Key = [algorithm: string, digest: Uint8Array];
 
+/** A result with the view in which it was computed, which tells whether a limit applied. */
+interface Computed {
+  value: unknown;
+  view: Claims;
+}
+
+/** The results of each finder's searches. The parts of a page read the same lineage, each with its own `Claims`. */
+const SEARCHED = new WeakMap<Finder, Cache<string, SearchResult>>();
+
 /** What all views of one page's look-ups have in common. */
 interface Shared {
-  asked: Map<string, Promise<SearchResult>>;
+  /** The results of `once`, by their subject and key. */
+  computed: Map<object, Map<string, Promise<Computed>>>;
   /** For each files digest that was seen, in hexadecimal, one of the files by which its attestations can be found. */
   files: Map<string, Uint8Array>;
   isUncovered: boolean;
+  searches: Limiter;
+}
+
+function startShared(): Shared {
+  return { computed: new Map(), files: new Map(), isUncovered: false, searches: new Limiter(SEARCHES_AT_ONCE) };
 }
 
 /** The cached look-ups for one page. They omit publishers' claims, unless that publisher or envelope is asked for (PB11). */
 export class Claims {
   readonly #finder: Finder;
   readonly #shared: Shared;
+  readonly #searched: Cache<string, SearchResult>;
   readonly #cache = new Map<string, Promise<unknown>>();
   #parent: Claims | null = null;
   #isCut = false;
+  #mayHideFlags = false;
   #countsRetracted = false;
   /** The publishers whose attestations count like members', each below a log index. */
   #weighed: ReadonlyMap<string, number> = new Map();
 
-  constructor(finder: Finder, shared: Shared = { asked: new Map(), files: new Map(), isUncovered: false }) {
+  constructor(finder: Finder, shared = startShared()) {
     this.#finder = finder;
     this.#shared = shared;
+    this.#searched = SEARCHED.get(finder) ?? new Cache(RESULT_BYTES_KEPT, estimateBytes);
+    SEARCHED.set(finder, this.#searched);
   }
 
   get log(): Log {
@@ -85,14 +118,36 @@ export class Claims {
     return this.#cache.get(key) as Promise<T>;
   }
 
+  /** Like `cached`, but shared by all views in which the same attestations count. Each learns of a truncation. */
+  async once<T>(subject: object, name: string, compute: (view: Claims) => Promise<T>): Promise<T> {
+    const key = `${name} ${this.#countsRetracted} ${[...this.#weighed]}`;
+    const known = this.#shared.computed.get(subject) ?? new Map<string, Promise<Computed>>();
+    this.#shared.computed.set(subject, known);
+    let computing = known.get(key);
+    if (!computing) {
+      const view = this.apart();
+      computing = compute(view).then((value) => ({ value, view }));
+      known.set(key, computing);
+    }
+    const { value, view } = await computing;
+    if (view.#isCut) this.cut({ mayHideFlags: view.#mayHideFlags });
+    return value as T;
+  }
+
   /** Whether a limit left entries unread. If so, the page must not claim that the log has no more. */
   get isCut(): boolean {
     return this.#isCut || this.#shared.isUncovered;
   }
 
-  cut(): void {
+  /** Like `isCut`, but false if all that is unread is other authors' entries, which cannot flag an author's work. */
+  get mayHideFlags(): boolean {
+    return this.#mayHideFlags || this.#shared.isUncovered;
+  }
+
+  cut({ mayHideFlags = true } = {}): void {
     this.#isCut = true;
-    this.#parent?.cut();
+    this.#mayHideFlags ||= mayHideFlags;
+    this.#parent?.cut({ mayHideFlags });
   }
 
   /** Return a view that shares this cache, but tracks separately whether its results were truncated. */
@@ -159,9 +214,7 @@ export class Claims {
   /** Return the raw hits. The caller must check `hasMore`. */
   find(query: Query, paging: Paging): Promise<SearchResult> {
     const key = JSON.stringify([query.by === "digest" ? { ...query, digest: toHex(query.digest) } : query, paging]);
-    const found = this.#shared.asked.get(key) ?? this.#finder.find(query, paging);
-    this.#shared.asked.set(key, found);
-    return found;
+    return this.#searched.get(key, () => this.#shared.searches.run(() => this.#finder.find(query, paging)));
   }
 
   /** Return the readable attestations of one kind that match a query. */
@@ -278,9 +331,10 @@ export class Claims {
         return readLogged(mentioning).filter(({ index }) => index < before);
       }),
     ]);
-    if (isIncomplete(found)) this.cut();
+    // A caller that asks for one entry wants only the first.
+    const further = isIncomplete(found) && most > 1 ? await this.#findCopiesOfEach(id, citing, found) : [];
     const all = prioritize(
-      [...relayed, ...readLogged(found)],
+      [...relayed, ...inLogOrder([...readLogged(found), ...further])],
       ({ author }) => author === citing && !!sponsorOf(citing),
     );
     const entries = distinct(all, ({ index }) => index).filter((claim) =>
@@ -290,8 +344,23 @@ export class Claims {
     return entries;
   }
 
+  /** Return each member's first entries of an attestation, so that one member's many copies hide no other's. */
+  async #findCopiesOfEach(id: Uint8Array, citing: string, first: SearchResult): Promise<Claim[]> {
+    this.cut({ mayHideFlags: hasUnchecked(first) });
+    const members = distinct(await this.log.membersOfAllEpochs(), ({ name }) => name);
+    return flatMapAsync(members, async ({ name: member }) => {
+      const found = await this.find({ by: "digest", digest: id, as: ["id"], member }, { most: FEW });
+      if (hasUnchecked(found) || (found.hasMore && member === citing)) this.cut();
+      return readLogged(found);
+    });
+  }
+
   /** Return the withdrawals that name an attestation (Q14), in log order. `listWithdrawals` adds those of VD2. */
-  async withdrawing(claim: Claim): Promise<Claim<"withdrawal:v1">[]> {
+  withdrawing(claim: Claim): Promise<readonly Claim<"withdrawal:v1">[]> {
+    return this.once(claim, "withdrawing", (view) => view.#findWithdrawing(claim));
+  }
+
+  async #findWithdrawing(claim: Claim): Promise<Claim<"withdrawal:v1">[]> {
     const naming = await flatMapAsync(this.bound(listKeys(claim), FEW), async (key) => {
       const found = await this.byAuthor("withdrawal:v1", claim.author, key[1], ["subject", "mention"]);
       return found.filter((withdrawal) => isTarget(withdrawal, key));
@@ -358,9 +427,12 @@ export class Claims {
   }
 
   async #findAny<K extends Kind>(kind: K, digest: Uint8Array, as: Role[], author?: string | null) {
-    const view = this.within();
+    const view = this.apart();
     const first = await view.read(kind, { by: "digest", digest, as });
-    const found = view.#isCut && RESULTS.includes(kind) ? await this.fromEach(kind, digest, as) : first;
+    const isOfValidators = OF_VALIDATORS.includes(kind);
+    // The look-ups below read what the author and the validators logged, and report their own limits.
+    if (view.#isCut) this.cut({ mayHideFlags: !author && !isOfValidators });
+    const found = view.#isCut && isOfValidators ? await this.fromEach(kind, digest, as) : first;
     if (author && sponsorOf(author)) {
       return inLogOrder([...found, ...(await this.read(kind, { by: "digest", digest, as, from: author }))]);
     }
@@ -404,6 +476,10 @@ function isTarget({ predicate, subjects }: Claim<"withdrawal:v1">, [algorithm, d
   return !!decisive?.includes(algorithm) && named.some((what) => hasDigest(what, algorithm, digest));
 }
 
+function estimateBytes({ entries }: SearchResult): number {
+  return entries.reduce((sum, { leaf }) => sum + leaf.length, RESULT_BYTES);
+}
+
 function readAll(found: SearchResult): Claim[] {
   return readLogged(found).filter(counts);
 }
@@ -417,6 +493,11 @@ function counts(claim: Claim): boolean {
   return claim.kind !== "withdrawal:v1" || !isDisowned(claim);
 }
 
-function isIncomplete({ entries, hasMore }: SearchResult): boolean {
-  return hasMore || entries.some(({ rejection }) => rejection?.reason === "limit");
+function isIncomplete(found: SearchResult): boolean {
+  return found.hasMore || hasUnchecked(found);
+}
+
+/** Return whether a limit kept one of the envelopes from being checked. */
+function hasUnchecked({ entries }: SearchResult): boolean {
+  return entries.some(({ rejection }) => rejection?.reason === "limit");
 }

@@ -3,6 +3,7 @@
 import type { Finder } from "../search/types.ts";
 import { say } from "../sentences.ts";
 import type { Log } from "../verifier/log.ts";
+import { writeAnswer } from "./answer/model-answer.ts";
 import { answerAll, answerSame, answerUnclaimed, listTerms, type ModelFacts } from "./answers.ts";
 import {
   type Artifact,
@@ -30,13 +31,13 @@ import {
   TENSORS,
 } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
-import { describeClaims, listClaimIndices } from "./competing.ts";
+import { describeClaims, listClaimIndices, mayHideEarlierClaim } from "./competing.ts";
 import { isExaminer } from "./examiner-checks.ts";
 import { buildAncestorTree, listIndices } from "./family.ts";
 import { listExaminations } from "./findings.ts";
 import { formatDate, truncate } from "./formatting.ts";
-import { writeHeadline } from "./headline.ts";
-import { type Lineage, trace } from "./lineage.ts";
+import { readRecorded, writeHeadline } from "./headline.ts";
+import { type Lineage, listGaps, trace } from "./lineage.ts";
 import { listCitedSources, listParts } from "./lineage-parts.ts";
 import { listPinsOfWeights } from "./logged-pins.ts";
 import { findVersion } from "./logged-releases.ts";
@@ -45,7 +46,7 @@ import { weighReplay } from "./replay-weighing.ts";
 import { describeOtherLinks, weighExaminations } from "./result-flags.ts";
 import { findShownWork, weighForHeadline } from "./result-weighing.ts";
 import { listClaiming } from "./root-commitments.ts";
-import { describeObjections, findUnclaimed } from "./status.ts";
+import { findUnclaimed, listAllObjections, selectShown } from "./status.ts";
 import { summarizeClaim } from "./summaries.ts";
 import { buildTimeline } from "./timeline.ts";
 import { listConcerningWeights } from "./training-stages.ts";
@@ -82,14 +83,19 @@ export async function describeModel(
     const isAttested = competing.claims.length > 0 || (await findRequested(claims, "model", digest)).entry;
     return isAttested ? { publisher, competing, isCut: claims.isCut } : describeModel(finder, digest, log);
   }
+  const mayBeContested = await mayHideEarlierClaim(claims, root);
   const finding = await findUnclaimed(claims, root);
   const first =
     root.stated?.[0] ?? root.withdrawn?.[0] ?? root.entry ?? finding ?? (await findFirstMention(claims, root));
   if (first === undefined) return null;
   const others = competing.claims.flatMap(({ thing }) => thing.author ?? []).filter((name) => name !== first.author);
   const known = await loadModelFacts(claims.within(), root, first, others);
-  const { indices, ...content } = await describeFacts(claims, log, known, toTrustedAs(requested, first.author));
-  const all = new Set([...indices, ...listClaimIndices(competing).flatMap((cited) => cited.indices)]);
+  const trustedAs = toTrustedAs(requested, first.author);
+  const { indices, facts, ...content } = await describeFacts(claims, log, known, trustedAs);
+  const isPartlyRead = content.isPartlyRead || mayBeContested;
+  const answer = await writeAnswer(claims, { ...facts, competing, isPartlyRead });
+  const cited = [...listClaimIndices(competing), ...answer.rows.flatMap(({ items }) => items)];
+  const all = new Set([...indices, ...cited.flatMap((each) => each.indices)]);
   const { name: called } = finding
     ? await findShownWork(claims, root)
     : (first.subjects.find((subject) => digestOf(subject, TENSORS)) ?? {});
@@ -97,9 +103,11 @@ export async function describeModel(
   return {
     thing: known.isUnclaimed ? thing : { ...thing, author: first.author, index: first.index },
     competing,
+    answer,
     ...content,
     indices: [...all].sort((index, other) => index - other),
     isCut: claims.isCut,
+    isPartlyRead,
   };
 }
 
@@ -113,15 +121,18 @@ async function findFirstMention(claims: Claims, root: Artifact): Promise<Claim |
 async function describeFacts(claims: Claims, log: Log, read: ModelFacts, trustedAs?: string) {
   const { lineage, examinations, retracted } = read;
   const weighing = claims.within();
-  const [{ warnings, notes }, about, results] = await Promise.all([
-    describeObjections(claims, log, lineage, trustedAs),
+  const flagging = claims.within();
+  const [objections, about, results] = await Promise.all([
+    listAllObjections(flagging, log, lineage, trustedAs),
     describeAbout(claims, read),
     findShownWork(weighing, lineage.root).then((model) => weighForHeadline(weighing, model)),
   ]);
+  const { warnings, notes } = selectShown(objections.flags, objections.notes);
+  const recorded = await readRecorded(weighing, results);
   const known = { ...read, examinations: await weighExaminations(claims, lineage.parts, examinations, results) };
   const timeline = buildTimeline(known, warnings);
   const [headline, found, cards] = await Promise.all([
-    writeHeadline(weighing, results),
+    writeHeadline(weighing, results, recorded),
     describeOtherLinks(claims, results),
     listCards(claims.within(), known, warnings, results),
   ]);
@@ -133,6 +144,7 @@ async function describeFacts(claims: Claims, log: Log, read: ModelFacts, trusted
   }));
   const cited = [same, ...answers, ...warnings, ...notes, ...cards, ...releases, ...timeline, ...known.rights];
   return {
+    facts: { lineage, training: read.training, results, recorded, cards, flags: objections.flags },
     releases,
     headline,
     warnings,
@@ -144,7 +156,8 @@ async function describeFacts(claims: Claims, log: Log, read: ModelFacts, trusted
     answers,
     timeline: timeline.map(({ indices, ...event }) => event),
     up,
-    missing: lineage.missing,
+    missing: listGaps(lineage),
+    isPartlyRead: lineage.mayHideFlags || flagging.mayHideFlags,
     indices: [
       ...cited.flatMap(({ indices }) => indices),
       ...examinations.flatMap(({ withdrawnAt }) => withdrawnAt ?? []),
@@ -213,11 +226,11 @@ async function listCitedWithdrawn(
   lineage: Lineage,
   work: Claim,
 ): Promise<ModelFacts["citedWithdrawn"]> {
-  const sources = listCitedSources(await listParts(claims, work, lineage.root));
+  const sources = Map.groupBy(listCitedSources(await listParts(claims, work, lineage.root)), artifactKey);
   return flatMapAsync(
     lineage.parts.filter((part) => lineage.cited.has(part)),
     async (part) => {
-      const source = sources.find((each) => artifactKey(each) === artifactKey(part) && each.author === authorOf(part));
+      const source = sources.get(artifactKey(part))?.find(({ author }) => author === authorOf(part));
       const [withdrawal] = source ? await listSourceWithdrawals(claims, source.attestations) : [];
       return withdrawal ? [{ part, withdrawal }] : [];
     },

@@ -19,6 +19,7 @@ import { findRequested } from "./attribution.ts";
 import { type Claim, cites, distinct, flatMapAsync, hasDigest, inLogOrder, RECORDS } from "./claim.ts";
 import { Claims } from "./claim-lookup.ts";
 import { describeClaims } from "./competing.ts";
+import type { Resource } from "./declarations.ts";
 import { type AnyFinding, findSuspect, isExaminer, listFindings } from "./examiner-checks.ts";
 import { sentenceKey } from "./formatting.ts";
 import { type Lineage, trace } from "./lineage.ts";
@@ -130,6 +131,17 @@ export async function describeObjections(
   lineage: Lineage,
   trustedAs?: string,
 ): Promise<Pick<Status, "warnings" | "notes">> {
+  const { flags, notes } = await listAllObjections(claims, log, lineage, trustedAs);
+  return selectShown(flags, notes);
+}
+
+/** Like `describeObjections`, but with all flags and notes, and not only the first ones. */
+export async function listAllObjections(
+  claims: Claims,
+  log: Log,
+  lineage: Lineage,
+  trustedAs?: string,
+): Promise<{ flags: Warning[]; notes: Remark[] }> {
   const { root } = lineage;
   const entry = asShown(root).stated?.[0] ?? root.entry;
   const [prohibited, objections, results] = await Promise.all([
@@ -144,10 +156,13 @@ export async function describeObjections(
     listContaminated(claims, lineage),
     flatMapAsync(objections, (objection) => toNotes(claims, objection)),
   ]);
-  return selectShown([...flags, ...tested, ...prohibited, ...contaminated], [...notes, ...links]);
+  const all = [...flags, ...tested, ...prohibited, ...contaminated];
+  const byKind = FLAGS.flatMap((kind) => withoutRepeats(all.filter((flag) => flag.kind === kind)));
+  return { flags: byKind, notes: [...notes, ...links] };
 }
 
-function selectShown(all: readonly Warning[], notes: readonly Remark[]): Pick<Status, "warnings" | "notes"> {
+/** Return the first flags of each kind, and the first notes. */
+export function selectShown(all: readonly Warning[], notes: readonly Remark[]): Pick<Status, "warnings" | "notes"> {
   const warnings = FLAGS.flatMap((kind) =>
     withoutRepeats(all.filter((flag) => flag.kind === kind)).slice(0, FLAGS_MAX),
   );
@@ -177,12 +192,15 @@ async function listContaminated(claims: Claims, lineage: Lineage): Promise<Warni
   const { root } = lineage;
   if (root.kind !== "model") return [];
   const author = authorOf(asShown(root));
+  const view = claims.within();
   const [results, releases] = await Promise.all([
-    findAttestationsAbout(claims, root, "evaluation:v1", author),
+    findAttestationsAbout(view, root, "evaluation:v1", author),
     findAttestationsAbout(claims, root, "release:v1", author),
   ]);
   const own = await claims.effective(releases.filter((release) => release.author === author));
   const cited = own.flatMap(({ predicate }) => predicate.evaluations);
+  const isRead = (what: Resource) => results.some((result) => cites(what, result));
+  if (view.isCut && !cited.every(isRead)) claims.cut();
   const contaminated = results
     .filter((result) => result.author === author || cited.some((what) => cites(what, result)))
     .filter((result) => isTrainedOn(lineage, result));

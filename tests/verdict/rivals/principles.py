@@ -63,7 +63,13 @@ def _expect_same_verdict(name, shorter, longer):
     accepted = {each.by for each in replays if each.outcome in ("exact", "within-tolerance") and "@" not in each.by}
     is_exempt = any(each.by in accepted for each in added)
     readers = tuple(each for each in READERS if not (is_exempt and each == REQUIRE_REPLAY))
-    yield Case(name, (Question(shorter, model), Question(longer, model)), _compare_verdicts, readers)
+    yield Case(name, (Question(shorter, model), Question(longer, model)), _compare_verdicts_and_reasons, readers)
+
+
+def _compare_verdicts_and_reasons(before, after):
+    yield from _compare_verdicts(before, after)
+    if not before.reasons <= after.reasons:
+        yield "the answer loses a reason"
 
 
 def _compare_verdicts(before, after):
@@ -305,12 +311,16 @@ def _find_defence(story, result, work):
         return "an outvoted replay" if len(authors & {*m.INSTITUTES}) >= _OUTVOTING else None
     [other] = list_sides(result) - {work}
     first = next(each for each in select(story.moves, (m.Compare, m.Detect)) if list_sides(each) == {work, other})
-    declared = story.with_moves(story.before(first)).list_cited(work)
+    before_test = story.with_moves(story.before(first))
+    declared = before_test.list_cited(work)
     if isinstance(result, m.Detect):
         is_of_data = select(story.moves, m.CommitKey, work=result.reference, use="dataset")
         defences = {
             "its own watermark": work == result.reference,
             "a declared link": other in declared and not is_of_data,
+            "a watermark in its declared base": "open" in declared
+            and work != "open"
+            and _has_marked_weights(story, result),
         }
     else:
         has_public_base = bool(select(story.before(first), (m.Publish, m.Train), work=work, base=m.HUB + "public"))
@@ -318,10 +328,17 @@ def _find_defence(story, result, work):
         defences = {
             "a link with a younger work": story.is_owner_first(work, other),
             "a declared link": other in declared,
+            "an overlap in a public source": m.CRAWL in declared and m.CRAWL in before_test.list_cited(other),
             "a link that its Hub base may explain": has_public_base and not is_measured,
             "a link between concurrent runs": _do_runs_overlap(story, work, other),
         }
     return next((name for name, applies in defences.items() if applies), None)
+
+
+def _has_marked_weights(story, result):
+    """Return whether a test is for the watermark that the honest lab put into its release "open"."""
+    key = select(story.moves, m.CommitKey, work=result.reference)[0]
+    return (key.by, key.work, key.use) == (story.truth("open").owner, "alpha", "weights")
 
 
 def _do_runs_overlap(story, *models):
