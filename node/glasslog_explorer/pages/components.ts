@@ -21,7 +21,7 @@ const ICONS = {
   checked: "M3 8.5l3.5 3.5L13 4.5",
   flagged: "M8 2l6.5 11.5h-13zM8 6.5v3M8 11.5v.1",
   unable: "M5.3 5.5a2.8 2.8 0 1 1 4.2 2.4C8.5 8.5 8 9 8 10.2M8 13v.1",
-  neutral: "M8 2a6 6 0 1 0 0 12A6 6 0 0 0 8 2",
+  neutral: "M8 1.5a6.5 6.5 0 1 0 0 13a6.5 6.5 0 0 0 0-13M8 7.7v3.3M8 5v.1",
   contradicts: "M4 4l8 8M12 4l-8 8",
 };
 
