@@ -78,7 +78,8 @@ class DeclaredSources:
 
     def _describe_source(self, source: Source, names: WorkNames) -> str:
         if isinstance(source, NamedSource):
-            return say("answer.source.named", name=format_title(source.name))
+            is_unnamed = source.name == say("lineage.unnamed")  # these are our words, so they are not quoted
+            return say("answer.source.named", name=source.name if is_unnamed else format_title(source.name))
         work = find_source_work(self._lineage, source)
         name = names.name(work)
         if work.author is None and find_pin(self._lineage, source) is None:
