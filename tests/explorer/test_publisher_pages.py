@@ -92,6 +92,11 @@ def test_hostile_publishers_change_no_other_authors_page(work, tmp_path, is_memb
     ]
     log.add(LAB, *(stranger.envelope(statement) for stranger in strangers for statement in hostile))
     *after, found, listed = describe(log, tmp_path / "after", MODEL, DATASET, IDENTIFY, ("unweighed", TUNED))
+    if is_member:  # the answer shows the first claim and its withdrawal, and changes in nothing else (AN7)
+        [first], [withdrawn] = (page[0]["answer"]["rows"].pop(0)["items"] for page in (before, after))
+        assert first["text"].endswith("logged the same weights earlier, as first.")
+        assert withdrawn["text"].startswith(f"{first['text']} It withdrew them")
+        after[0]["indices"].remove(withdrawn["indices"][1])
     assert after == before
     assert {page["thing"]["author"] for page in after} == {thing["author"] for thing in found["things"]}
     assert (after[0]["thing"]["author"], after[0]["isCut"]) == (LAB if is_member else ACME, False)

@@ -15,6 +15,7 @@ from explorer.assessed_pages import flatten_answer
 from explorer.javascript import ask
 from glasslog.audit import audit
 from glasslog.claims.assessment.model_assessment import assess
+from glasslog.text.sentences import say
 from verdict.answer_checks import list_faults, requiring_distinct_names
 from verdict.expected import Expected, audit_generated
 from verdict.generator import make_log
@@ -171,16 +172,24 @@ def test_assess_gives_the_same_answer(cases):
             with requiring_distinct_names():
                 audited = assess(case.oracle.audited, report, weights, publisher=publisher).answer.to_value()
             others = {"explorer": case.answers[question]["answer"]}
-            if place == case.seed % len(case.pages):  # this reader is the slowest
+            # This reader is the slowest. Without the files, it cannot search for their digest.
+            if place == case.seed % len(case.pages) and weights not in case.unsearchable:
                 indexed = glasslog.assess(weights.hex(), publisher=publisher, indexed=True, **case.read)
                 others["assess --indexed"] = indexed.details.value["answer"]
             for reader, answer in others.items():
                 found, expected = (blank_unnamed(flatten_answer(each), unnamed) for each in (answer, audited))
+                if reader == "explorer" and case.answers[question]["isCut"]:  # it may then claim no absence
+                    expected = [line for line in expected if line in found or not is_absence(line)]
                 if found != expected:
                     extra = [line for line in found if line not in expected]
                     missing = [line for line in expected if line not in found]
                     disagreements.append(f"seed {case.seed}, model {model.index}, {reader}:\n  {extra=}\n  {missing=}")
     assert not disagreements, "\n".join(disagreements)
+
+
+def is_absence(line):
+    key, text, _ = line
+    return key == "not-stated" or text == say("answer.training.no-replay")
 
 
 def is_unnamed(case, finding):
