@@ -52,6 +52,12 @@ def describe_claim(predicate: Predicate) -> str:
     return truncate(" ".join(filter(None, _describe_parts(predicate))), DESCRIPTION_MAX)
 
 
+def _describe_ungraded(finding: Finding, pair: dict[str, str]) -> str:
+    if finding.outcome == "inconclusive":  # an accusation or a refusal reports no test
+        return say("said.stated", examiner=finding.examiner.name, **pair)
+    return say("said.examined", examiner=finding.examiner.name, outcome=finding.outcome, **pair)
+
+
 def _describe_parts(predicate: Predicate) -> tuple[str, ...]:  # noqa: PLR0911 - one for each predicate
     match predicate:
         case Model():
@@ -84,8 +90,7 @@ def _describe_parts(predicate: Predicate) -> tuple[str, ...]:  # noqa: PLR0911 -
                 "suspect": _name_resources([predicate.suspect]),
                 "reference": _name_resources([predicate.reference]),
             }
-            key = "said.stated" if predicate.outcome == "inconclusive" else "said.examined"  # a statement has no test
-            return (say(key, examiner=predicate.examiner.name, outcome=predicate.outcome, **pair),)
+            return (_describe_ungraded(predicate, pair),)
         case Evaluation():
             bar = "" if predicate.passed is None else say("said.bar-met" if predicate.passed else "said.bar-missed")
             return say("said.measured", metric=predicate.metric, value=predicate.value), bar
