@@ -335,12 +335,13 @@ async function explainsNothing(claims: Claims, pair: Pair, base: LoggedWork): Pr
   if (pair.test === "overlap" && excludesSource(claim, base)) return true;
   if (base.url) return false; // no other finding can name it
   if (!key && claim.predicate.evidence.some((each) => hasDigest(each, TENSORS, base.digest))) return true;
-  // A release that lacks one copy's watermark may have another's.
-  const lacksOtherKey = (each: Pair) =>
-    key && each.key && each.outcome === "not-linked" && each.key.index !== key.index;
-  const isDismissed = (await readTests(claims, base)).pairs
-    .filter((each) => each.claim.author === claim.author && isSameRoot(each.other, earlier) && !lacksOtherKey(each))
-    .some(({ test, outcome }) => outcome === "not-linked" || outcome === (test ? "unable" : "inconclusive"));
+  const { pairs } = await readTests(claims, base);
+  const compared = pairs.filter((each) => each.claim.author === claim.author && isSameRoot(each.other, earlier));
+  // The owner can prevent a test of its release, which may also have only another copy's watermark.
+  if (key) return compared.some((each) => each.outcome === "not-linked" && (each.key ?? key).index === key.index);
+  const isDismissed = compared.some(
+    ({ test, outcome }) => outcome === "not-linked" || outcome === (test ? "unable" : "inconclusive"),
+  );
   if (isDismissed || pair.test !== "imprint") return isDismissed;
   // The test excludes the older models that other members have fingerprinted (F7).
   const age = await ageOf(claims, pair, earlier);

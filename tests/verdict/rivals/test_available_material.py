@@ -81,6 +81,8 @@ UNDECIDED_WATERMARKS = {
         *(*RELEASED, replace(KEY, copy=2), TUNED, *FOUND),
         *examine("open", "not-linked", copy=2),
     ),
+    "the base cannot be tested": (*RELEASED, TUNED, *FOUND, *examine("open", "unable")),
+    "the owner withholds the base": (*RELEASED, TUNED, *FOUND, m.Accuse(INSTITUTE, "open", "alpha")),
     "another examiner tests the base": (*RELEASED, TUNED, *FOUND, *examine("open", "not-linked", SECOND)),
     "the owner retracts its release": (*RELEASED, TUNED, *FOUND, retract(OPEN)),
 }
@@ -103,6 +105,7 @@ FLAGGED = {
     "a release as a generator": (*RELEASED, collect("beta", "open"), *train("beta")[1:], *FOUND),
     "a friend's release": (*RELEASED, m.Publish(FRIEND, "mid"), m.Publish(RIVAL, "beta", "mid"), *FOUND),
     "a base without the watermark": (*RELEASED, TUNED, *FOUND, *examine("open", "not-linked")),
+    "an unrelated base": (*RELEASED, TUNED, *FOUND, m.Compare(INSTITUTE, "open", "alpha", "not-linked")),
     "a nearer base without it": (
         *(*RELEASED, m.Publish(HONEST, "next", "open"), m.Publish(RIVAL, "beta", "next"), *FOUND),
         *examine("next", "not-linked"),
@@ -149,7 +152,7 @@ def test_a_weight_watermark_is_undecided_if_a_declared_base_is_the_owners_releas
     assert (page.adverse_flags, objections, rules) == (set(), set(), set())
     assert (page.kind, page.headline["is_disputed"]) == ("open", True)
     assert page.list_sentences(EVIDENCE)
-    assert any("test that release for the same watermark" in sentence for sentence, _ in page.points)
+    assert any("finds no such watermark in that release" in sentence for sentence, _ in page.points)
 
 
 @pytest.mark.parametrize("name", FLAGGED)

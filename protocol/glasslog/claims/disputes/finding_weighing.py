@@ -277,10 +277,13 @@ class WeighedFinding:
             return True
         if base.url is not None:  # no other finding can name it
             return False
-        keys = _index_tests(self._claims, base).dismissed.get((self.claim.author, self.earlier.digest), set())
-        if self.key is not None:  # a release that lacks one copy's watermark may have another's
-            return None in keys or self.key.index in keys
-        if keys or any(digest_of(each, TENSORS) == base.digest for each in self.claim.predicate.evidence):
+        tests, compared = _index_tests(self._claims, base), (self.claim.author, self.earlier.digest)
+        if self.key is not None:
+            # The owner can prevent a test of its release, which may also have only another copy's watermark.
+            return (*compared, None) in tests.negative or (*compared, self.key.index) in tests.negative
+        if any(digest_of(each, TENSORS) == base.digest for each in self.claim.predicate.evidence):
+            return True
+        if compared in tests.dismissed:
             return True
         # The test excludes the older models that other members have fingerprinted (F7).
         return self.test == FINGERPRINT_TEST and any(
@@ -321,17 +324,16 @@ class _Tests:
         first: The log index of the first measurement or result that counts, by the digest of the other work.
         measured: The log index at which anybody first committed to a measurement, by its digest.
         latest: The log index of each test's latest result.
-        dismissed: Each examiner and other work for which a test found no link or could not run, with the log indices
-            of the watermark keys that were not found. None stands for any other such result.
+        dismissed: Each examiner and other work for which a test found no link or could not run.
+        negative: Each examiner and other work for which a test found no link, with the log index of its key, if any.
         originals: The first older work with which an examiner has linked it, by the test and that work's author.
     """
 
     first: dict[bytes, int] = field(default_factory=dict[bytes, int])
     measured: dict[bytes | None, int] = field(default_factory=dict[bytes | None, int])
     latest: dict[object, int] = field(default_factory=dict[object, int])
-    dismissed: dict[tuple[str, bytes], set[int | None]] = field(
-        default_factory=dict[tuple[str, bytes], set[int | None]]
-    )
+    dismissed: set[tuple[str, bytes]] = field(default_factory=set[tuple[str, bytes]])
+    negative: set[tuple[str, bytes, int | None]] = field(default_factory=set[tuple[str, bytes, int | None]])
     originals: dict[object, LoggedWork] = field(default_factory=dict[object, LoggedWork])
 
 
@@ -352,8 +354,9 @@ def _index_tests(claims: Claims, work: LoggedWork) -> _Tests:
             if finding.is_adverse and finding.owner is not None:
                 tests.originals.setdefault((finding.test, finding.owner), finding.earlier)
         if finding.outcome in ("not-linked", "unable") or (finding.test, finding.outcome) == (None, "inconclusive"):
-            absent = finding.key.index if finding.key is not None and finding.outcome == "not-linked" else None
-            tests.dismissed.setdefault((claim.author, other), set()).add(absent)
+            tests.dismissed.add((claim.author, other))
+        if finding.outcome == "not-linked":
+            tests.negative.add((claim.author, other, None if finding.key is None else finding.key.index))
     return tests
 
 
