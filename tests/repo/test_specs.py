@@ -37,6 +37,7 @@ NORMATIVE = {
     "protocol/overlap.md": "H",
     "protocol/findings.md": "Z",
     "protocol/disputes.md": "DS",
+    "protocol/answer.md": "AN",
     "protocol/epochs.md": "Y",
     "protocol/online-reconfiguration.md": "RC",
     "protocol/search.md": "J",

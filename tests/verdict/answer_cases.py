@@ -135,7 +135,7 @@ CASES = {
         "UNKNOWN",
         {"why": ["No author"], "tests": [INSTITUTE, "no link"]},
     ),
-    "not in the log": Case(of_moves("beta", ALPHA), "UNKNOWN", {"why": ["nothing about"]}),
+    "not in the log": Case(of_moves("beta", ALPHA), "UNKNOWN", {"why": ["Nothing about"]}),
     "the victim of a copy": Case(
         of_moves(
             "alpha",

@@ -40,7 +40,7 @@ function showHeading(heading: ModelAnswer["heading"]): Child {
   });
 }
 
-/** Render a fact with its entries. A work's name is a link unless its page is already among the `linked` ones. */
+/** Render a fact with its entries. A work or an entry is a link unless its page is already among the `linked` ones. */
 function showItem({ text, indices }: AnswerItem, linked: Set<string>): Child {
   const nodes: Node[] = [];
   let previous: object | undefined;
@@ -55,7 +55,7 @@ function showItem({ text, indices }: AnswerItem, linked: Set<string>): Child {
     else nodes.push(renderPiece(piece));
   }
   // An untranslated sentence must keep its own direction in a right-to-left page.
-  return joined([element("span", { dir: "auto" }, nodes), sources(indices)]);
+  return joined([element("span", { dir: "auto" }, nodes), sources(indices, linked)]);
 }
 
 function startLink(work: ArtifactRef, linked: Set<string>): HTMLElement | null {

@@ -41,7 +41,9 @@ export class DeclaredSources {
     const bases = Map.groupBy(this.bases, ({ relation }) => (relation === "continued-from" ? "base" : relation));
     const data = new Set(this.data);
     const rawData = training.listOtherRawSources(this.data).filter((source) => !data.has(source));
-    this.#groups = [...bases, ["data", this.data], ["raw-data", rawData]];
+    // The latest run comes first, so that a base's many datasets do not hide the model's own.
+    const latestFirst = this.data.toSorted((one, other) => other.by.index - one.by.index);
+    this.#groups = [...bases, ["data", latestFirst], ["raw-data", rawData]];
 
     const contents = listContents(lineage);
     const cited = new Set([...lineage.cited].map((part) => `${artifactKey(part)} ${authorOf(part)}`));

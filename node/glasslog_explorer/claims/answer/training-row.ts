@@ -7,7 +7,7 @@ import type { Seam } from "../declarations.ts";
 import type { Recorded } from "../headline.ts";
 import { countChanged, type ReplayedRun } from "../headline-points.ts";
 import type { Lineage } from "../lineage.ts";
-import { findUnlinked, listGaps, type RecordedRun } from "../replay-coverage.ts";
+import { findUnlinked, listGaps, type RecordedRun, reliesOnConversion } from "../replay-coverage.ts";
 import { listHeads, type WeighedReplay } from "../replay-weighing.ts";
 import type { WeighedResults } from "../result-weighing.ts";
 import { type AnswerItem, type Candidate, countOthers, makeItem, select, sortIndices } from "./rows.ts";
@@ -148,6 +148,9 @@ export class TrainingRow {
     const sentences: Sentence[] = [];
     if (shortfall === undefined) {
       sentences.push(say("answer.replay.all", { author }));
+      const model = this.#results.work;
+      if (reliesOnConversion(model, run))
+        sentences.push(say("answer.replay.conversion", { author: model.author ?? "" }));
     } else {
       const count = listHeads(replay, "exact", "within-tolerance").length;
       sentences.push(say(`answer.replay.${replay.outcome}`, { author, count, segments: replay.total }));

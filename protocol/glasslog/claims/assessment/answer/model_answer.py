@@ -83,7 +83,7 @@ def write_answer(claims: Claims, judgement: Judgement, facts: ModelFacts) -> Mod
     state = _decide_state(facts)
     return ModelAnswer(
         state,
-        _write_heading(state, model, judgement, failed_count),
+        _write_heading(state, _name_model(model), judgement, failed_count),
         tuple(make_row(key, items) for key, items in rows.items() if items),
         say("answer.caveat"),
     )
@@ -100,7 +100,7 @@ def write_unknown(judgement: Judgement, root: bytes, *, is_pinned: bool) -> Mode
         sentences = [say("answer.why.pinned")]
     else:
         sentences = [say("answer.why.nothing")]
-    heading = say("answer.heading", state=say("answer.state.unknown"), name=LoggedWork.of(root, None).name)
+    heading = _write_heading("unknown", LoggedWork.of(root, None).name, judgement, 0)
     return ModelAnswer("unknown", heading, (make_row("why", [make_item(sentences)]),), say("answer.caveat"))
 
 
@@ -116,16 +116,22 @@ def _decide_state(facts: ModelFacts) -> State:
     return "not-flagged"
 
 
-def _write_heading(state: State, model: LoggedWork, judgement: Judgement, failed_count: int) -> str:
+def _write_heading(state: State, name: str, judgement: Judgement, failed_count: int) -> str:
     """Return the first line. It says whatever the state alone would hide from a reader who stops there."""
     word = say(f"answer.state.{state}")
-    if judgement.ledger is not Verdict.INTACT:
+    report = judgement.report
+    is_unconfirmed = report.verdict not in (Verdict.INTACT, Verdict.BROKEN) and not report.is_partial
+    if is_unconfirmed:  # the reasons say so if the log is broken or partly read
         word = say("answer.state.unconfirmed", state=word)
-    if failed_count:
-        key = "answer.state.but-rules" if state == "not-flagged" else "answer.state.and-rules"
-        word = say(key, state=word, count=failed_count)
-
-    name = format_title(model.name, model.version)
-    if model.author is not None:
-        name = say("finding.with-author", name=name, author=model.author)
+    if failed_count and state == "not-flagged":
+        word = say("answer.state.but-rules", state=word, count=failed_count)
+    elif failed_count:
+        word = say("answer.state.and-rules", state=word, count=failed_count)
     return say("answer.heading", state=word, name=name)
+
+
+def _name_model(model: LoggedWork) -> str:
+    title = format_title(model.name, model.version)
+    if model.author is None:
+        return title
+    return say("finding.with-author", name=title, author=model.author)

@@ -59,8 +59,8 @@ def _describe_claim(claims: Claims, root: bytes, works: Sequence[Claim[Predicate
     first = works[0]
     view = claims.trusting([first.author])
     work = name_entry(view, root, first)
-    key = "answer.claim.earlier" if is_earlier else "answer.claim.later"
-    sentences = [say(key, author=first.author, name=format_title(work.name, work.version))]
+    order = "earlier" if is_earlier else "later"
+    sentences = [say(f"answer.claim.{order}", author=first.author, name=format_title(work.name, work.version))]
     indices = [first.index]
 
     withdrawals = list_all_withdrawals(view, works)

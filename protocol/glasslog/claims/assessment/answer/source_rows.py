@@ -72,7 +72,8 @@ class DeclaredSources:
             relation = "base" if base.key == "continued-from" else base.key
             bases.setdefault(relation, []).append(base)
         yield from bases.items()
-        yield "data", self.data
+        # The latest run comes first, so that a base's many datasets do not hide the model's own.
+        yield "data", sorted(self.data, key=lambda source: -source.index)
         yield "raw-data", [source for source in self._raw_data if source not in self.data]
         yield from self._other_models.items()
 

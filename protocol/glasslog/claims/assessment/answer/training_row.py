@@ -10,7 +10,7 @@ from glasslog.claims.assessment.model_summary import list_own_runs
 from glasslog.claims.disputes.examiners import Weight
 from glasslog.claims.disputes.headline import match_replays
 from glasslog.claims.disputes.headline_points import ReplayedRun, count_changed
-from glasslog.claims.disputes.replay_coverage import RecordedRun, list_recorded_runs
+from glasslog.claims.disputes.replay_coverage import RecordedRun, list_recorded_runs, relies_on_conversion
 from glasslog.claims.disputes.result_weighing import WeighedResults
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.lineage.declared_bases import LoggedWork
@@ -111,8 +111,10 @@ class TrainingRow:
         """Put a run's name before the sentences about it, unless it is the model's only run."""
         if self._is_own(run) and len(self._own_runs) == 1:
             return list(sentences)
-        key = "answer.training.in-run" if self._is_own(run) else "answer.training.in-earlier-run"
-        return [say(key, run=format_title(run.claim.predicate.name), told=" ".join(sentences))]
+        values = {"run": format_title(run.claim.predicate.name), "told": " ".join(sentences)}
+        if self._is_own(run):
+            return [say("answer.training.in-run", **values)]
+        return [say("answer.training.in-earlier-run", **values)]
 
     # --- replays that count and flag nothing ---
 
@@ -134,6 +136,8 @@ class TrainingRow:
         author = replay.claim.author
         if shortfall is None:
             sentences = [say("answer.replay.all", author=author)]
+            if relies_on_conversion(self._model.digest, run):
+                sentences.append(say("answer.replay.conversion", author=self._model.author))
         else:
             count = len(replay.list_heads("exact", "within-tolerance"))
             numbers = {"count": format_count(count), "segments": format_count(replay.total)}
