@@ -70,7 +70,7 @@ export async function writeAnswer(claims: Claims, facts: AnswerFacts): Promise<M
 
 /** Return the answer if nothing was found about some weights. `isSearched`: the whole log was searched. */
 export function writeUnknown(root: Uint8Array, { isSearched }: { isSearched: boolean }): ModelAnswer {
-  const reason = makeItem([say(isSearched ? "answer.why.nothing" : "answer.why.partial")]);
+  const reason = makeItem([say(isSearched ? "answer.why.nothing" : "answer.unknown.partial")]);
   const heading = say("answer.heading", { state: say("answer.state.unknown"), name: toWork(root, undefined).name });
   return { state: "unknown", heading, rows: [makeRow("why", [reason])], caveat: say("answer.caveat") };
 }

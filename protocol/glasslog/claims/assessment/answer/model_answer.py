@@ -93,11 +93,11 @@ def write_unknown(judgement: Judgement, root: bytes, *, is_pinned: bool) -> Mode
     """Return the answer if the log is broken or was not read completely, or has at most pins of the weights."""
     report = judgement.report
     if report.verdict is Verdict.BROKEN:
-        sentences = [say("answer.why.broken"), report.sentence]
+        sentences = [say("answer.unknown.broken"), report.sentence]
     elif report.is_partial:
-        sentences = [say("answer.why.partial"), report.sentence]
+        sentences = [say("answer.unknown.partial"), report.sentence]
     elif is_pinned:
-        sentences = [say("answer.why.pinned")]
+        sentences = [say("answer.unknown.pinned")]
     else:
         sentences = [say("answer.why.nothing")]
     heading = _write_heading("unknown", LoggedWork.of(root, None).name, judgement, 0)
@@ -122,11 +122,11 @@ def _write_heading(state: State, name: str, judgement: Judgement, failed_count: 
     report = judgement.report
     is_unconfirmed = report.verdict not in (Verdict.INTACT, Verdict.BROKEN) and not report.is_partial
     if is_unconfirmed:  # the reasons say so if the log is broken or partly read
-        word = say("answer.state.unconfirmed", state=word)
+        word = say("answer.qualified.unconfirmed", state=word)
     if failed_count and state == "not-flagged":
-        word = say("answer.state.but-rules", state=word, count=failed_count)
+        word = say("answer.qualified.but-rules", state=word, count=failed_count)
     elif failed_count:
-        word = say("answer.state.and-rules", state=word, count=failed_count)
+        word = say("answer.qualified.and-rules", state=word, count=failed_count)
     return say("answer.heading", state=word, name=name)
 
 

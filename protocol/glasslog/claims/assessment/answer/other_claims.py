@@ -28,7 +28,7 @@ def list_other_claims(claims: Claims, model: LoggedWork, lineage: Lineage) -> li
     """
     commitments = group_commitments(claims, model.digest)
     authors = list(commitments)
-    if model.author not in commitments:
+    if model.author is None or model.author not in commitments:
         return []
     own_place = authors.index(model.author)
 
