@@ -95,7 +95,7 @@ def write_unknown(judgement: Judgement, root: bytes, *, is_pinned: bool) -> Mode
     if report.verdict is Verdict.BROKEN:
         sentences = [say("answer.unknown.broken"), report.sentence]
     elif report.is_partial:
-        sentences = [say("answer.unknown.unfinished"), report.sentence]
+        sentences = [say("answer.unknown.partial"), report.sentence]
     elif is_pinned:
         sentences = [say("answer.unknown.pinned")]
     else:
