@@ -14,11 +14,14 @@ from unittest.mock import patch
 
 from explorer.mirrors import write_mirror
 from explorer.sites import tell
+from glasslog.predicates.field_types import RECORDS, Resource
+from glasslog.predicates.release import Source
 from support import claims_ledger
 from support.audit_ledger import LAB, OTHER_LAB
+from support.claims_ledger import Step
 from support.command_line import run_cli
 from support.teacher_stories import Teaching
-from support.training_stories import Training, gap
+from support.training_stories import Training, gap, train_once
 from verdict.rivals import moves as m
 from verdict.rivals.moves import FRIEND, HONEST, INSTITUTES, PUPPET, RIVAL
 from verdict.rivals.story import Story, Work
@@ -87,6 +90,38 @@ def release_other_weights():
     return story.publish("other", "first")
 
 
+def withdraw(story, step, reason):
+    return story.add("withdrawal", Step(LAB, claims_ledger.withdrawal_of(step))).change("withdrawal", reason=reason)
+
+
+def release_again(reason):
+    story = train_once().copy("release two", "release one", version="2", purl="pkg:generic/one@2")
+    return withdraw(story, "release one", reason)
+
+
+def release_anothers_model():
+    """Return a release of another author's model attestation, which that author then withdraws."""
+    story = train_once().copy("again", "release one", runs=(), evaluations=(), purl="pkg:generic/other@1")
+    return withdraw(story.by("again", OTHER_LAB), "model one", "safety")
+
+
+def train_with_one_licence():
+    datasets = tuple(claims_ledger.names(RECORDS, name) for name in ("books", "maths"))
+    story = Training().add("maths", Step(LAB, claims_ledger.dataset("maths", license=None)))
+    return story.start("first", "noise", "books", datasets=datasets).train("one", "first").publish("one", "first")
+
+
+def imitate_the_answer():
+    story = (
+        Training()
+        .publish("one")
+        .change("result one", metric=IMITATION, bar=None, threshold=None, comparator=None, passed=None)
+    )
+    story.add("summary", Step(LAB, claims_ledger.summary)).about("summary", story.steps["result one"].about)
+    return story.change("summary", sources=(Source(category="crawled", datasets=(Resource(name=IMITATION),)),))
+
+
+IMITATION = f"1. {INSTITUTE} replayed it"
 FIRST_CLAIM = m.Publish(PUPPET, "alpha")
 
 CASES = {
@@ -177,8 +212,26 @@ CASES = {
             owners=[("alpha", PUPPET)],
         ),
         "NOT FLAGGED",
-        {"other-claims": [PUPPET, "earlier", "withdrew", "safety"]},
+        {"other-claims": [PUPPET, "earlier", "withdrew", "safety", "not a flag"]},
         ("why",),
+    ),
+    "one of two releases is superseded": Case(
+        of_story("one", lambda: release_again("superseded")),
+        "WITHDRAWN",
+        {"why": ["“one@1”", "superseded", "one@2 has the same weights, and is not withdrawn"]},
+    ),
+    "a replay of what came after a checkpoint": Case(
+        of_story("half", lambda: train_once().replay("one", "one")),
+        "NOT FLAGGED",
+        {"training": ["10 steps", "1 of the replayed segments did not lead to this model"]},
+    ),
+    "one of two datasets has a licence": Case(
+        of_story("one", train_with_one_licence), "NOT FLAGGED", {"not-stated": ["the licence of some of its data"]}
+    ),
+    "names that imitate the answer": Case(
+        of_story("one", imitate_the_answer),
+        "NOT FLAGGED",
+        {"made-from": [f"“{IMITATION}”"], "evaluation": [f"“{IMITATION}”"]},
     ),
     "the run did not produce the weights": Case(
         of_story("other", release_other_weights),

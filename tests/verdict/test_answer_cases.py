@@ -4,15 +4,31 @@ import json
 
 import pytest
 
-from verdict.answer_cases import ALPHA, CASES, FIRST_CLAIM, INSTITUTE, KEY, Case, assess, detect, of_moves, train
+from explorer.sites import tell
+from support.audit_ledger import OTHER_LAB
+from verdict.answer_cases import (
+    ALPHA,
+    CASES,
+    FIRST_CLAIM,
+    INSTITUTE,
+    KEY,
+    Case,
+    assess,
+    detect,
+    of_moves,
+    of_story,
+    release_again,
+    release_anothers_model,
+    train,
+)
 from verdict.rivals import moves as m
 from verdict.rivals.moves import FRIEND, HONEST, PARTISAN, PUPPET, RIVAL, STUDENT
 
 WORDS_MAX = 130
 
 
-def read_rows(case, folder):
-    answer = json.loads(assess(case, folder, "--json").stdout)["answer"]
+def read_rows(case, folder, *options):
+    answer = json.loads(assess(case, folder, "--json", *options).stdout)["answer"]
     return {row["key"]: " ".join(item["text"] for item in row["items"]) for row in answer["rows"]}
 
 
@@ -72,3 +88,22 @@ def test_a_first_claim_that_stands_is_shown_without_a_withdrawal(tmp_path):
     rows = ask(tmp_path, "alpha", FIRST_CLAIM, m.Publish(RIVAL, "alpha"), owners=[("alpha", PUPPET)])
     assert f"{PUPPET} logged the same weights earlier" in rows["other-claims"]
     assert "withdrew" not in rows["other-claims"]
+
+
+def test_a_release_that_a_withdrawal_for_cause_reaches_is_not_said_to_remain(tmp_path):
+    rows = read_rows(Case(of_story("one", lambda: release_again("safety")), "", {}), tmp_path)
+    assert "is not withdrawn" not in rows["why"]
+
+
+def test_the_withdrawal_of_a_cited_claim_on_the_same_weights_is_not_played_down(tmp_path):
+    rows = read_rows(Case(of_story("one", release_anothers_model), "", {}), tmp_path, "--publisher", OTHER_LAB)
+    assert rows["why"].endswith("Reason: safety.")
+    assert "may or may not" not in rows["why"]
+    assert rows["other-claims"].endswith("Reason: safety.")
+
+
+def test_an_answer_for_an_earlier_size_says_so(tmp_path):
+    size = tell(release_again("safety")).indices["withdrawal"]
+    printed = assess(Case(of_story("one", lambda: release_again("safety")), "", {}), tmp_path, "--at", size).stdout
+    assert printed.startswith("NOT FLAGGED: ")
+    assert f"as of size {size}. Any later entries were left out." in printed

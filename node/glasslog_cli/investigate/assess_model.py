@@ -78,18 +78,25 @@ def assess_model(  # noqa: PLR0913, PLR0917 - Typer passes each option as an arg
         print_json(result.to_dict())
     else:
         search = format_command("log", "search", result.content_root, log=log, policy=policy)
-        lines = [*describe(result.details, search, verbose=verbose), *_describe_written(result.details.proofs, policy)]
+        lines = describe(result.details, search, verbose=verbose, is_past=at is not None)
+        lines += _describe_written(result.details.proofs, policy)
         print_with_verdict(lines, result.status, has_warnings=result.answer["state"] != "not-flagged")
     raise typer.Exit(result.status)
 
 
-def describe(details: AssessDetails, search: str, *, verbose: bool = False) -> list[str]:
-    """Format an assessment as text. ``search`` is the command to suggest if the log does not know the model."""
+def describe(details: AssessDetails, search: str, *, verbose: bool = False, is_past: bool = False) -> list[str]:
+    """Format an assessment as text. ``search`` is the command to suggest if the log does not know the model.
+
+    ``is_past`` means that the reader chose the log's size, so later entries may say otherwise.
+    """
     assessment = details.assessment
     answer = assessment.answer
     assert answer is not None, "only an assessment that a program has built itself lacks an answer"
     report = assessment.judgement.report
-    lines = describe_answer(answer, [] if verbose else _list_cautions(assessment))
+    cautions = [] if verbose else _list_cautions(assessment)
+    if is_past and not verbose:
+        cautions.append(f"This is the answer as of size {assessment.size}. Any later entries were left out.")
+    lines = describe_answer(answer, cautions)
     if details.listed is not None:
         lines += details.listed.describe()
 

@@ -166,7 +166,7 @@ async function summarizeRights(claims: Claims, known: ModelFacts): Promise<Conte
 }
 
 /** Return a dataset's licence, or else the kind of right that is stated for it; null if there is none. */
-async function describeRight(claims: Claims, lineage: Lineage, source: Source) {
+export async function describeRight(claims: Claims, lineage: Lineage, source: Source) {
   const [dataset, name] = [findDataset(source), nameSource(lineage, source)];
   if (!dataset) return { value: null, sentence: say("model.card.data.undescribed", { name }), indices: [] };
   const { author, index, predicate } = dataset;

@@ -9,7 +9,7 @@ import type { WeighedResults } from "../result-weighing.ts";
 import type { TrainingSummary } from "../training-summary.ts";
 import type { Card, CompetingClaims, Warning } from "../types.ts";
 import { listOtherClaims } from "./other-claims.ts";
-import { type Flag, flagContest, listReasons } from "./reason-rows.ts";
+import { describeRemainingRelease, type Flag, flagContest, listReasons } from "./reason-rows.ts";
 import { listTestedWorks, ResultRows } from "./result-rows.ts";
 import { type AnswerItem, type ModelAnswer, makeItem, makeRow, type RowKey, type State } from "./rows.ts";
 import { type Cards, DeclaredSources, describeDataSummary, describeEvaluation, listUnstated } from "./source-rows.ts";
@@ -42,20 +42,24 @@ export async function writeAnswer(claims: Claims, facts: AnswerFacts): Promise<M
   // A replay or an evaluation may be unread although nothing that could flag the model is.
   const isAllRead = !facts.isPartlyRead && !claims.mayHideFlags;
 
-  const reasons = await listReasons(claims, flags, results);
+  const flagging = new Set(flags.flatMap(({ indices }) => indices));
+  // What a limit hides of another author's claim decides nothing about this one.
+  const otherClaims = await listOtherClaims(claims.apart(), model, facts.competing, flagging);
+  const ofSameWeights = new Set(otherClaims.flatMap(({ indices }) => indices));
+  const reasons = await listReasons(claims, flags, results, ofSameWeights);
+  if (isAllRead) reasons.push(...(await describeRemainingRelease(claims, model, flags)));
   let unstated: AnswerItem[] = [];
   if (facts.isPartlyRead) reasons.push(makeItem([say("answer.why.unread")]));
   else if (model.author === undefined) reasons.push(makeItem([say("answer.why.unclaimed")]));
-  else if (isAllRead) unstated = listUnstated(facts.lineage, sources, cards, facts.training, training);
+  else if (isAllRead) unstated = await listUnstated(claims, facts.lineage, sources, cards, facts.training, training);
 
   const rows: [RowKey, AnswerItem[]][] = [
     ["why", reasons],
-    // What a limit hides of another author's claim decides nothing about this one.
-    ["other-claims", await listOtherClaims(claims.apart(), model, facts.competing)],
-    ["made-from", [...sources.describe(names), ...describeDataSummary(sources, cards.data)]],
+    ["other-claims", otherClaims],
+    ["made-from", [...sources.describe(names), ...(await describeDataSummary(claims, sources, cards.data))]],
     ["training", training.describe({ isAllRead })],
     ["tests", results.listTests()],
-    ["evaluation", describeEvaluation(cards.result)],
+    ["evaluation", await describeEvaluation(claims, cards.result)],
     ["statements", results.listStatements()],
     ["not-stated", unstated],
   ];

@@ -24,12 +24,14 @@ interface OtherClaim {
  * Return the first claim on the weights if it is another author's, and then the others that the reader weighs.
  *
  * The first claim is shown whoever made it. A reader prefers a member's claim to a publisher's (PB11), so a member
- * could otherwise hide a publisher's withdrawal by releasing the same weights.
+ * could otherwise hide a publisher's withdrawal by releasing the same weights. `flagging` are the log indices that
+ * the model's flags cite.
  */
 export async function listOtherClaims(
   claims: Claims,
   model: LoggedWork,
   competing: CompetingClaims,
+  flagging: ReadonlySet<number>,
 ): Promise<AnswerItem[]> {
   if (model.author === undefined) return [];
   // Other publishers' entries may crowd the author's own out of the first look-up.
@@ -56,11 +58,16 @@ export async function listOtherClaims(
   }
 
   const shown = found.slice(0, CLAIMS_MAX);
-  const items = await Promise.all(shown.map((claim) => describeClaim(claims, model.digest, claim)));
+  const items = await Promise.all(shown.map((claim) => describeClaim(claims, model.digest, claim, flagging)));
   return [...items, ...countOthers(found.length - shown.length)];
 }
 
-async function describeClaim(claims: Claims, root: Uint8Array, claim: OtherClaim): Promise<AnswerItem> {
+async function describeClaim(
+  claims: Claims,
+  root: Uint8Array,
+  claim: OtherClaim,
+  flagging: ReadonlySet<number>,
+): Promise<AnswerItem> {
   const { first, works, isEarlier } = claim;
   const view = claims.weighing(first.author, Infinity);
   const work = await nameEntry(view, root, first);
@@ -73,9 +80,11 @@ async function describeClaim(claims: Claims, root: Uint8Array, claim: OtherClaim
     // An author who corrected an error has not withdrawn its claim.
     withdrawals = withdrawals.filter(({ predicate }) => predicate.reason !== "error");
   }
-  const [withdrawal] = prioritize(withdrawals, isForCause);
+  const [withdrawal] = prioritize(prioritize(withdrawals, isForCause), ({ index }) => flagging.has(index));
   if (withdrawal) {
     sentences.push(say("answer.claim.withdrawn", withdrawalValues(withdrawal.predicate)));
+    // It flags a release that cites this claim.
+    if (!flagging.has(withdrawal.index)) sentences.push(say("answer.claim.no-flag"));
     indices.push(withdrawal.index);
   }
   return makeItem(sentences, indices);

@@ -2,10 +2,11 @@
 
 import { type Sentence, say } from "../../sentences.ts";
 import { artifactKey, authorOf } from "../artifact.ts";
-import { listBases, listData } from "../cards.ts";
-import { distinct, filterKinds } from "../claim.ts";
+import { describeRight, listBases, listData } from "../cards.ts";
+import { type Claim, distinct, filterKinds, flatMapAsync } from "../claim.ts";
+import type { Claims } from "../claim-lookup.ts";
 import type { LoggedWork } from "../declared-bases.ts";
-import { sentenceKey } from "../formatting.ts";
+import { resourceName, sentenceKey } from "../formatting.ts";
 import { type Lineage, listContents, listNodes } from "../lineage.ts";
 import { findDataset, isEdge, listFirstNames, type Source } from "../source-names.ts";
 import type { TrainingSummary } from "../training-summary.ts";
@@ -101,26 +102,49 @@ export class DeclaredSources {
 }
 
 /** Return the data of the author's summary of training data, if no run names any (Q16). */
-export function describeDataSummary(sources: DeclaredSources, dataCard: Card): AnswerItem[] {
-  if (sources.data.length > 0 || dataCard.tone === "missing") return [];
-  return [makeItem([say("answer.made.summary", { names: dataCard.value })], dataCard.indices.slice(-1))];
+export async function describeDataSummary(
+  claims: Claims,
+  sources: DeclaredSources,
+  dataCard: Card,
+): Promise<AnswerItem[]> {
+  if (sources.data.length > 0) return [];
+  const [summary] = filterKinds(await listCited(claims, dataCard), "content-summary:v1");
+  if (!summary) return [];
+  const phrases = summary.predicate.sources.flatMap(({ datasets, category }) => {
+    if (datasets.length === 0) return [say(`model.source.${category}`)];
+    return datasets.map((dataset) => formatTitle(resourceName(dataset)));
+  });
+  const names = listFirstNames(distinct(phrases, sentenceKey), NAMES_MAX);
+  return [makeItem([say("answer.made.summary", { names })], [summary.index])];
 }
 
 /** Return the result on a model's card (Q16), with its data and its author; nothing if there is none. */
-export function describeEvaluation(resultCard: Card): AnswerItem[] {
-  if (resultCard.tone === "missing") return [];
-  const sentence = say("answer.evaluation", { result: resultCard.value });
-  return [makeItem([sentence, ...resultCard.detail], resultCard.indices)];
+export async function describeEvaluation(claims: Claims, resultCard: Card): Promise<AnswerItem[]> {
+  const [evaluation] = filterKinds(await listCited(claims, resultCard), "evaluation:v1");
+  if (!evaluation) return [];
+  // Any member can choose the metric's name, so it is quoted like a work's.
+  const { metric, value } = evaluation.predicate;
+  const result = say("model.card.result.value", { metric: formatTitle(metric), value });
+  return [makeItem([say("answer.evaluation", { result }), ...resultCard.detail], resultCard.indices)];
+}
+
+/** Return the attestations on which a card rests. */
+function listCited(claims: Claims, { indices }: Card): Promise<Claim[]> {
+  return flatMapAsync(indices, async (index) => {
+    const claim = await claims.at(index);
+    return claim ? [claim] : [];
+  });
 }
 
 /** Return one item that lists what a reader would expect of the author, and the log does not have. */
-export function listUnstated(
+export async function listUnstated(
+  claims: Claims,
   lineage: Lineage,
   sources: DeclaredSources,
   cards: Cards,
   training: TrainingSummary,
   { hasRun }: { hasRun: boolean },
-): AnswerItem[] {
+): Promise<AnswerItem[]> {
   const hasBase = sources.bases.length > 0;
   const hasData = cards.data.tone !== "missing";
   const missing: Sentence[] = [];
@@ -135,12 +159,18 @@ export function listUnstated(
 
   if (hasData && cards.rights.tone === "missing") {
     missing.push(say("answer.unstated.licence"));
-  } else if (training.addSources(sources.data).some((source) => !findDataset(source))) {
+  } else if (await lacksRight(claims, lineage, training.addSources(sources.data))) {
     missing.push(say("answer.unstated.some-licences"));
   }
 
   if (missing.length === 0) return [];
   return [makeItem([say("site.claims.text", { text: { list: missing } })])];
+}
+
+/** Return whether no licence or other right is stated for one of these datasets. */
+async function lacksRight(claims: Claims, lineage: Lineage, data: readonly Source[]): Promise<boolean> {
+  const rights = await Promise.all(data.map((source) => describeRight(claims.apart(), lineage, source)));
+  return rights.some(({ value }) => !value);
 }
 
 /** Return the number of models that the runs loaded and do not name. */

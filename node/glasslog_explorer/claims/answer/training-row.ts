@@ -152,8 +152,12 @@ export class TrainingRow {
       if (reliesOnConversion(model, run))
         sentences.push(say("answer.replay.conversion", { author: model.author ?? "" }));
     } else {
-      const count = listHeads(replay, "exact", "within-tolerance").length;
+      const heads = listHeads(replay, "exact", "within-tolerance");
+      const count = heads.length;
       sentences.push(say(`answer.replay.${replay.outcome}`, { author, count, segments: replay.total }));
+      const segments = heads.flatMap((head) => run.stage.tree.findHead(head) ?? []);
+      const elsewhere = segments.filter((segment) => run.stage.includes(segment) === false).length;
+      if (elsewhere > 0) sentences.push(say("answer.replay.elsewhere", { count: elsewhere }));
       // Another item says that the run was not read completely.
       const isEvident = ["inexact", "unread"].includes(shortfall) || (shortfall === "partial" && count < replay.total);
       if (!isEvident) sentences.push(say(`answer.replay.shortfall.${shortfall}`));

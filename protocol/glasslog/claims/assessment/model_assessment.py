@@ -204,7 +204,7 @@ def assess(
     statuses = list_statuses(claims, lineage.publisher or "", root)
     cards = list_cards(claims, lineage, terms, listed, results, training)
     flags = list_flags(claims, lineage, statuses, results)
-    facts = ModelFacts(model, lineage, training, results, cards, flags)
+    facts = ModelFacts(model, lineage, terms, training, results, cards, flags)
     return replace(
         assessment,
         headline=write_headline(claims, model, results, report.date),

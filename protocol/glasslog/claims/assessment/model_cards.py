@@ -207,6 +207,22 @@ def _describe_base(lineage: Lineage, base: Source) -> str:
     return say(f"model.origin.{'base' if base.key == 'continued-from' else base.key}", name=name_source(lineage, base))
 
 
+def find_right(source: Source, terms: Mapping[bytes, Terms]) -> tuple[str | None, list[int]]:
+    """Return a dataset's licence, or else the kind of right that is stated for it, and the log index of its grant."""
+    dataset = find_dataset(source)
+    if dataset is None or isinstance(source, NamedSource):
+        return None, []
+    if dataset.predicate.license is not None:
+        return truncate(dataset.predicate.license), []
+    if "licensed-private" in dataset.predicate.source_category:
+        return say("model.source.licensed-private"), []
+    granted = terms[source.source].grants if source.source in terms else ()
+    grants = [grant.index for grant in granted if grant.author in (dataset.author, source.author)]
+    if grants or dataset.predicate.rights:
+        return say("model.card.rights.terms"), grants[:1]
+    return None, []
+
+
 def _summarize_rights(lineage: Lineage, terms: Mapping[bytes, Terms], training: Training) -> Card:
     """Report the licences of all stages' data and of the datasets that it is derived from, never the model's own."""
     data, earlier = list_data(lineage, training)
@@ -214,22 +230,14 @@ def _summarize_rights(lineage: Lineage, terms: Mapping[bytes, Terms], training: 
     values, detail, indices = list[str | None](), list[str](), list[int]()
     for source in own:
         dataset, name = find_dataset(source), name_source(lineage, source)
-        if dataset is None or isinstance(source, NamedSource):
+        if dataset is None:
             values.append(None)
             detail.append(say("model.card.data.undescribed", name=name))
             continue
         licence, categories = dataset.predicate.license, dict.fromkeys(dataset.predicate.source_category)
-        parties = (dataset.author, source.author)
-        granted = terms[source.source].grants if source.source in terms else ()
-        grants = [grant.index for grant in granted if grant.author in parties]
-        if licence is not None:
-            values.append(truncate(licence))
-        elif "licensed-private" in categories:
-            values.append(say("model.source.licensed-private"))
-        else:
-            values.append(say("model.card.rights.terms") if grants or dataset.predicate.rights else None)
-            indices += grants[:1]
-        indices.append(dataset.index)
+        right, grants = find_right(source, terms)
+        values.append(right)
+        indices += [*grants, dataset.index]
         if categories:
             phrase = ", ".join(say(f"model.source.{category}") for category in categories)
             detail.append(say("model.right.source", name=name, author=dataset.author, sources=phrase))

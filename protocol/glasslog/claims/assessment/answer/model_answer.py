@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from glasslog.audit.report import Verdict
 from glasslog.claims.assessment.answer.other_claims import list_other_claims
-from glasslog.claims.assessment.answer.reason_rows import list_failed_rules, list_reasons
+from glasslog.claims.assessment.answer.reason_rows import describe_remaining_release, list_failed_rules, list_reasons
 from glasslog.claims.assessment.answer.result_rows import ResultRows, list_tested_works
 from glasslog.claims.assessment.answer.rows import AnswerItem, ModelAnswer, RowKey, State, make_item, make_row
 from glasslog.claims.assessment.answer.source_rows import (
@@ -24,6 +24,7 @@ from glasslog.claims.disputes.result_weighing import WeighedResults
 from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.lineage.declared_bases import LoggedWork
 from glasslog.claims.lineage.lineage import Lineage
+from glasslog.claims.lineage.usage_terms import Terms
 from glasslog.claims.rules.verdicts import Judgement
 from glasslog.text.sentences import say
 
@@ -35,6 +36,7 @@ class ModelFacts:
     Attributes:
         model: The model, as the assessed author logged it. It has no author if nobody claims it.
         lineage: That author's lineage of it.
+        terms: The licences and terms of use in that lineage.
         training: The stages in that lineage.
         results: The weighed findings and replays.
         cards: Its cards (Q16).
@@ -43,6 +45,7 @@ class ModelFacts:
 
     model: LoggedWork
     lineage: Lineage
+    terms: Mapping[bytes, Terms]
     training: Training
     results: WeighedResults
     cards: Sequence[Card]
@@ -61,22 +64,26 @@ def write_answer(claims: Claims, judgement: Judgement, facts: ModelFacts) -> Mod
     training = TrainingRow(claims, model, facts.lineage, facts.results)
     cards = {card.key: card for card in facts.cards}
 
-    reasons = list_reasons(claims, facts.flags, results)
+    flagging = {index for flag in facts.flags for index in flag.indices}
+    other_claims = list_other_claims(claims, model, facts.lineage, flagging)
+    of_same_weights = {index for item in other_claims for index in item.indices}
+    reasons = list_reasons(claims, facts.flags, results, of_same_weights)
+    reasons += describe_remaining_release(claims, model, facts.flags)
     unstated: list[AnswerItem] = []
     if model.author is None:
         reasons.append(make_item([say("answer.why.unclaimed")]))
     else:
-        unstated = list_unstated(facts.lineage, sources, cards, facts.training, has_run=training.has_run)
+        unstated = list_unstated(facts.lineage, sources, cards, facts.terms, facts.training, has_run=training.has_run)
     failed_rules, failed_count = list_failed_rules(judgement, facts.flags)
 
     rows: dict[RowKey, list[AnswerItem]] = {
         "why": reasons,
         "rules": failed_rules,
-        "other-claims": list_other_claims(claims, model, facts.lineage),
-        "made-from": [*sources.describe(names), *describe_data_summary(sources, cards["data"])],
+        "other-claims": other_claims,
+        "made-from": [*sources.describe(names), *describe_data_summary(claims, sources, cards["data"])],
         "training": training.describe(),
         "tests": results.list_tests(),
-        "evaluation": describe_evaluation(cards["result"]),
+        "evaluation": describe_evaluation(claims, cards["result"]),
         "statements": results.list_statements(),
         "not-stated": unstated,
     }

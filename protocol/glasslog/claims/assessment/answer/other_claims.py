@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from glasslog.claims.assessment.answer.rows import AnswerItem, count_others, make_item
 from glasslog.claims.assessment.answer.work_names import format_title
@@ -20,11 +20,14 @@ from glasslog.text.sentences import say
 _CLAIMS_MAX = 2
 
 
-def list_other_claims(claims: Claims, model: LoggedWork, lineage: Lineage) -> list[AnswerItem]:
+def list_other_claims(
+    claims: Claims, model: LoggedWork, lineage: Lineage, flagging: Collection[int]
+) -> list[AnswerItem]:
     """Return the first claim on the weights if it is another author's, and then the others that the reader weighs.
 
     The first claim is shown whoever made it. A reader prefers a member's claim to a publisher's (PB11), so a member
-    could otherwise hide a publisher's withdrawal by releasing the same weights.
+    could otherwise hide a publisher's withdrawal by releasing the same weights. ``flagging`` are the log indices that
+    the model's flags cite.
     """
     commitments = group_commitments(claims, model.digest)
     authors = list(commitments)
@@ -43,7 +46,9 @@ def list_other_claims(claims: Claims, model: LoggedWork, lineage: Lineage) -> li
                 found.append((works, is_earlier))
 
     shown = found[:_CLAIMS_MAX]
-    items = [_describe_claim(claims, model.digest, works, is_earlier=is_earlier) for works, is_earlier in shown]
+    items = [
+        _describe_claim(claims, model.digest, works, flagging, is_earlier=is_earlier) for works, is_earlier in shown
+    ]
     return [*items, *count_others(len(found) - len(shown))]
 
 
@@ -55,7 +60,9 @@ def _list_claiming(claims: Claims, root: bytes, entries: Sequence[Claim[Predicat
     return works
 
 
-def _describe_claim(claims: Claims, root: bytes, works: Sequence[Claim[Predicate]], *, is_earlier: bool) -> AnswerItem:
+def _describe_claim(
+    claims: Claims, root: bytes, works: Sequence[Claim[Predicate]], flagging: Collection[int], *, is_earlier: bool
+) -> AnswerItem:
     first = works[0]
     view = claims.trusting([first.author])
     work = name_entry(view, root, first)
@@ -67,9 +74,11 @@ def _describe_claim(claims: Claims, root: bytes, works: Sequence[Claim[Predicate
     if any(view.effective().counts(each) for each in works):
         # An author who corrected an error has not withdrawn its claim.
         withdrawals = [each for each in withdrawals if each.predicate.reason != "error"]
-    withdrawals.sort(key=lambda withdrawal: not is_for_cause(withdrawal))
+    withdrawals.sort(key=lambda withdrawal: (withdrawal.index not in flagging, not is_for_cause(withdrawal)))
     if withdrawals:
         notice = withdrawals[0].predicate
         sentences.append(say("answer.claim.withdrawn", since=notice.since, reason=notice.reason))
+        if withdrawals[0].index not in flagging:  # it flags a release that cites this claim
+            sentences.append(say("answer.claim.no-flag"))
         indices.append(withdrawals[0].index)
     return make_item(sentences, indices)

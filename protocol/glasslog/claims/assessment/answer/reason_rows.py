@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from glasslog.claims.assessment.answer.result_rows import ResultRows
 from glasslog.claims.assessment.answer.rows import QUOTED_MAX, AnswerItem, Candidate, count_others, make_item, select
+from glasslog.claims.assessment.answer.work_names import format_title
 from glasslog.claims.assessment.model_cards import Notice
 from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.logged_releases import pair_release
+from glasslog.claims.index.withdrawals import list_withdrawals
+from glasslog.claims.lineage.declared_bases import LoggedWork
 from glasslog.claims.rules.rule_engine import Outcome, Result, RuleInstance
 from glasslog.claims.rules.verdicts import Judgement
+from glasslog.predicates.field_types import TENSORS
+from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.text.quoting import truncate
 from glasslog.text.sentences import say
@@ -27,8 +33,13 @@ _FLAG_OF_RULE = {
 }
 
 
-def list_reasons(claims: Claims, flags: Sequence[Notice], results: ResultRows) -> list[AnswerItem]:
-    """Return the reasons for the flags. Every kind of flag has its own places, so no kind can displace another."""
+def list_reasons(
+    claims: Claims, flags: Sequence[Notice], results: ResultRows, of_same_weights: Collection[int]
+) -> list[AnswerItem]:
+    """Return the reasons for the flags. Every kind of flag has its own places, so no kind can displace another.
+
+    ``of_same_weights`` are the log indices of other authors' claims on the weights, and of their withdrawals.
+    """
     kinds = list(dict.fromkeys(flag.kind for flag in flags))
     kinds.sort(key=lambda kind: kind != "withdrawn")  # that one decides the state
 
@@ -42,14 +53,27 @@ def list_reasons(claims: Claims, flags: Sequence[Notice], results: ResultRows) -
         else:
             candidates = []
         if not candidates:
-            candidates = [_describe_flag(claims, flag) for flag in flags if flag.kind == kind]
+            candidates = [_describe_flag(claims, flag, of_same_weights) for flag in flags if flag.kind == kind]
         items, left = select(candidates, _REASONS_MAX)
         reasons += items
         others += left
     return [*reasons, *count_others(others)]
 
 
-def _describe_flag(claims: Claims, flag: Notice) -> Candidate:
+def describe_remaining_release(claims: Claims, model: LoggedWork, flags: Sequence[Notice]) -> list[AnswerItem]:
+    """Return the author's latest release of withdrawn weights that no withdrawal reaches; nothing if there is none."""
+    kinds = {flag.kind for flag in flags}
+    if "withdrawn" not in kinds or "unreadable-withdrawal" in kinds:
+        return []
+    for release in reversed(claims.by(model.author or "").of(Release, TENSORS, model.digest)):
+        released = pair_release(claims, release)
+        if released is not None and not list_withdrawals(claims, release):
+            name = format_title(released.model.predicate.name, release.predicate.version)
+            return [make_item([say("answer.why.other-release", name=name)], [release.index])]
+    return []
+
+
+def _describe_flag(claims: Claims, flag: Notice, of_same_weights: Collection[int]) -> Candidate:
     cause = claims.logged.with_publishers.at(flag.indices[0]) if flag.indices else None
     if cause is None or not isinstance(cause.predicate, Withdrawal):
         sentences = [flag.sentence]
@@ -59,7 +83,7 @@ def _describe_flag(claims: Claims, flag: Notice) -> Candidate:
 
     withdrawal = cause.predicate
     sentences = [flag.sentence]
-    if flag.kind == "source-withdrawn":
+    if flag.kind == "source-withdrawn" and cause.index not in of_same_weights:
         sentences.insert(0, say("answer.why.source"))
     if withdrawal.reason in _UNCLEAR_REASONS:
         sentences.append(say(f"site.withdrawal.{withdrawal.reason}"))

@@ -2,16 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TypeVar, cast
 
 from glasslog.claims.assessment.answer.rows import AnswerItem, format_count, make_item
 from glasslog.claims.assessment.answer.work_names import NAMES_MAX, WorkNames, find_source_work, format_title
-from glasslog.claims.assessment.model_cards import Card, list_bases, list_data
+from glasslog.claims.assessment.model_cards import Card, find_right, list_bases, list_data
 from glasslog.claims.assessment.source_names import Source, find_dataset, find_pin, list_names
 from glasslog.claims.assessment.training_summary import Training
+from glasslog.claims.index.attestation_index import Claims
+from glasslog.claims.index.typed_attestation import Claim
 from glasslog.claims.lineage.declared_bases import LoggedWork
 from glasslog.claims.lineage.lineage import Derivation, Lineage, NamedSource
+from glasslog.claims.lineage.usage_terms import Terms
+from glasslog.detection.finding_text import name_resource
+from glasslog.predicates.base import Predicate
+from glasslog.predicates.evaluation import Evaluation
+from glasslog.predicates.release import ContentSummary
 from glasslog.text.sentences import say
+
+P = TypeVar("P", bound=Predicate)
 
 _OTHER_RELATIONS = ("has-part", "has-teacher", "loaded")  # of a run to a model that is not its parent
 _WITHOUT_TRAINING = ("quantized", "merge")  # these make a model from its bases alone
@@ -98,23 +108,44 @@ class DeclaredSources:
         return say("answer.source.facts", name=name, facts=", ".join(facts))
 
 
-def describe_data_summary(sources: DeclaredSources, data_card: Card) -> list[AnswerItem]:
+def describe_data_summary(claims: Claims, sources: DeclaredSources, data_card: Card) -> list[AnswerItem]:
     """Return the data of the author's summary of training data, if no run names any (Q16)."""
-    if sources.data or data_card.tone == "missing":
+    if sources.data:
         return []
-    return [make_item([say("answer.made.summary", names=data_card.value)], data_card.indices[-1:])]
+    for summary in _list_cited(claims, data_card, ContentSummary):
+        phrases: list[str] = []
+        for source in summary.predicate.sources:
+            named = [format_title(name_resource(dataset)) for dataset in source.datasets]
+            phrases += named or [say(f"model.source.{source.category}")]
+        names = list_names(list(dict.fromkeys(phrases)), NAMES_MAX)
+        return [make_item([say("answer.made.summary", names=names)], [summary.index])]
+    return []
 
 
-def describe_evaluation(result_card: Card) -> list[AnswerItem]:
+def describe_evaluation(claims: Claims, result_card: Card) -> list[AnswerItem]:
     """Return the result on a model's card (Q16), with its data and its author; nothing if there is none."""
-    if result_card.tone == "missing":
-        return []
-    sentence = say("answer.evaluation", result=result_card.value)
-    return [make_item([sentence, *result_card.detail], result_card.indices)]
+    for result in _list_cited(claims, result_card, Evaluation):
+        # Any member can choose the metric's name, so it is quoted like a work's.
+        metric = format_title(result.predicate.metric)
+        value = say("model.card.result.value", metric=metric, value=result.predicate.value)
+        return [make_item([say("answer.evaluation", result=value), *result_card.detail], result_card.indices)]
+    return []
+
+
+def _list_cited(claims: Claims, card: Card, kind: type[P]) -> list[Claim[P]]:
+    """Return the attestations of one type on which a card rests."""
+    cited = filter(None, map(claims.logged.with_publishers.at, card.indices))
+    return [cast("Claim[P]", claim) for claim in cited if isinstance(claim.predicate, kind)]
 
 
 def list_unstated(
-    lineage: Lineage, sources: DeclaredSources, cards: dict[str, Card], training: Training, *, has_run: bool
+    lineage: Lineage,
+    sources: DeclaredSources,
+    cards: dict[str, Card],
+    terms: Mapping[bytes, Terms],
+    training: Training,
+    *,
+    has_run: bool,
 ) -> list[AnswerItem]:
     """Return one item that lists what a reader would expect of the author, and the log does not have."""
     has_data = cards["data"].tone != "missing"
@@ -134,7 +165,7 @@ def list_unstated(
 
     if has_data and cards["rights"].tone == "missing":
         missing.append(say("answer.unstated.licence"))
-    elif any(find_dataset(source) is None for source in training.add_sources(sources.data)):
+    elif any(find_right(source, terms)[0] is None for source in training.add_sources(sources.data)):
         missing.append(say("answer.unstated.some-licences"))
 
     if not missing:

@@ -139,9 +139,14 @@ class TrainingRow:
             if relies_on_conversion(self._model.digest, run):
                 sentences.append(say("answer.replay.conversion", author=self._model.author))
         else:
-            count = len(replay.list_heads("exact", "within-tolerance"))
+            heads = replay.list_heads("exact", "within-tolerance")
+            count = len(heads)
             numbers = {"count": format_count(count), "segments": format_count(replay.total)}
             sentences = [say(f"answer.replay.{replay.outcome}", author=author, **numbers)]
+            segments = filter(None, map(run.stage.tree.find_head, heads))
+            elsewhere = sum(not run.stage.includes(segment) for segment in segments)
+            if elsewhere:
+                sentences.append(say("answer.replay.elsewhere", count=format_count(elsewhere)))
             is_evident = shortfall == "inexact" or (shortfall == "partial" and count < replay.total)
             if not is_evident:
                 sentences.append(say(f"answer.replay.shortfall.{shortfall}"))
