@@ -19,9 +19,9 @@ from glasslog.crypto.merkle import hash_leaves
 from glasslog.crypto.tiles import TILE_WIDTH, entries_path, split_entries
 from glasslog.errors import DecodeError
 from glasslog.limits import LEAF_BYTES_MAX
-from glasslog_host.errors import StoreError
 from glasslog_host.files.file_io import describe_os_error, open_plain
 from glasslog_host.shell_commands import format_command
+from glasslog_store.damage import UnreadableLogError
 
 PATIENCE_SECONDS = 20.0  # per file: long enough for a disk to spin up, shorter than a service manager's stop timeout
 _TILE_BYTES_MAX = TILE_WIDTH * (2 + LEAF_BYTES_MAX)
@@ -30,7 +30,7 @@ _CACHED_TILES = 4  # cached tiles; consecutive blocks often share a tile
 _T = TypeVar("_T")
 
 
-class ArchiveError(StoreError):
+class ArchiveError(UnreadableLogError):
     """Archived entries are unavailable. The store is intact, and work that does not need them continues."""
 
 

@@ -22,7 +22,7 @@ from glasslog_host.errors import StoreError
 from glasslog_host.files.file_io import cannot_write, sync_folder
 from glasslog_host.files.node_owner import share_owner
 from glasslog_host.files.static_log_files import LogFolder
-from glasslog_store import schema
+from glasslog_store import opening_checks, schema
 from glasslog_store.archive_reader import Archive, match_tile
 from glasslog_store.consensus_records import raise_schema
 from glasslog_store.finalized_log_reader import Ledger, find_final
@@ -41,6 +41,7 @@ from glasslog_store.lmdb_environment import (
     store_errors,
 )
 from glasslog_store.store import own_store
+from glasslog_store.verified_reader import VerifiedLedger
 
 _STAGING = ".archiving"
 
@@ -79,7 +80,8 @@ def archive_store(
             check_room(data)  # reports open readers now rather than after hours of work
         bytes_before = (data / DATA_FILE).stat().st_size
         with closing(open_environment(data, readonly=True)) as environment:
-            store = Ledger(environment)
+            opening_checks.require_intact(environment)  # the new file gets new checksums
+            store = VerifiedLedger(environment)
             before, published = store.archived, min(store.published_size, store.size)
             limit = published if below is None else min(below, published)
             size = max(limit - limit % TILE_WIDTH, store.archived_size)
@@ -215,6 +217,7 @@ def _rewrite(store: Ledger, staging: Path, folder: Path, size: int) -> None:
         with store_errors("writing", staging), copy.env.begin(write=True) as writing:
             raise_schema(writing, copy.db, schema.SCHEMA_ARCHIVED)
             writing.put(schema.META_ARCHIVE, schema.ArchiveValue(size, moved, folder).encode(), db=copy.db.meta)
+            opening_checks.protect(writing, copy.db)
 
 
 def _list_databases(source: Environment) -> Iterator[tuple[str, Database]]:

@@ -27,8 +27,9 @@ from glasslog_host.files.file_io import sync_folder
 from glasslog_host.files.locks import hold_lock
 from glasslog_host.files.node_owner import give_to_node_owner, make_folder
 from glasslog_host.files.temporary_files import temporary_folder
-from glasslog_store import schema
+from glasslog_store import opening_checks, own_rows, schema
 from glasslog_store.consensus_records import apply_records
+from glasslog_store.damage import OwnRowsDamageError
 from glasslog_store.epoch_history import read_epochs
 from glasslog_store.finalized_log_reader import Ledger
 from glasslog_store.leaf_reader import CHUNK_BYTES
@@ -46,6 +47,7 @@ from glasslog_store.lmdb_environment import (
     store_exists,
 )
 from glasslog_store.rollback_guard import default_guard_path
+from glasslog_store.scrub import require_intact_log
 from glasslog_store.spool import read_counters, read_own_chain
 from glasslog_store.store import Store, write_genesis
 
@@ -74,13 +76,15 @@ class _Snapshot:
     ended: bytes  # the last epoch that had ended
 
 
-def backup_replica(store: Ledger, target: Path) -> int:
+def backup_replica(store: Ledger, target: Path, *, is_audited: bool = False) -> int:
     """Write a replica copy of ``store``, even while its node runs; return the number of leaves copied.
 
     After the initial snapshot only immutable rows are read, so every read transaction is short.
+    The copy is verified before it gets its name, unless it ``is_audited`` afterwards (S20).
 
     Raises:
-        StoreError: STORE-10 ``target`` exists, STORE-05 it cannot be written, ARCHIVE-nn the archive is unreadable.
+        StoreError: STORE-10 ``target`` exists, STORE-05 it cannot be written, ARCHIVE-nn the archive is unreadable,
+            STORE-03 or STORE-17 the store is damaged.
     """
     with _new_folder(target) as partial:
         copy = open_environment(partial, create=True)
@@ -88,29 +92,52 @@ def backup_replica(store: Ledger, target: Path) -> int:
             with store_errors("writing", partial):
                 snapshot = _copy(store, copy)
                 copy.env.sync(force=True)
+            if not is_audited:
+                _verify_copy(copy, store)
         finally:
             copy.close()
     return snapshot.size
 
 
-def backup_full(store: Ledger, target: Path) -> int:
+def backup_full(store: Ledger, target: Path, *, is_audited: bool = False) -> int:
     """Write a private copy of ``store`` with the node's votes and spool; return the number of leaves copied.
 
-    The whole copy takes one read transaction.
+    The whole copy takes one read transaction. It is verified as in ``backup_replica``.
 
     Raises:
-        StoreError: STORE-10 ``target`` exists, STORE-05 it cannot be written.
+        StoreError: STORE-10 ``target`` exists, STORE-05 it cannot be written, STORE-03 or STORE-17 it is damaged.
     """
     with _new_folder(target) as partial:
+        with store.environment.read() as txn:
+            is_protected = own_rows.read_checksums(txn, store.environment.db) is not None
         with store_errors("writing", partial):
             store.environment.env.copy(str(partial), compact=True)
         copy = open_environment(partial)
         try:
-            with store_errors("writing", partial), copy.env.begin(write=True) as txn:
-                txn.put(schema.META_LOST, b"restored from a backup", db=copy.db.meta)
+            with copy.read() as reading:
+                if is_protected and own_rows.is_copy_damaged(reading, copy.db):
+                    raise OwnRowsDamageError(store.environment.path, "its own rows do not match their checksums")
+            with store_errors("writing", partial), copy.env.begin(write=True) as writing:
+                writing.put(schema.META_LOST, b"restored from a backup", db=copy.db.meta)
+                if is_protected:
+                    own_rows.protect(writing, copy.db)
+            if not is_audited:
+                _verify_copy(copy, store)
             return Ledger(copy).size
         finally:
             copy.close()
+
+
+def _verify_copy(copy: Environment, source: Ledger) -> None:
+    """Verify what was written, and report damage as the source's, from which it came."""
+    try:
+        opening_checks.require_intact(copy)
+        require_intact_log(copy)
+    except StoreError as error:
+        if error.code not in ("STORE-03", "STORE-17"):
+            raise
+        fact = error.fact.replace(str(copy.path), str(source.environment.path))
+        raise StoreError(error.code, f"no backup was written, because {fact}") from error
 
 
 def open_replica(path: Path) -> Ledger:
@@ -159,6 +186,7 @@ def _remove_old_leftovers(parent: Path) -> None:
 def _copy(store: Ledger, copy: Environment) -> _Snapshot:
     source = store.environment
     with source.read() as txn:
+        own_rows.require_intact(txn, source)
         snapshot = _take_snapshot(txn, source)
     with copy.env.begin(write=True) as txn:
         for key, value in snapshot.meta.items():
@@ -211,7 +239,11 @@ def _take_snapshot(txn: ReadTxn, source: Environment) -> _Snapshot:
         view = schema.view_key(proposal.epoch, proposal.view)
     epochs = read_epochs(txn, source.db)
     ended = len(epochs) - 1
-    if schema.read_u64(meta[schema.META_SCHEMA]) in (schema.SCHEMA_ARCHIVED, schema.SCHEMA_REJECTED):
+    if schema.read_u64(meta[schema.META_SCHEMA]) in (
+        schema.SCHEMA_ARCHIVED,
+        schema.SCHEMA_REJECTED,
+        schema.SCHEMA_DAMAGED_ITEM,
+    ):
         # The copy has neither an archive nor a spool, so older versions can read it.
         version = schema.SCHEMA_CHANGED if ended else schema.SCHEMA_FIRST
         is_online = epochs[-1].members.version >= ONLINE_CHANGES_FROM
@@ -365,5 +397,5 @@ def _write_staged(copy: Path, staging: Path, owner: str, *, ledger_only: bool) -
             own, counters = read_own_chain(txn, environment.db), read_counters(txn, environment.db)
         waiting = counters.next - counters.final
         if ledger_only or own is None or own.author != owner:
-            return StagedCopy(staging, backup_replica(source, staging), source.height, 0, waiting)
-        return StagedCopy(staging, backup_full(source, staging), source.height, waiting, 0)
+            return StagedCopy(staging, backup_replica(source, staging, is_audited=True), source.height, 0, waiting)
+        return StagedCopy(staging, backup_full(source, staging, is_audited=True), source.height, waiting, 0)

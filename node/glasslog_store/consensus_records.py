@@ -47,6 +47,7 @@ from glasslog.ledger.timestamps import day_of
 from glasslog.rule_versions import ONLINE_CHANGES_FROM
 from glasslog_store import epoch_history, schema, spool
 from glasslog_store.lmdb_environment import Database, Databases, Environment, ReadTxn, WriteTxn
+from glasslog_store.own_rows import delete_current
 from glasslog_store.spool import AdoptTip, CloseBlock, SpoolRecord
 
 _WROTE_BODY = b"\1"
@@ -99,8 +100,17 @@ def _save_pending_block(txn: WriteTxn, db: Databases, record: HeldBlock) -> None
     """Store a pending block. Its body is written only once (S3), even if the node authored it or a peer resends it."""
     key = schema.block_key(record.ref)
     if txn.get(key, db=db.pending) is None:
-        new = txn.put(key, schema.body_value(record.header, record.entries), overwrite=False, db=db.blocks)
+        body = schema.body_value(record.header, record.entries)
+        new = txn.put(key, body, overwrite=False, db=db.blocks)
+        if not new and _is_other_body(txn, db, key, body):
+            txn.put(key, body, db=db.blocks)
         txn.put(key, _WROTE_BODY if new else _FOUND_BODY, db=db.pending)
+
+
+def _is_other_body(txn: WriteTxn, db: Databases, key: bytes, body: bytes) -> bool:
+    """Return whether a stored body is damaged. An archived block has only its header, and stays so."""
+    stored = txn.get(key, b"", db=db.blocks)
+    return stored not in (body, schema.body_value(schema.read_body(body)[0], b""))
 
 
 def _drop_pending_blocks(txn: WriteTxn, db: Databases, record: DroppedBlocks) -> None:
@@ -187,6 +197,7 @@ def _begin_epoch(txn: WriteTxn, db: Databases, record: EpochBegun) -> None:
     txn.put(first, schema.leaf_span(len(record.leaves), join_entries(record.leaves)), append=True, db=db.spans)
     txn.put(at, height, append=True, db=db.heights)
     txn.put(first, at, append=True, db=db.indices)
+    epoch_history.copy_start(txn, db, first, height)
     txn.put(schema.u64(proposal.epoch), at + record.decision.encode(), append=True, db=db.epochs)
     txn.put(schema.META_FLOOR, height, db=db.meta)
     txn.put(schema.META_EDGE, record.edge.encode(), db=db.meta)
@@ -244,9 +255,8 @@ def _tip(txn: WriteTxn, db: Databases, author: str) -> Tip:
 
 
 def log_size(txn: WriteTxn, db: Databases) -> int:
-    """Return the number of leaves in the log, computed from the last stored range of leaves."""
-    with txn.cursor(db.spans) as cursor:
-        return schema.read_u64(cursor.key()) + schema.read_span(cursor.value()).leaves if cursor.last() else 0
+    """Return the number of leaves in the log, which is the size of its Merkle tree."""
+    return schema.read_u64(txn.get(schema.META_EDGE, b"", db=db.meta)[:8])
 
 
 def put_tiles(txn: WriteTxn, db: Databases, tiles: Iterable[Tile]) -> None:
@@ -267,7 +277,7 @@ def _delete_up_to(txn: WriteTxn, database: Database, view: bytes) -> None:
     """Delete all rows up to and including this consensus view, since the node no longer signs in those views (A5)."""
     with txn.cursor(database) as cursor:
         while cursor.first() and cursor.key()[: len(view)] <= view:
-            cursor.delete()
+            delete_current(txn, cursor, database)
 
 
 def _next_number(txn: WriteTxn, database: Database) -> bytes:

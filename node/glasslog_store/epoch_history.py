@@ -14,10 +14,10 @@ from glasslog.ledger.membership import Membership, read_genesis, read_members
 from glasslog.limits import RUN_HEIGHTS_MAX
 from glasslog.reconfiguration.approvals import Decision, decode_decision
 from glasslog_store import schema
-from glasslog_store.lmdb_environment import LedgerDatabases, ReadTxn
+from glasslog_store.lmdb_environment import LedgerDatabases, ReadTxn, WriteTxn
 
 
-def read_epochs(txn: ReadTxn, db: LedgerDatabases) -> tuple[Epoch, ...]:
+def read_epochs(txn: ReadTxn | WriteTxn, db: LedgerDatabases) -> tuple[Epoch, ...]:
     """Return all epochs, the current one last."""
     _, members = read_genesis(split_entries(_read_leaves(txn, db, schema.u64(0))))
     epochs = [Epoch(members)]
@@ -32,7 +32,7 @@ def read_epochs(txn: ReadTxn, db: LedgerDatabases) -> tuple[Epoch, ...]:
     return tuple(epochs)
 
 
-def read_decision(txn: ReadTxn, db: LedgerDatabases, ended: int) -> tuple[bytes, Decision] | None:
+def read_decision(txn: ReadTxn | WriteTxn, db: LedgerDatabases, ended: int) -> tuple[bytes, Decision] | None:
     """Return the database key of an epoch's last height and its approved reconfiguration; None if it has not ended."""
     value = None if db.epochs is None else txn.get(schema.u64(ended), db=db.epochs)
     return None if value is None else (bytes(value[:8]), decode_decision(bytes(value[8:])))
@@ -66,5 +66,58 @@ def read_handover(txn: ReadTxn, db: LedgerDatabases, ended: int) -> dict[int, by
     return {by: bytes(note) for by, note in found.items() if note is not None}
 
 
-def _read_leaves(txn: ReadTxn, db: LedgerDatabases, first: bytes) -> bytes:
+def _read_leaves(txn: ReadTxn | WriteTxn, db: LedgerDatabases, first: bytes) -> bytes:
     return schema.read_span(bytes(txn.get(first, b"", db=db.spans))).bundle
+
+
+# --- copies of the rows with which each epoch begins (S21) -----------------------------------------
+# A node needs them to start, and no peer has a message for them, so they count among its own rows.
+
+
+def copy_start(txn: WriteTxn, db: LedgerDatabases, first: bytes, height: bytes = b"") -> None:
+    """Keep a copy of the span at the log index ``first``, and of the row of its height unless it is the genesis."""
+    span = txn.get(first, b"", db=db.spans)
+    txn.put(schema.META_EPOCH_START + first, len(height).to_bytes(4) + height + span, db=db.meta)
+
+
+def copy_starts(txn: WriteTxn, db: LedgerDatabases) -> None:
+    """Keep such copies for all epochs."""
+    copy_start(txn, db, schema.u64(0))
+    ended = 1
+    while (found := read_decision(txn, db, ended)) is not None:
+        height = txn.get(found[0], b"", db=db.heights)
+        copy_start(txn, db, height[:8], height)
+        ended += 1
+
+
+def find_damaged_starts(txn: ReadTxn, db: LedgerDatabases) -> list[bytes]:
+    """Return the log indices of the epochs' first rows that differ from their copies."""
+    damaged: list[bytes] = []
+    with txn.cursor(db.meta) as cursor:
+        more = cursor.set_range(schema.META_EPOCH_START)
+        while more and bytes(cursor.key()).startswith(schema.META_EPOCH_START):
+            first = bytes(cursor.key()).removeprefix(schema.META_EPOCH_START)
+            height, span = _split_start(bytes(cursor.value()))
+            has_span = txn.get(first, db=db.spans) == span
+            if not has_span or (height and txn.get(find_height_key(height), db=db.heights) != height):
+                damaged.append(first)
+            more = cursor.next()
+    return damaged
+
+
+def restore_start(txn: WriteTxn, db: LedgerDatabases, first: bytes) -> None:
+    """Write an epoch's first rows again from their copies."""
+    height, span = _split_start(txn.get(schema.META_EPOCH_START + first, b"", db=db.meta))
+    txn.put(first, span, db=db.spans)
+    if height:
+        txn.put(find_height_key(height), height, db=db.heights)
+
+
+def _split_start(copy: bytes) -> tuple[bytes, bytes]:
+    end = 4 + int.from_bytes(copy[:4])
+    return copy[4:end], copy[end:]
+
+
+def find_height_key(row: bytes) -> bytes:
+    """Return the key under which a row of ``heights`` is stored."""
+    return schema.u64(decode_proposal(schema.read_height(row)[2]).height)

@@ -11,13 +11,14 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from queue import Empty, SimpleQueue
 from threading import Thread
-from typing import Any, TypeAlias, TypeVar
+from typing import Any, TypeAlias, TypeVar, cast
 
 import lmdb
 
 from glasslog_host.errors import RequestError, StoreError
 from glasslog_store import schema
-from glasslog_store.lmdb_environment import Environment, WriteTxn, free_bytes
+from glasslog_store.lmdb_environment import PAGE_DAMAGE, Environment, WriteTxn, free_bytes
+from glasslog_store.own_rows import CheckedWrite
 from glasslog_store.rollback_guard import GuardFile
 
 T = TypeVar("T")
@@ -120,7 +121,9 @@ class Writer:
         if isinstance(e, StoreError):
             return e
         path = self._environment.path
-        if isinstance(e, lmdb.Error | OSError):
+        if isinstance(e, PAGE_DAMAGE):
+            error = StoreError("STORE-03", f"{path} is corrupt ({e})")
+        elif isinstance(e, lmdb.Error | OSError):
             free = free_bytes(path)
             reason = "the disk is full" if free is not None and free < _ROOM_BYTES else e
             fact = f"writing {path} failed, and the write was not acknowledged: {reason}"
@@ -134,7 +137,9 @@ class Writer:
         """Commit the jobs in one transaction, then write the rollback guard (S4); return their results."""
         done: list[tuple[Future[Any], Any]] = []
         meta = self._environment.db.meta
-        with self._environment.env.begin(write=True) as txn:
+        with self._environment.env.begin(write=True) as plain:
+            checked = CheckedWrite(plain, self._environment)
+            txn = cast("WriteTxn", checked)
             for work, future in jobs:
                 try:
                     done.append((future, work(txn)))
@@ -143,6 +148,7 @@ class Writer:
             generation = schema.read_u64(txn.get(schema.META_GENERATION, schema.u64(0), db=meta)) + 1
             txn.put(schema.META_GENERATION, schema.u64(generation), db=meta)
             lost = txn.get(schema.META_LOST, db=meta) is not None
+            checked.finish()
         if self._mark is not None and not lost:  # a store with lost state must not advance its guard (S7)
             self._mark.write(generation)
         return done

@@ -19,7 +19,7 @@ from lmdb import _Database as Handle
 
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import StoreError
-from glasslog_host.files.file_io import PLAIN
+from glasslog_host.files.file_io import PLAIN, sync_folder
 from glasslog_host.files.locks import is_held, lock_file
 from glasslog_host.files.node_owner import give_to_node_owner, make_folder, share_owner
 from glasslog_store import schema
@@ -69,13 +69,22 @@ class Databases(LedgerDatabases):
     submissions: Database  # idempotency key -> submission
     sealed: Database  # block number -> own closed block, not yet final
     eras: Database  # spool position -> entry number; the offset is constant from here
+    copies: Database | None  # table, key -> the second copy of an own row (S21); None as ``notes``
+    checks: Database | None  # the checks of queued items, and the copies of submissions (S22); None as ``notes``
 
 
 ALL_NAMES = tuple(field.name for field in fields(Databases))
-_ADDED = ("notes", "epochs")  # since the first release
+_ADDED = ("notes", "epochs", "copies", "checks")  # since the first release
 
 
-_DAMAGE = (lmdb.InvalidError, lmdb.VersionMismatchError, lmdb.CorruptedError, lmdb.PageNotFoundError)
+PAGE_DAMAGE = (
+    lmdb.InvalidError,
+    lmdb.VersionMismatchError,
+    lmdb.CorruptedError,
+    lmdb.PageNotFoundError,
+    lmdb.IncompatibleError,
+    lmdb.CursorFullError,
+)
 
 
 @contextmanager
@@ -86,7 +95,7 @@ def store_errors(doing: str, path: Path) -> Generator[None]:
     """
     try:
         yield
-    except (*_DAMAGE, ProtocolError, struct.error) as e:
+    except (*PAGE_DAMAGE, ProtocolError, struct.error) as e:
         raise StoreError("STORE-03", f"{path} is corrupt ({e})") from e
     except (lmdb.MemoryError, lmdb.MapFullError, lmdb.MapResizedError) as e:
         raise _explain_small_map(f"{doing} {path} failed", e) from e
@@ -292,6 +301,18 @@ def lock_unopened(path: Path) -> Generator[None]:
         yield
 
 
+def replace_data_file(path: Path, new: Path) -> None:
+    """Put a complete, synced data file in the place of a store's, although readers may have that open (S25).
+
+    They keep the old file, and LMDB's old table of readers, so they must open the store again.
+    """
+    with _lock_folder(path, is_shared=False):
+        (path / LOCK_FILE).unlink(missing_ok=True)
+        give_to_node_owner(new, named=path / DATA_FILE)
+        new.rename(path / DATA_FILE)
+        sync_folder(path)
+
+
 @contextmanager
 def _lock_folder(path: Path, *, is_shared: bool) -> Generator[None]:
     descriptor = os.open(path, os.O_RDONLY | PLAIN)
@@ -306,7 +327,7 @@ def _open_databases(env: lmdb.Environment, *, readonly: bool) -> Databases:
     """Open all tables; if writable, in one transaction, so that creating them takes one sync."""
     if readonly:
         found = {name: env.open_db(name.encode(), create=False) for name in ALL_NAMES if name not in _ADDED}
-        return Databases(**found, notes=_find_database(env, "notes"), epochs=_find_database(env, "epochs"))
+        return Databases(**found, **{name: _find_database(env, name) for name in _ADDED})  # type: ignore[arg-type]
     with env.begin(write=True) as txn:
         return Databases(**{name: env.open_db(name.encode(), txn=txn) for name in ALL_NAMES})
 
@@ -363,12 +384,24 @@ def _check_schema(path: Path, env: lmdb.Environment, *, allow_empty: bool) -> No
     else:
         with env.begin() as txn:
             found = schema.read_u64(txn.get(schema.META_SCHEMA, schema.u64(0), db=meta))
+    if found > schema.SCHEMA_VERSION and _has_other_schema_copy(env, found):
+        return  # the row is damaged, and its owner repairs it from that copy (S21)
     if found > schema.SCHEMA_VERSION:
         raise StoreError(
             "STORE-01", f"{path} has schema {found}, but this version supports up to {schema.SCHEMA_VERSION}"
         )
-    if not found and not allow_empty:
+    if not found and not allow_empty and not _has_other_schema_copy(env, found):
         raise StoreError("STORE-03", f"{path} is not a complete glasslog store", "check the path, or restore a backup")
+
+
+def _has_other_schema_copy(env: lmdb.Environment, found: int) -> bool:
+    """Return whether the copy of the schema's row has another version, which this release supports."""
+    copies = _find_database(env, "copies")
+    if copies is None:
+        return False
+    with env.begin() as txn:
+        copy = txn.get(schema.SCHEMA_COPY, db=copies)
+    return copy is not None and copy != schema.u64(found) and copy <= schema.u64(schema.SCHEMA_VERSION)
 
 
 def free_bytes(folder: Path) -> int | None:

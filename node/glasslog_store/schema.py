@@ -20,11 +20,13 @@ SCHEMA_CHANGED = 2
 SCHEMA_ARCHIVED = 3  # old blocks have no entries (S15)
 SCHEMA_ONLINE = 4  # rules version 3, whose proposals and decisions older versions would report as damaged
 SCHEMA_REJECTED = 5  # the spool has rejected items, which older versions would report as published (S12)
-SCHEMA_VERSION = SCHEMA_REJECTED
+SCHEMA_DAMAGED_ITEM = 6  # an item was rejected as damaged, a reason that older versions do not know (S22)
+SCHEMA_VERSION = SCHEMA_DAMAGED_ITEM
 
 VIEW_MAX = (1 << 64) - 1
 
 META_SCHEMA = b"schema"
+SCHEMA_COPY = b"\0" + META_SCHEMA  # its key in the table `copies`
 META_GENESIS = b"genesis"
 META_GENERATION = b"generation"
 META_EDGE = b"edge"
@@ -42,6 +44,8 @@ META_DAILY_USE = b"daily-use"
 META_REJECTED = b"rejected"
 META_REJECTED_ITEM = b"rejected/"  # with a spool position
 META_ARCHIVE = b"archive"  # ArchiveValue; absent if nothing was archived (S15)
+META_CHECKSUMS = b"checksums"  # of the own tables (S21)
+META_EPOCH_START = b"epoch-start/"  # with a log index: copies of the rows with which an epoch begins (S21)
 
 _U64 = struct.Struct(">Q")
 _VIEW_KIND = struct.Struct(">QQB")
@@ -92,6 +96,12 @@ def chain_key(author: str, number: int) -> bytes:
 def view_kind_key(epoch: int, view: int, kind: int) -> bytes:
     """Return the key of a vote or certificate."""
     return _VIEW_KIND.pack(epoch, view, kind)
+
+
+def read_view_kind_key(key: bytes) -> tuple[int, int, int]:
+    """Decode a ``view_kind_key``."""
+    epoch, view, kind = _VIEW_KIND.unpack(key)
+    return epoch, view, kind
 
 
 def certificate_head(key: bytes) -> bytes:

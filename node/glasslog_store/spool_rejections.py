@@ -24,6 +24,7 @@ class Reason(IntEnum):
     NOT_AN_AUTHOR = 1
     OVER_QUOTA = 2
     AFTER_REJECTED = 3  # readers would not credit a publisher's envelope without an earlier, rejected entry
+    DAMAGED = 4  # the disk changed it (S22)
 
 
 @dataclass(frozen=True, slots=True)

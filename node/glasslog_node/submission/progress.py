@@ -15,6 +15,7 @@ _FACTS = {
     Reason.NOT_AN_AUTHOR: "this node's member is not an author in epoch {epoch}",
     Reason.OVER_QUOTA: "over the author's quota in epoch {epoch}",
     Reason.AFTER_REJECTED: "an earlier entry of the same publisher was rejected",
+    Reason.DAMAGED: "damaged on the node's disk",
 }
 _NOT_AN_AUTHOR_STEP = (
     "submit only the rejected entries through another author; or send the same submission with the same key once this "

@@ -1,0 +1,86 @@
+"""Find the damaged items of the queue, and reject them without losing the others (storage.md, S22)."""
+
+from __future__ import annotations
+
+import time
+from dataclasses import replace
+
+from glasslog_store import schema, spool, spool_checks, spool_rejections
+from glasslog_store.lmdb_environment import Databases, ReadTxn, WriteTxn
+from glasslog_store.spool_rejections import Reason, Rejection
+
+_ROW_ITEMS = 256  # of a rewritten row
+
+
+def add_missing_checks(txn: WriteTxn, db: Databases) -> None:
+    """Give checks to the rows that a release without them has queued, and drop those of the rows that it removed."""
+    unused = set(spool_checks.list_checked_keys(txn, db))
+    with txn.cursor(db.spool) as cursor:
+        for key, value in cursor:
+            if key not in unused:
+                spool_checks.put_item_checks(txn, db, schema.read_u64(key), spool.batch_items(value))
+            unused.discard(key)
+    for key in unused:
+        spool_checks.delete_item_checks(txn, db, key)
+
+
+def is_damaged(txn: ReadTxn, db: Databases) -> bool:
+    """Return whether a row of the queue is malformed or missing, or an item that waits for a block is damaged."""
+    counters = spool.read_counters(txn, db)
+    position, keys = counters.final, list[bytes]()
+    with txn.cursor(db.spool) as cursor:
+        for stored_key, stored_value in cursor:
+            key, value = bytes(stored_key), bytes(stored_value)
+            items = spool_checks.read_items(txn, db, key, value)
+            if not items:
+                return True
+            first = schema.read_u64(key)
+            # Only the first row may begin with items that are final already.
+            if first > position or (keys and first < position):
+                return True
+            if value != spool.batch_value(tuple(item or b"" for item in items)):
+                return True
+            if any(item is None and _is_waiting(txn, db, counters, at) for at, item in enumerate(items, first)):
+                return True
+            position = first + len(items)
+            keys.append(key)
+    return position != counters.next or keys != spool_checks.list_checked_keys(txn, db)
+
+
+def repair(txn: WriteTxn, db: Databases, epoch: int) -> int:
+    """Write the queue again from its intact items, and reject the others that wait. Return how many those are.
+
+    A damaged item that is in a block already is not rejected, unless that block is ever reopened.
+    """
+    counters = spool.read_counters(txn, db)
+    intact = _take_intact_items(txn, db)
+    rejected, held = 0, 0
+    for first in range(counters.final, counters.next, _ROW_ITEMS):
+        items = [intact.get(position) for position in range(first, min(first + _ROW_ITEMS, counters.next))]
+        held += spool.put_row(txn, db, first, items)
+        for position, item in enumerate(items, first):
+            if item is None and _is_waiting(txn, db, counters, position):
+                rejection = Rejection(position, Reason.DAMAGED, epoch)
+                spool_rejections.keep(txn, db, rejection, b"", time.time_ns() // 1_000_000)
+                rejected += 1
+    spool.skip_rejected(txn, db, replace(counters, held=held))
+    return rejected
+
+
+def _take_intact_items(txn: WriteTxn, db: Databases) -> dict[int, bytes]:
+    """Empty the queue's tables, and return the items that pass their checks, by position."""
+    intact: dict[int, bytes] = {}
+    with txn.cursor(db.spool) as cursor:
+        while cursor.first():
+            key = cursor.key()
+            for offset, item in enumerate(spool_checks.read_items(txn, db, key, cursor.value())):
+                if item is not None:
+                    intact[schema.read_u64(key) + offset] = item
+            cursor.delete()
+    for key in spool_checks.list_checked_keys(txn, db):
+        spool_checks.delete_item_checks(txn, db, key)
+    return intact
+
+
+def _is_waiting(txn: ReadTxn | WriteTxn, db: Databases, counters: spool.Counters, position: int) -> bool:
+    return position >= counters.closed and spool_rejections.find(txn, db, position) is None
