@@ -23,7 +23,7 @@ from glasslog_host.files.file_io import cannot_write, sync_folder
 from glasslog_host.files.node_owner import share_owner
 from glasslog_host.files.static_log_files import LogFolder
 from glasslog_store import opening_checks, schema
-from glasslog_store.archive_reader import Archive, match_tile
+from glasslog_store.archive_reader import Archive
 from glasslog_store.consensus_records import raise_schema
 from glasslog_store.finalized_log_reader import Ledger, find_final
 from glasslog_store.leaf_reader import CHUNK_BYTES
@@ -118,7 +118,7 @@ def _require_same_log(store: Ledger, files: LogFolder) -> None:
         raise StoreError("MIRROR-03", f"{files.path} is a mirror of {theirs.origin}, but not of this node's log")
 
 
-def _write_tiles(store: Ledger, folder: Path, size: int, progress: Callable[[int, int], None]) -> int:
+def _write_tiles(store: VerifiedLedger, folder: Path, size: int, progress: Callable[[int, int], None]) -> int:
     """Write the missing tiles, sync them all and verify each from disk; return the number written."""
     files, archive = LogFolder(folder), Archive(folder, size, store.leaf_hashes)
     _require_same_log(store, files)
@@ -128,8 +128,6 @@ def _write_tiles(store: Ledger, folder: Path, size: int, progress: Callable[[int
             name = entries_path(index)
             if not os.path.lexists(folder / name):
                 bundle = store.entry_bundle(index) or b""
-                if match_tile(bundle, store.leaf_hashes(index)) is None:
-                    raise StoreError("STORE-03", f"{store.environment.path}: {name} does not match the store's hashes")
                 if not files.written:  # lock only to write: a complete mirror may be read-only
                     stack.enter_context(files.locked())
                 files.write(name, bundle)

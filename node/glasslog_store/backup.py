@@ -109,7 +109,7 @@ def backup_full(store: Ledger, target: Path, *, is_audited: bool = False) -> int
     """
     with _new_folder(target) as partial:
         with store.environment.read() as txn:
-            is_protected = own_rows.read_checksums(txn, store.environment.db) is not None
+            is_protected = own_rows.read_checksums(txn, store.environment) is not None
         with store_errors("writing", partial):
             store.environment.env.copy(str(partial), compact=True)
         copy = open_environment(partial)

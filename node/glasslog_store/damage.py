@@ -37,7 +37,8 @@ class DamageReports:
 
     def add(self, error: StoreError) -> None:
         """Note an error that a read is about to raise."""
-        self._errors.append(error)
+        if error not in list(self._errors):  # a read that calls another one raises the same error
+            self._errors.append(error)
 
     def take(self) -> list[StoreError]:
         """Return the noted errors, oldest first, and forget them."""

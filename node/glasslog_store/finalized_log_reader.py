@@ -39,7 +39,7 @@ from glasslog_store.epoch_history import find_ending, read_decision, read_epochs
 from glasslog_store.leaf_reader import LeafReader, seek
 from glasslog_store.lmdb_environment import Environment, LedgerDatabases, ReadTxn
 
-_RUN_BYTES = MESSAGE_BYTES_MAX - (16 << 10)  # leaves room for the certificate: 64 signers' is 5 KB
+RUN_BYTES = MESSAGE_BYTES_MAX - (16 << 10)  # leaves room for the certificate: 64 signers' is 5 KB
 
 
 @dataclass(frozen=True, slots=True)
@@ -238,7 +238,7 @@ class Ledger(LeafReader):
                 ref = Ref(ref.author, ref.seq - 1, header.prev)
         return refs
 
-    def run(self, height: int, *, limit: int = RUN_HEIGHTS_MAX, bytes_max: int = _RUN_BYTES) -> FinalizedRun | None:
+    def run(self, height: int, *, limit: int = RUN_HEIGHTS_MAX, bytes_max: int = RUN_BYTES) -> FinalizedRun | None:
         """Return as many finalized heights from ``height`` as fit in a message, ending with a certified one.
 
         Returns None if none of the next ``limit`` heights has its own finalization certificate. A run never crosses an
@@ -265,10 +265,10 @@ class Ledger(LeafReader):
             return None
         last = proposals[certified - 1]
         certificate = self.certificate(last.epoch, last.view, VoteKind.FINALIZE)
-        assert certificate is not None, "certificates are never deleted"
+        assert certificate is not None, "only a damaged certificate is ever deleted"
         return FinalizedRun(tuple(proposals[:certified]), certificate)
 
-    def ending(self, height: int, *, bytes_max: int = _RUN_BYTES) -> tuple[EndingRun, NextMembers] | tuple[()]:
+    def ending(self, height: int, *, bytes_max: int = RUN_BYTES) -> tuple[EndingRun, NextMembers] | tuple[()]:
         """Return the messages that a peer at ``height`` needs to enter the next epoch; empty if there is none.
 
         The run has as many of the epoch's last heights as fit in a message. The peer backfills the others (Y13).
@@ -293,7 +293,7 @@ class Ledger(LeafReader):
         Returns None if that height is not finalized here.
         """
         proposals: list[Proposal] = []
-        bytes_left = _RUN_BYTES
+        bytes_left = RUN_BYTES
         with self.environment.read() as txn, txn.cursor(self._db.heights) as cursor:
             more = self._seek_view(txn, cursor, epoch, view)
             while more and len(proposals) < limit:

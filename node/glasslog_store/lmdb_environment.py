@@ -84,6 +84,7 @@ PAGE_DAMAGE = (
     lmdb.PageNotFoundError,
     lmdb.IncompatibleError,
     lmdb.CursorFullError,
+    lmdb.NotFoundError,  # of a table
 )
 
 
@@ -95,7 +96,7 @@ def store_errors(doing: str, path: Path) -> Generator[None]:
     """
     try:
         yield
-    except (*PAGE_DAMAGE, ProtocolError, struct.error) as e:
+    except (*PAGE_DAMAGE, ProtocolError, struct.error, UnicodeDecodeError) as e:
         raise StoreError("STORE-03", f"{path} is corrupt ({e})") from e
     except (lmdb.MemoryError, lmdb.MapFullError, lmdb.MapResizedError) as e:
         raise _explain_small_map(f"{doing} {path} failed", e) from e
@@ -127,6 +128,7 @@ class Environment:
     env: lmdb.Environment
     db: Databases
     data_lock: BinaryIO | None = field(default=None, repr=False)  # see ``_lock_data``
+    is_checked: bool = False  # whether this process is the only writer, and every commit has checksums (S21)
 
     def read(self) -> _ReadTransaction:
         """Begin a short read transaction. Values are views into the memory map, valid only until it ends (S8).
@@ -401,7 +403,8 @@ def _has_other_schema_copy(env: lmdb.Environment, found: int) -> bool:
         return False
     with env.begin() as txn:
         copy = txn.get(schema.SCHEMA_COPY, db=copies)
-    return copy is not None and copy != schema.u64(found) and copy <= schema.u64(schema.SCHEMA_VERSION)
+        is_current = txn.get(schema.CHECKSUMS_COPY, b"", db=copies)[:8] == schema.u64(txn.id())
+    return is_current and copy is not None and copy != schema.u64(found) and copy <= schema.u64(schema.SCHEMA_VERSION)
 
 
 def free_bytes(folder: Path) -> int | None:

@@ -30,7 +30,7 @@ from glasslog_store.leaf_reader import seek
 from glasslog_store.lmdb_environment import Database, WriteTxn, store_errors
 from glasslog_store.scrub import Place, check_place, list_height_leaves
 from glasslog_store.store import Store
-from glasslog_store.verified_reader import VerifiedLedger, is_block, is_chain
+from glasslog_store.verified_reader import VerifiedLedger, is_block, is_chain, is_stored_block
 
 
 class OtherCopies(Protocol):
@@ -148,11 +148,9 @@ class LogRepair:
             stored = bytes(txn.get(key, b"", db=self._db.blocks))
         is_archived = header_index < self._store.archived_size
         with suppress(struct.error):
-            header, entries = schema.read_body(stored)
-            is_stripped = is_archived and not entries and sha256(header).digest() == ref.hash
-            if stored == schema.body_value(header, entries) and (
-                is_stripped or is_block(ref, BlockBody(header, entries))
-            ):
+            header = schema.read_body(stored)[0]
+            is_stripped = is_archived and stored == schema.body_value(header, b"")
+            if (is_stripped and sha256(header).digest() == ref.hash) or is_stored_block(ref, stored):
                 return decode_header_leaf(header)[0]
 
         body = self._fetch_block(ref, header_index)
@@ -225,7 +223,10 @@ class LogRepair:
         with suppress(LogDamageError):
             return log.read_height_row(height).proposal
         with suppress(UnreadableLogError, ProtocolError):
-            return _derive_proposal(log, height, first)
+            derived = _derive_proposal(log, height, first)
+            child = _find_next_proposal(log, height)
+            if child.height > height + 1 or child.parent_digest == derived.digest:
+                return derived
         if height not in self._fetched:
             self._fetch_proposals(log, height)
         return self._fetched[height]

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import cast
 
-from glasslog.consensus.messages import BlockBody, VoteKind
+from glasslog.consensus.messages import VoteKind
 from glasslog.consensus.vote_tally import Tally
 from glasslog.consensus.wire import decode_proposal
 from glasslog.crypto.checkpoint import Checkpoint
@@ -24,8 +24,8 @@ from glasslog_host.errors import StoreError
 from glasslog_store import epoch_history, own_rows, schema, spool, spool_repair
 from glasslog_store.consensus_records import load, raise_schema
 from glasslog_store.damage import LogDamageError, OwnRowsDamageError
-from glasslog_store.lmdb_environment import Database, Databases, Environment, ReadTxn, WriteTxn, store_errors
-from glasslog_store.verified_reader import VerifiedLedger, is_block
+from glasslog_store.lmdb_environment import DATA_FILE, Database, Databases, Environment, ReadTxn, WriteTxn, store_errors
+from glasslog_store.verified_reader import VerifiedLedger, is_stored_block
 
 _TILE_LEVELS = 8  # of a log of 2^64 leaves
 
@@ -69,7 +69,7 @@ def require_intact(environment: Environment) -> None:
         StoreError: STORE-03, something is damaged that ``repair`` deals with.
     """
     with environment.read() as txn:
-        is_protected = own_rows.read_checksums(txn, environment.db) is not None
+        is_protected = own_rows.read_checksums(txn, environment) is not None
         own_rows.require_intact(txn, environment)
     if not is_protected:
         _verify_unprotected(environment)
@@ -87,7 +87,7 @@ def repair(environment: Environment) -> list[str]:
     """
     db = environment.db
     with environment.read() as txn:
-        comparison = own_rows.compare_stored(txn, db)
+        comparison = own_rows.compare_stored(txn, environment)
     damaged: list[str] = []
     if comparison is None:
         _verify_unprotected(environment)
@@ -97,6 +97,7 @@ def repair(environment: Environment) -> list[str]:
         lost = [name for name in own_rows.OWN_TABLES if name not in comparison.right]
         raise OwnRowsDamageError(environment.path, f"both copies of its table {lost[0]} are wrong")
     elif comparison.damaged:
+        _require_intact_pages(environment)
         damaged += [f"the table {name}" for name in comparison.damaged]
         with store_errors("writing", environment.path), environment.env.begin(write=True) as writing:
             own_rows.write_tables(writing, db, comparison.right)
@@ -105,9 +106,20 @@ def repair(environment: Environment) -> list[str]:
     for find in (_find_damaged_copies, _find_faults):
         faults = find(environment)
         if faults.describe():
+            _require_intact_pages(environment)
             damaged += faults.describe()
             _write_checked(environment, faults)
     return damaged
+
+
+def _require_intact_pages(environment: Environment) -> None:
+    """Refuse to repair rows in a file whose structure is damaged, because a write could spread the damage."""
+    from glasslog_store.page_validation import find_damage
+
+    with store_errors("reading", environment.path):
+        damage = find_damage(environment.path / DATA_FILE)
+    if damage is not None:
+        raise StoreError("STORE-03", f"{environment.path} is corrupt ({damage.fact})")
 
 
 def protect(txn: WriteTxn, db: Databases) -> None:
@@ -183,14 +195,7 @@ def _list_own_blocks(txn: ReadTxn, db: Databases) -> list[bytes]:
 
 
 def _is_stored(txn: ReadTxn, db: Databases, key: bytes) -> bool:
-    stored = bytes(txn.get(key, b"", db=db.blocks))
-    try:
-        header, entries = schema.read_body(stored)
-    except struct.error:
-        return False
-    return is_block(schema.read_block_key(key), BlockBody(header, entries)) and stored == schema.body_value(
-        header, entries
-    )
+    return is_stored_block(schema.read_block_key(key), bytes(txn.get(key, b"", db=db.blocks)))
 
 
 def _list_open_certificates(txn: ReadTxn, db: Databases) -> list[bytes]:

@@ -9,11 +9,12 @@ from __future__ import annotations
 
 import struct
 import zlib
-from collections.abc import Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
+from functools import partial
 from hashlib import sha256
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any, Self, TypeAlias, cast
 
 import lmdb
 
@@ -22,12 +23,12 @@ from glasslog_store.damage import OwnRowsDamageError
 from glasslog_store.lmdb_environment import Database, Databases, Environment, ReadTxn, WriteTxn
 
 Rows: TypeAlias = dict[bytes, bytes]
+_Lookup: TypeAlias = "Callable[[bytes], bytes | memoryview | None]"
 
 # A table's place in this tuple is stored: it is the first byte of its rows' keys in the table `copies`.
 OWN_TABLES = ("meta", "tips", "votes", "proposals", "pending", "sealed", "eras", "epochs", "evidence", "notes")
-CHECKSUMS_COPY = b"\xff"  # the key of the checksums in `copies`
-
 _TAGS = {name: bytes([place]) for place, name in enumerate(OWN_TABLES)}
+_GENERATION_COPY = _TAGS["meta"] + schema.META_GENERATION
 _CHECKSUMS = struct.Struct(">Q" + "32s" * len(OWN_TABLES))
 _CRC = struct.Struct(">I")
 
@@ -59,8 +60,13 @@ class Checksums:
         return cls(commit, {name: int.from_bytes(each) for name, each in zip(OWN_TABLES, sums, strict=True)})
 
 
-def select_checksums(commit: int, *stored: bytes | memoryview | None) -> Checksums | None:
-    """Return whichever of these stored values is intact and was written by this transaction."""
+def select_checksums(commit: int, meta: _Lookup, copies: _Lookup) -> Checksums | None:
+    """Return the checksums that this transaction wrote, from whichever of the two tables has them intact."""
+    stored = meta(schema.META_CHECKSUMS), copies(schema.CHECKSUMS_COPY)
+    # A backup numbers its transactions anew, so an older release may reach the checksums' number a second time.
+    generation, copied = meta(schema.META_GENERATION), copies(_GENERATION_COPY)
+    if generation is not None and copied is not None and bytes(generation) > bytes(copied) and stored[0] == stored[1]:
+        return None
     for value in stored:
         checksums = Checksums.decode(value)
         if checksums is not None and checksums.commit == commit:
@@ -68,12 +74,23 @@ def select_checksums(commit: int, *stored: bytes | memoryview | None) -> Checksu
     return None
 
 
-def read_checksums(txn: ReadTxn, db: Databases) -> Checksums | None:
-    """Return a snapshot's checksums; None if a release without them wrote it."""
+def read_checksums(txn: ReadTxn, environment: Environment) -> Checksums | None:
+    """Return a snapshot's checksums; None if a release without them wrote it.
+
+    Raises:
+        OwnRowsDamageError: it has none, although this process is the store's only writer.
+    """
+    db = environment.db
     if db.copies is None:
         return None
-    in_meta = txn.get(schema.META_CHECKSUMS, db=db.meta)
-    return select_checksums(txn.id(), in_meta, txn.get(CHECKSUMS_COPY, db=db.copies))
+    checksums = select_checksums(txn.id(), partial(txn.get, db=db.meta), partial(txn.get, db=db.copies))
+    if checksums is None and environment.is_checked:
+        raise _lacks_checksums(environment.path)
+    return checksums
+
+
+def _lacks_checksums(path: Path) -> OwnRowsDamageError:
+    return OwnRowsDamageError(path, "it does not have the checksums of the last commit")
 
 
 def _hash_row(tag: bytes, key: bytes, value: bytes) -> int:
@@ -105,7 +122,12 @@ def read_row(txn: ReadTxn, environment: Environment, name: str, key: bytes) -> b
     if db.copies is None:
         return value
     copy = txn.get(_TAGS[name] + key, db=db.copies)
-    if value != (None if copy is None else bytes(copy)) and read_checksums(txn, db) is not None:
+    is_same = value == (None if copy is None else bytes(copy))
+    # If the page that lists the tables is stale, both rows are old, and so are the checksums.
+    is_current = txn.get(schema.META_CHECKSUMS, b"", db=db.meta)[:8] == schema.u64(txn.id())
+    if is_same and is_current:
+        return value
+    if read_checksums(txn, environment) is not None and not is_same:
         raise _differs(environment.path, name)
     return value
 
@@ -113,23 +135,118 @@ def read_row(txn: ReadTxn, environment: Environment, name: str, key: bytes) -> b
 def read_table(txn: ReadTxn, environment: Environment, name: str) -> Rows:
     """Return all rows of an own table, after comparing them with their checksum. Raises as ``read_row``."""
     rows = _list_rows(txn, environment.db, name)
-    checksums = read_checksums(txn, environment.db)
+    checksums = read_checksums(txn, environment)
     if checksums is not None and _sum_rows(name, rows) != checksums.by_table[name]:
         raise _differs(environment.path, name)
     return rows
 
 
-def list_copied_prefixes(txn: ReadTxn, db: Databases, name: str, length: int) -> Rows | None:
-    """Return the first bytes of the copy of each row of an own table; None if the copies are not current."""
-    if read_checksums(txn, db) is None:
-        return None
-    tag, rows = _TAGS[name], Rows()
-    with txn.cursor(db.copies) as cursor:
+def read_prefixes(txn: ReadTxn, environment: Environment, name: str, length: int) -> Rows:
+    """Return the first bytes of each row of an own table, without reading the rest. Raises as ``read_row``."""
+    table = getattr(environment.db, name)
+    if table is None:
+        return {}
+    rows = _list_prefixes(txn, table, b"", length)
+    has_copies = read_checksums(txn, environment) is not None
+    if has_copies and rows != _list_prefixes(txn, environment.db.copies, _TAGS[name], length):
+        raise _differs(environment.path, name)
+    return rows
+
+
+def _list_prefixes(txn: ReadTxn, table: Database | None, tag: bytes, length: int) -> Rows:
+    rows = Rows()
+    with txn.cursor(table) as cursor:
         more = cursor.set_range(tag)
-        while more and bytes(cursor.key()).startswith(tag):
-            rows[bytes(cursor.key())[1:]] = bytes(cursor.value()[:length])
+        while more and (key := bytes(cursor.key())).startswith(tag):
+            rows[key.removeprefix(tag)] = bytes(cursor.value()[:length])
             more = cursor.next()
     return rows
+
+
+def check_reads(txn: ReadTxn, environment: Environment) -> ReadTxn:
+    """Return a view of a transaction in which every read of an own row raises as ``read_row``."""
+    if read_checksums(txn, environment) is None:
+        return txn
+    return cast("ReadTxn", _CheckedRead(txn, environment))
+
+
+class _CheckedRead:
+    """The reading methods of LMDB's transaction that the store uses. They compare each own row with its copy."""
+
+    def __init__(self, txn: lmdb.Transaction[Any], environment: Environment) -> None:
+        self._txn = txn
+        self._path = environment.path
+        self._db = db = environment.db
+        self._names = {id(getattr(db, name)): name for name in OWN_TABLES}
+
+    def get(self, key: bytes, default: bytes | None = None, *, db: Database) -> bytes | None:
+        """Return a row's value."""
+        value: bytes | None = self._txn.get(key, db=db)
+        name = self._names.get(id(db))
+        if name is not None and value != self._txn.get(_TAGS[name] + key, db=self._db.copies):
+            raise _differs(self._path, name)
+        return default if value is None else value
+
+    def cursor(self, db: Database) -> lmdb.Cursor[Any] | _CheckedCursor:
+        """Return a cursor over a table. That of an own table cannot change it."""
+        name = self._names.get(id(db))
+        if name is None:
+            return self._txn.cursor(db)
+        return _CheckedCursor(self._txn.cursor(db), self._txn.cursor(self._db.copies), self._path, name)
+
+
+class _CheckedCursor:
+    """A cursor that moves through an own table and its copy in step, so that it cannot miss a row."""
+
+    def __init__(self, rows: lmdb.Cursor[Any], copies: lmdb.Cursor[Any], path: Path, name: str) -> None:
+        self._rows, self._copies = rows, copies
+        self._path, self._name = path, name
+        self._tag = _TAGS[name]
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._rows.close()
+        self._copies.close()
+
+    def __iter__(self) -> Iterator[tuple[bytes, bytes]]:
+        more = self.first()
+        while more:
+            yield self.key(), self.value()
+            more = self.next()
+
+    def first(self) -> bool:
+        return self._compare(self._rows.first(), self._copies.set_range(self._tag))
+
+    def last(self) -> bool:
+        has_later_table = self._copies.set_range(bytes([self._tag[0] + 1]))
+        return self._compare(self._rows.last(), self._copies.prev() if has_later_table else self._copies.last())
+
+    def set_range(self, key: bytes) -> bool:
+        return self._compare(self._rows.set_range(key), self._copies.set_range(self._tag + key))
+
+    def next(self) -> bool:
+        return self._compare(self._rows.next(), self._copies.next())
+
+    def prev(self) -> bool:
+        return self._compare(self._rows.prev(), self._copies.prev())
+
+    def key(self) -> bytes:
+        return bytes(self._rows.key())
+
+    def value(self) -> bytes:
+        value = bytes(self._rows.value())
+        if value != bytes(self._copies.value()):
+            raise _differs(self._path, self._name)
+        return value
+
+    def _compare(self, has_row: bool, has_copy: bool) -> bool:
+        copied_key = bytes(self._copies.key()) if has_copy else b""
+        is_in_step = copied_key == self._tag + self.key() if has_row else not copied_key.startswith(self._tag)
+        if not is_in_step:
+            raise _differs(self._path, self._name)
+        return has_row
 
 
 def _list_rows(txn: ReadTxn | WriteTxn, db: Databases, name: str) -> Rows:
@@ -170,10 +287,11 @@ def compare(checksums: Checksums, tables: Mapping[str, Rows], copies: Rows) -> C
     for key, value in copies.items():
         if key[:1] in copied:
             copied[key[:1]][key[1:]] = value
-        elif key != CHECKSUMS_COPY:
+        else:
             damaged.append("copies")
 
-    stored_checksums = (tables["meta"].get(schema.META_CHECKSUMS), copies.get(CHECKSUMS_COPY))
+    copied_checksums = copied[_TAGS["meta"]].pop(schema.META_CHECKSUMS, None)
+    stored_checksums = tables["meta"].get(schema.META_CHECKSUMS), copied_checksums
     if any(value != checksums.encode() for value in stored_checksums):
         damaged.append("checksums")
 
@@ -192,10 +310,10 @@ def compare(checksums: Checksums, tables: Mapping[str, Rows], copies: Rows) -> C
     return Comparison(right, tuple(dict.fromkeys(damaged)))
 
 
-def compare_stored(txn: ReadTxn, db: Databases) -> Comparison | None:
+def compare_stored(txn: ReadTxn, environment: Environment) -> Comparison | None:
     """Compare a snapshot's own rows with their checksums; None if it has no checksums."""
-    checksums = read_checksums(txn, db)
-    return None if checksums is None else _compare_with(txn, db, checksums)
+    checksums = read_checksums(txn, environment)
+    return None if checksums is None else _compare_with(txn, environment.db, checksums)
 
 
 def is_copy_damaged(txn: ReadTxn, db: Databases) -> bool:
@@ -218,7 +336,7 @@ def require_intact(txn: ReadTxn, environment: Environment) -> None:
     Raises:
         OwnRowsDamageError: a row or its copy is wrong or missing.
     """
-    comparison = compare_stored(txn, environment.db)
+    comparison = compare_stored(txn, environment)
     if comparison is not None and comparison.damaged:
         raise _differs(environment.path, comparison.damaged[0])
 
@@ -249,7 +367,7 @@ def protect(txn: WriteTxn, db: Databases) -> None:
 def _put_checksums(txn: WriteTxn, db: Databases, sums: Mapping[str, int]) -> None:
     value = Checksums(txn.id(), sums).encode()
     txn.put(schema.META_CHECKSUMS, value, db=db.meta)
-    txn.put(CHECKSUMS_COPY, value, db=db.copies)
+    txn.put(schema.CHECKSUMS_COPY, value, db=db.copies)
 
 
 # --- writing --------------------------------------------------------------------------------------
@@ -261,35 +379,23 @@ def delete_current(txn: WriteTxn, cursor: lmdb.Cursor[bytes], table: Database) -
         raise lmdb.CorruptedError("a row cannot be found by its own key")
 
 
-class CheckedWrite:
-    """A write transaction that keeps the own rows' copies and checksums, and compares each one that it reads.
-
-    It has the methods of LMDB's transaction that the store uses. Its cursors must not change an own table.
-    """
+class CheckedWrite(_CheckedRead):
+    """A write transaction that keeps the own rows' copies and checksums, and compares each one that it reads."""
 
     def __init__(self, txn: WriteTxn, environment: Environment) -> None:
-        self._txn = txn
-        self._path = environment.path
-        self._db = db = environment.db
-        self._names = {id(getattr(db, name)): name for name in OWN_TABLES}
-        in_meta, copy = txn.get(schema.META_CHECKSUMS, db=db.meta), txn.get(CHECKSUMS_COPY, db=db.copies)
-        checksums = select_checksums(txn.id() - 1, in_meta, copy)
+        super().__init__(txn, environment)
+        db = environment.db
+        checksums = select_checksums(txn.id() - 1, partial(txn.get, db=db.meta), partial(txn.get, db=db.copies))
         if checksums is None:
-            raise OwnRowsDamageError(self._path, "it does not have the checksums of the last commit")
+            raise _lacks_checksums(self._path)
         self._sums = dict(checksums.by_table)
-
-    def get(self, key: bytes, default: bytes | None = None, *, db: Database) -> bytes | None:
-        """Return a row's value."""
-        value = self._txn.get(key, db=db)
-        name = self._names.get(id(db))
-        if name is not None and value != self._txn.get(_TAGS[name] + key, db=self._db.copies):
-            raise _differs(self._path, name)
-        return default if value is None else value
 
     def put(self, key: bytes, value: bytes, *, db: Database, overwrite: bool = True, append: bool = False) -> bool:
         """Write a row, and return whether it was written."""
         name = self._names.get(id(db))
         old = None if name is None else self.get(key, db=db)
+        if old == value and overwrite and not append:
+            return True
         if not self._txn.put(key, value, overwrite=overwrite, append=append, db=db):
             if append:
                 raise OwnRowsDamageError(self._path, "a table has a row beyond its end")
@@ -303,6 +409,8 @@ class CheckedWrite:
     def pop(self, key: bytes, *, db: Database) -> bytes | None:
         """Delete a row, and return its value."""
         old = self.get(key, db=db)
+        if old is None:
+            return None
         self._txn.delete(key, db=db)
         name = self._names.get(id(db))
         if name is not None:
@@ -315,10 +423,6 @@ class CheckedWrite:
         if id(db) in self._names:
             return self.pop(key, db=db) is not None
         return self._txn.delete(key, db=db)
-
-    def cursor(self, db: Database) -> lmdb.Cursor[Any]:
-        """Return a cursor over a table."""
-        return self._txn.cursor(db)
 
     def finish(self) -> None:
         """Store the checksums. Nothing may be written afterwards."""

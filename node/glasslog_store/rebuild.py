@@ -34,7 +34,6 @@ from glasslog_store.page_reader import PageReader, Snapshot
 from glasslog_store.store import own_store, write_genesis
 
 _STAGING = ".rebuilding"
-_KEY_BYTES_MAX = 511  # LMDB's limit
 _KEY_BYTES = {"spans": 8, "heights": 8, "indices": 8, "certificates": 17, "tiles": 9, "spool": 8}
 
 
@@ -130,15 +129,14 @@ def _salvage_snapshot(reader: PageReader, snapshot: Snapshot, staging: Path) -> 
 
     own = {name: dict(list_rows(name)) for name in OWN_TABLES}
     copies = dict(list_rows("copies"))
-    stored = own["meta"].get(schema.META_CHECKSUMS), copies.get(own_rows.CHECKSUMS_COPY)
-    checksums = own_rows.select_checksums(snapshot.commit, *stored)
+    checksums = own_rows.select_checksums(snapshot.commit, own["meta"].get, copies.get)
     right: Mapping[str, Rows] | None = None
     if checksums is not None:
         comparison = own_rows.compare(checksums, own, copies)
         if not comparison.is_repairable:
             return False
         right = comparison.right
-    elif copies or not _are_complete(own, tables):
+    elif not _are_complete(own, tables):
         return False
 
     with closing(open_environment(staging, create=True)) as new:
@@ -175,7 +173,7 @@ def _write_rows(new: Environment, name: str, rows: Iterable[tuple[bytes, bytes]]
         taken = 0
         with store_errors("writing", new.path), new.env.begin(write=True) as txn:
             for key, value in remaining:
-                if len(key) <= _KEY_BYTES_MAX and len(key) == _KEY_BYTES.get(name, len(key)):
+                if len(key) <= schema.KEY_BYTES_MAX and len(key) == _KEY_BYTES.get(name, len(key)):
                     # Appending fills the pages, and fails only for a key that is out of order.
                     if not txn.put(key, value, append=True, db=table):
                         txn.put(key, value, overwrite=False, db=table)

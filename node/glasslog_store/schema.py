@@ -24,6 +24,7 @@ SCHEMA_DAMAGED_ITEM = 6  # an item was rejected as damaged, a reason that older 
 SCHEMA_VERSION = SCHEMA_DAMAGED_ITEM
 
 VIEW_MAX = (1 << 64) - 1
+KEY_BYTES_MAX = 511  # LMDB's limit
 
 META_SCHEMA = b"schema"
 SCHEMA_COPY = b"\0" + META_SCHEMA  # its key in the table `copies`
@@ -45,6 +46,7 @@ META_REJECTED = b"rejected"
 META_REJECTED_ITEM = b"rejected/"  # with a spool position
 META_ARCHIVE = b"archive"  # ArchiveValue; absent if nothing was archived (S15)
 META_CHECKSUMS = b"checksums"  # of the own tables (S21)
+CHECKSUMS_COPY = b"\0" + META_CHECKSUMS  # their key in the table `copies`
 META_EPOCH_START = b"epoch-start/"  # with a log index: copies of the rows with which an epoch begins (S21)
 
 _U64 = struct.Struct(">Q")
@@ -172,6 +174,8 @@ def read_span(value: bytes) -> SpanValue:
     """Decode a ``block_span`` or ``leaf_span``; raise ``struct.error`` if it is malformed."""
     tag, leaves = _SPAN.unpack_from(value)
     if tag == _SPAN_BLOCK:
+        if not 0 < len(value) - _SPAN.size <= KEY_BYTES_MAX:
+            raise struct.error("a span has no block key")
         return SpanValue(leaves, value[_SPAN.size :], b"")
     if tag != _SPAN_LEAVES:
         raise struct.error(f"unknown span kind {tag}")

@@ -46,6 +46,8 @@ def delete_item_checks(txn: WriteTxn, db: Databases, key: bytes) -> None:
 
 def count_item_checks(txn: ReadTxn | WriteTxn, db: Databases, key: bytes) -> int:
     """Return how many items of the spool row with this key have a check."""
+    if db.checks is None:
+        return 0
     return len(txn.get(_ITEMS + key, b"", db=db.checks)) // _ITEM.size
 
 
@@ -65,8 +67,10 @@ def read_items(txn: ReadTxn | WriteTxn, db: Databases, key: bytes, value: bytes)
 
     Both the row and its checks give each item's length. So a damaged length costs no item, not even its own.
     """
+    if len(key) != len(schema.u64(0)):
+        return []
     stored = bytes(txn.get(_ITEMS + key, b"", db=db.checks))
-    if len(key) != len(schema.u64(0)) or len(stored) % _ITEM.size:
+    if len(stored) % _ITEM.size:
         return []
     items: list[bytes | None] = []
     offset = _COUNT_BYTES

@@ -1,4 +1,4 @@
-"""The acknowledged items that a reconfiguration has barred from the log (specs/protocol/storage.md, S12).
+"""The acknowledged items that a reconfiguration or damage has barred from the log (storage.md, S12, S22).
 
 A rejected item keeps its position in the spool, and blocks skip that position. If its sender submits it again, it gets
 a second position, to which the rejection points. The rows are in ``meta``, so a store without any keeps its format.
@@ -25,6 +25,7 @@ class Reason(IntEnum):
     OVER_QUOTA = 2
     AFTER_REJECTED = 3  # readers would not credit a publisher's envelope without an earlier, rejected entry
     DAMAGED = 4  # the disk changed it (S22)
+    AFTER_DAMAGED = 5  # a publisher's envelope, which readers might not credit without an earlier, damaged entry
 
 
 @dataclass(frozen=True, slots=True)

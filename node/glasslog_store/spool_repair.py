@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import struct
 import time
+from contextlib import suppress
 from dataclasses import replace
 
+from glasslog.encoding.statement import ENVELOPE_TYPE
+from glasslog.errors import DecodeError
 from glasslog_store import schema, spool, spool_checks, spool_rejections
 from glasslog_store.lmdb_environment import Databases, ReadTxn, WriteTxn
 from glasslog_store.spool_rejections import Reason, Rejection
@@ -18,7 +22,10 @@ def add_missing_checks(txn: WriteTxn, db: Databases) -> None:
     with txn.cursor(db.spool) as cursor:
         for key, value in cursor:
             if key not in unused:
-                spool_checks.put_item_checks(txn, db, schema.read_u64(key), spool.batch_items(value))
+                with suppress(DecodeError, struct.error):  # without checks, the row counts as damaged
+                    items = spool.batch_items(value)
+                    if len(items) == spool.batch_count(value):
+                        spool_checks.put_item_checks(txn, db, schema.read_u64(key), items)
             unused.discard(key)
     for key in unused:
         spool_checks.delete_item_checks(txn, db, key)
@@ -48,23 +55,29 @@ def is_damaged(txn: ReadTxn, db: Databases) -> bool:
 
 
 def repair(txn: WriteTxn, db: Databases, epoch: int) -> int:
-    """Write the queue again from its intact items, and reject the others that wait. Return how many those are.
+    """Write the queue again from its intact items, and reject the others that wait. Return how many are damaged.
 
     A damaged item that is in a block already is not rejected, unless that block is ever reopened.
     """
     counters = spool.read_counters(txn, db)
     intact = _take_intact_items(txn, db)
-    rejected, held = 0, 0
+    held = 0
     for first in range(counters.final, counters.next, _ROW_ITEMS):
         items = [intact.get(position) for position in range(first, min(first + _ROW_ITEMS, counters.next))]
         held += spool.put_row(txn, db, first, items)
-        for position, item in enumerate(items, first):
-            if item is None and _is_waiting(txn, db, counters, position):
-                rejection = Rejection(position, Reason.DAMAGED, epoch)
-                spool_rejections.keep(txn, db, rejection, b"", time.time_ns() // 1_000_000)
-                rejected += 1
+
+    now_ms = time.time_ns() // 1_000_000
+    is_after_damage = False
+    for position in range(counters.closed, counters.next):
+        item = intact.get(position)
+        # Nothing says whose the damaged item was, and readers credit an envelope only after its predecessors (PB6).
+        may_depend = is_after_damage and item is not None and ENVELOPE_TYPE.encode() in item
+        if (item is None or may_depend) and _is_waiting(txn, db, counters, position):
+            reason = Reason.AFTER_DAMAGED if may_depend else Reason.DAMAGED
+            spool_rejections.keep(txn, db, Rejection(position, reason, epoch), item or b"", now_ms)
+            is_after_damage = True
     spool.skip_rejected(txn, db, replace(counters, held=held))
-    return rejected
+    return sum(position not in intact for position in range(counters.final, counters.next))
 
 
 def _take_intact_items(txn: WriteTxn, db: Databases) -> dict[int, bytes]:

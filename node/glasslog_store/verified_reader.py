@@ -8,9 +8,9 @@ An audit must see a damaged store as it is, and so reads through the plain ``Led
 from __future__ import annotations
 
 import struct
-from collections.abc import Generator, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import contextmanager
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from hashlib import sha256
 
 import lmdb
@@ -31,22 +31,40 @@ from glasslog.consensus.vote_tally import Tally
 from glasslog.consensus.wire import decode_proposal
 from glasslog.crypto import merkle
 from glasslog.crypto.identity import verify_ed25519
-from glasslog.crypto.tiles import TILE_WIDTH, Edge, split_entries, tile_width
+from glasslog.crypto.tiles import TILE_WIDTH, Edge, compute_tile_root, split_entries, tile_width
 from glasslog.errors import ProtocolError
 from glasslog.ledger.block import Ref, decode_header_leaf
 from glasslog.ledger.block_body import authenticate_body
 from glasslog.ledger.ledger import Tip
+from glasslog.limits import RUN_HEIGHTS_MAX
 from glasslog.reconfiguration.approvals import Decision
 from glasslog_host.errors import StoreError
 from glasslog_store import own_rows, schema
 from glasslog_store.damage import DamageReports, LogDamageError, OwnRowsDamageError, UnreadableLogError
 from glasslog_store.epoch_history import find_damaged_starts
-from glasslog_store.finalized_log_reader import FinalizedHeight, Ledger
+from glasslog_store.finalized_log_reader import RUN_BYTES, FinalizedHeight, Ledger
 from glasslog_store.leaf_reader import Location, Span
-from glasslog_store.lmdb_environment import Environment
+from glasslog_store.lmdb_environment import Environment, ReadTxn
 
 _CACHED_TILES = 1_024  # 8 MiB; a proof needs one tile of each level, and most proofs share the upper ones
 _MALFORMED = (struct.error, ProtocolError, ValueError, IndexError, OverflowError, AssertionError)
+
+
+class _Reading:
+    """A context that replaces an error by its explanation, written as a class because generators cost more."""
+
+    __slots__ = ("_explain", "_leaves")
+
+    def __init__(self, explain: Callable[[BaseException, range | None], BaseException], leaves: range | None) -> None:
+        self._explain = explain
+        self._leaves = leaves
+
+    def __enter__(self) -> None:
+        return None
+
+    def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
+        if error is not None and (explained := self._explain(error, self._leaves)) is not error:
+            raise explained from error
 
 
 class VerifiedLedger(Ledger):
@@ -59,27 +77,31 @@ class VerifiedLedger(Ledger):
         super().__init__(environment)
         self.damage = DamageReports()
         self._read_full_tile = lru_cache(_CACHED_TILES)(self._verify_full_tile)
-        self._last_edge = b""  # the latest that was verified
+        self._last_edge = schema.u64(0)  # the latest that was verified
         self._known_epochs: tuple[Epoch, ...] = ()
 
+    def _reading(self, leaves: range | None = None) -> _Reading:
+        """Return a context that turns whatever a wrong row causes into an error for damage, and notes it."""
+        return _Reading(self._explain, leaves)
+
+    def _explain(self, error: BaseException, leaves: range | None) -> BaseException:
+        if isinstance(error, _MALFORMED):
+            error = self._wrong(f"a row is malformed ({error})", leaves)
+        if not isinstance(error, StoreError):
+            return error
+        is_of_row = not isinstance(error, OwnRowsDamageError) and not isinstance(error.__cause__, lmdb.Error)
+        if error.code == "STORE-03" and is_of_row:
+            error = self._wrong("a row is malformed or missing", leaves)
+        if error.code == "STORE-03" or (isinstance(error, UnreadableLogError) and error.code != "ARCHIVE-01"):
+            self._offsets.cache_clear()  # it may have offsets that were computed from wrong lengths
+            self.damage.add(error)
+        return error
+
     @contextmanager
-    def _reading(self, leaves: range | None = None) -> Generator[None]:
-        """Turn whatever a wrong row causes into an error for damage, and note it."""
-        try:
-            try:
-                yield
-            except _MALFORMED as error:
-                raise self._wrong(f"a row is malformed ({error})", leaves) from error
-            except StoreError as error:
-                is_of_row = not isinstance(error, OwnRowsDamageError) and not isinstance(error.__cause__, lmdb.Error)
-                if error.code == "STORE-03" and is_of_row:
-                    raise self._wrong("a row is malformed or missing", leaves) from error
-                raise
-        except StoreError as error:
-            if error.code == "STORE-03" or (isinstance(error, UnreadableLogError) and error.code != "ARCHIVE-01"):
-                self._offsets.cache_clear()  # it may have offsets that were computed from wrong lengths
-                self.damage.add(error)
-            raise
+    def _read_checked(self) -> Generator[ReadTxn]:
+        """Yield a read transaction that compares each own row with its copy."""
+        with self._reading(), self.environment.read() as txn:
+            yield own_rows.check_reads(txn, self.environment)
 
     def _wrong(self, fact: str, leaves: range | None = None) -> LogDamageError:
         return LogDamageError(self.environment.path, fact, leaves)
@@ -102,12 +124,26 @@ class VerifiedLedger(Ledger):
     def _verify_unprotected_edge(self) -> None:
         """Compare the edge with the last height's root, if a release without checksums wrote the store."""
         with self._reading(), self.environment.read() as txn:
-            if own_rows.read_checksums(txn, self._db) is not None:
+            if own_rows.read_checksums(txn, self.environment) is not None:
                 return
             edge = bytes(txn.get(schema.META_EDGE, b"", db=self._db.meta))
             floor = txn.get(schema.META_FLOOR, db=self._db.meta)
             if floor is not None and Edge.decode(edge).root() != _decode_height(bytes(floor)).proposal.root:
                 raise OwnRowsDamageError(self.environment.path, "its Merkle tree does not have the last height's root")
+
+    def _read_edge_for(self, size: int) -> bytes:
+        """Return an edge of at least this size, if the log has one. The log only grows, so an earlier one may do."""
+        edge = self._last_edge
+        return edge if size <= schema.read_u64(edge[:8]) else self._read_edge()
+
+    def _has_leaf(self, index: int) -> bool:
+        return 0 <= index < schema.read_u64(self._read_edge_for(index + 1)[:8])
+
+    @cached_property
+    def archived(self) -> schema.ArchiveValue | None:
+        """See ``Ledger``."""
+        value = self._read_own("meta", schema.META_ARCHIVE)
+        return None if value is None else schema.ArchiveValue.decode(value)
 
     def edge(self) -> Edge:
         """See ``Ledger``."""
@@ -141,14 +177,9 @@ class VerifiedLedger(Ledger):
 
     def kept_notes(self) -> Mapping[str, int]:
         """See ``Ledger``."""
-        with self._reading():
-            sizes = super().kept_notes()
-            with self.environment.read() as txn:
-                copied = own_rows.list_copied_prefixes(txn, self._db, "notes", len(schema.u64(0)))
-            # A day may have begun between the two reads.
-            if copied is not None and any(copied.get(day.encode()) != schema.u64(size) for day, size in sizes.items()):
-                raise OwnRowsDamageError(self.environment.path, "a daily checkpoint does not match its copy")
-            return sizes
+        with self._reading(), self.environment.read() as txn:
+            sizes = own_rows.read_prefixes(txn, self.environment, "notes", len(schema.u64(0)))
+            return {day.decode(): schema.read_u64(size) for day, size in sizes.items()}
 
     def note_of_day(self, day: str) -> bytes | None:
         """See ``Ledger``."""
@@ -185,7 +216,7 @@ class VerifiedLedger(Ledger):
 
     def tile(self, level: int, index: int, width: int = TILE_WIDTH) -> bytes | None:
         """See ``Ledger``."""
-        edge = self._read_edge()
+        edge = self._read_edge_for((index * TILE_WIDTH + width) * TILE_WIDTH**level)
         available = tile_width(schema.read_u64(edge[:8]), level, index)
         if not 0 < width <= available:
             return None
@@ -200,7 +231,7 @@ class VerifiedLedger(Ledger):
         expected = self.tile_root(level, index)
         with self._reading(range(first, first + 1)):
             hashes = self._get(self._db.tiles, schema.tile_key(level, index))
-            if hashes is None or len(hashes) != TILE_WIDTH * merkle.HASH_BYTES or merkle.root(hashes) != expected:
+            if hashes is None or len(hashes) != TILE_WIDTH * merkle.HASH_BYTES or compute_tile_root(hashes) != expected:
                 raise self._wrong(f"tile {level}/{index} does not match its parent", range(first, first + 1))
             return hashes
 
@@ -228,7 +259,7 @@ class VerifiedLedger(Ledger):
 
     def entry(self, index: int) -> bytes | None:
         """See ``Ledger``."""
-        if not 0 <= index < self.size:
+        if not self._has_leaf(index):
             return None
         with self._reading(range(index, index + 1)):
             leaf = super().entry(index)
@@ -238,7 +269,7 @@ class VerifiedLedger(Ledger):
     def entry_bundle(self, index: int, width: int = TILE_WIDTH) -> bytes | None:
         """See ``Ledger``."""
         start = index * TILE_WIDTH
-        if start + width > self.size:
+        if not self._has_leaf(start + width - 1):
             return None
         with self._reading(range(start, start + width)):
             bundle = super().entry_bundle(index, width)
@@ -271,7 +302,7 @@ class VerifiedLedger(Ledger):
 
     def locate(self, index: int) -> Location | None:
         """See ``Ledger``."""
-        if not 0 <= index < self.size:
+        if not self._has_leaf(index):
             return None
         with self._reading(range(index, index + 1)):
             place = super().locate(index)
@@ -279,11 +310,19 @@ class VerifiedLedger(Ledger):
                 raise self._wrong(f"the block of leaf {index} is not where its row says", range(index, index + 1))
             return place
 
+    def is_archived(self, index: int) -> bool:
+        """See ``Ledger``."""
+        with self._reading(range(index, index + 1)):
+            return super().is_archived(index)
+
     def _is_right(self, place: Location) -> bool:
-        """Return whether a span's last leaf is in the tree where the span says, and is the header of its block."""
+        """Return whether a span's leaves, or its block's header, are in the tree where the span says."""
+        if place.ref is None:
+            span = next(self.spans(place.first_index, place.first_index + 1))
+            return (span.first_index, span.leaves) == (place.first_index, place.leaves)
         last = self.entry(place.first_index + place.leaves - 1)
-        if last is None or place.ref is None:
-            return last is not None
+        if last is None:
+            return False
         return sha256(last).digest() == place.ref.hash and decode_header_leaf(last)[0].count == place.leaves - 1
 
     # --- authors' chains --------------------------------------------------------------------------
@@ -364,7 +403,7 @@ class VerifiedLedger(Ledger):
 
     def height_of_index(self, index: int) -> int | None:
         """See ``Ledger``."""
-        if not 0 <= index < self.size:
+        if not self._has_leaf(index):
             return None
         with self._reading(range(index, index + 1)):
             height = super().height_of_index(index)
@@ -391,30 +430,31 @@ class VerifiedLedger(Ledger):
             raise self._wrong(f"a row is of epoch {number}, which the log does not have")
         return epochs[number - 1]
 
-    def run(self, height: int, **limits: int) -> FinalizedRun | None:
+    def run(self, height: int, *, limit: int = RUN_HEIGHTS_MAX, bytes_max: int = RUN_BYTES) -> FinalizedRun | None:
         """See ``Ledger``."""
         with self._reading():
-            run = super().run(height, **limits)
+            self._require_intact_epochs()
+            run = super().run(height, limit=limit, bytes_max=bytes_max)
             if run is not None:
                 self._verify_chain(run.proposals, run.certificate.digest)
                 if run.proposals[0].height != height:
                     raise self._wrong(f"the proposal of height {height} is wrong")
             return run
 
-    def ending(self, height: int, **limits: int) -> tuple[EndingRun, NextMembers] | tuple[()]:
+    def ending(self, height: int, *, bytes_max: int = RUN_BYTES) -> tuple[EndingRun, NextMembers] | tuple[()]:
         """See ``Ledger``."""
         with self._reading():
             self._require_intact_epochs()
-            messages = super().ending(height, **limits)
+            messages = super().ending(height, bytes_max=bytes_max)
             if messages and messages[0].proposals:
                 proposals = messages[0].proposals
                 self._verify_chain(proposals, self.read_height_row(proposals[-1].height).digest)
             return messages
 
-    def chain(self, epoch: int, view: int, digest: bytes, **limits: int) -> Chain | None:
+    def chain(self, epoch: int, view: int, digest: bytes, *, limit: int = RUN_HEIGHTS_MAX) -> Chain | None:
         """See ``Ledger``."""
         with self._reading():
-            chain = super().chain(epoch, view, digest, **limits)
+            chain = super().chain(epoch, view, digest, limit=limit)
             if chain is not None:
                 self._verify_chain(chain.proposals, digest)
             return chain
@@ -444,6 +484,15 @@ def is_block(ref: Ref, body: BlockBody) -> bool:
     except ProtocolError:
         return False
     return (header.author, header.seq) == (ref.author, ref.seq)
+
+
+def is_stored_block(ref: Ref, stored: bytes) -> bool:
+    """Return whether a row of ``blocks`` is exactly that of the block ``ref``."""
+    try:
+        header, entries = schema.read_body(stored)
+    except struct.error:
+        return False
+    return is_block(ref, BlockBody(header, entries)) and stored == schema.body_value(header, entries)
 
 
 def _decode_height(value: bytes) -> FinalizedHeight:

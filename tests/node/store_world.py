@@ -1,15 +1,19 @@
-"""A small network's ledger to fill stores with: real leaves, blocks and heights; signatures nobody checks here."""
+"""A small network's ledger to fill stores with: real leaves, blocks, heights and votes; blocks are not signed."""
 
 from __future__ import annotations
 
+from base64 import b64encode
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from functools import cache
 from hashlib import sha256, sha512
 
 from glasslog.consensus.durable_state import LastFinalized
-from glasslog.consensus.effects import EpochBegun, FinalHeight, HeldBlock, Record, SavedCertificate
+from glasslog.consensus.effects import EpochBegun, FinalHeight, HeldBlock, PublishedNote, Record, SavedCertificate
 from glasslog.consensus.epoch_transition import build_transition_height
-from glasslog.consensus.messages import Certificate, Proposal, SignedProposal, Vote, VoteKind
+from glasslog.consensus.messages import Certificate, Proposal, SignedProposal, Vote, VoteKind, vote_bytes
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.identity import Ed25519Key
 from glasslog.crypto.merkle import hash_leaf, root
 from glasslog.encoding.statement import encode_statement
 from glasslog.ledger.block import Ref
@@ -29,6 +33,11 @@ def key(*words: object, length: int = 32) -> bytes:
     return (seed * (length // 64 + 1))[:length]
 
 
+@cache
+def _vote_key(name: str) -> Ed25519Key:
+    return Ed25519Key(key(name, "vote"))
+
+
 def _member(name: str, role: Role, jurisdiction: str) -> Member:
     votes = role is Role.VALIDATOR
     return Member(
@@ -36,7 +45,7 @@ def _member(name: str, role: Role, jurisdiction: str) -> Member:
         role,
         jurisdiction,
         key(name, "network"),
-        key(name, "vote") if votes else None,
+        _vote_key(name).public if votes else None,
         key(name, "log") if votes else None,
         key(name, "ed") if votes else None,
         key(name, "pq", length=1312) if votes else None,
@@ -171,13 +180,20 @@ class World:
             is_state_found,
         )
 
+    def published(self, size: int | None = None) -> PublishedNote:
+        """Return the record of a checkpoint, by default of the whole log. Its signature is nobody's."""
+        size = self.state.size if size is None else size
+        checkpoint = Checkpoint(f"log.example/{self.network}", size, root(b"".join(map(hash_leaf, self.leaves[:size]))))
+        signature = b64encode(key("note", length=68)).decode()
+        return PublishedNote(size, f"{checkpoint.text}\n\N{EM DASH} {checkpoint.origin} {signature}\n".encode())
+
     def height(self, *blocks: Block, certified: bool = True) -> list[Record]:
         """Return all records of the next height: its blocks held, its certificate, itself."""
         records: list[Record] = [held(block) for block in blocks]
         final = self.final(blocks)
         if certified:
             place = final.proposal.view, VoteKind.FINALIZE, final.digest
-            records.append(SavedCertificate(certificate(*place, epoch=final.proposal.epoch)))
+            records.append(SavedCertificate(certificate(*place, epoch=final.proposal.epoch, network=self.network)))
         return [*records, final]
 
 
@@ -201,16 +217,24 @@ def held(block: Block) -> HeldBlock:
 
 
 def certificate(
-    view: int, kind: VoteKind, digest: bytes, *, signers: tuple[int, ...] = (0, 1, 2), epoch: int = 1
+    view: int,
+    kind: VoteKind,
+    digest: bytes,
+    *,
+    signers: tuple[int, ...] = (0, 1, 2),
+    epoch: int = 1,
+    network: str = "testnet",
 ) -> Certificate:
-    """Return a certificate as it is shaped; its signatures are nobody's."""
+    """Return a certificate of these validators."""
+    votes = [vote(view, kind, digest, epoch, voter=signer, network=network) for signer in signers]
+    return Certificate(epoch, view, kind, votes[0].digest, signers, tuple(each.signature for each in votes))
+
+
+def vote(view: int, kind: VoteKind, digest: bytes, epoch: int = 1, *, voter: int = 0, network: str = "testnet") -> Vote:
+    """Return a validator's vote."""
     digest = b"" if kind is VoteKind.NULLIFY else digest
-    return Certificate(epoch, view, kind, digest, signers, tuple(key("sig", view, i, length=64) for i in signers))
-
-
-def vote(view: int, kind: VoteKind, digest: bytes, epoch: int = 1) -> Vote:
-    """Return a vote of validator 0."""
-    return Vote(epoch, view, kind, b"" if kind is VoteKind.NULLIFY else digest, 0, key("vote", view, kind, length=64))
+    message = vote_bytes(sha256(genesis_leaves(network)[0]).digest(), epoch, view, kind, digest)
+    return Vote(epoch, view, kind, digest, voter, _vote_key(f"v{voter}").sign(message))
 
 
 def signed(view: int, height: int, salt: int = 0, epoch: int = 1) -> SignedProposal:

@@ -18,7 +18,7 @@ import trio
 from starlette.applications import Starlette
 
 from glasslog.bundle.builder import read_epoch_history
-from glasslog.consensus.effects import HandoverNote, OwnVote, PublishedNote, Serve
+from glasslog.consensus.effects import HandoverNote, OwnVote, Serve
 from glasslog.consensus.messages import BlockBody, BlockRequest, VoteKind
 from glasslog.crypto.tiles import join_entries
 from glasslog.encoding.statement import encode_statement
@@ -70,7 +70,7 @@ class Place:
                 store.commit(world.height(world.block("lab-a", count, size=600), world.block("lab-b", 2)))
             fork = world.block("lab-b", 5, prev=Tip(0, world.genesis_hash, 0))
             store.commit([held(fork), held(world.block("lab-a", 1)), OwnVote(vote(9, VoteKind.NOTARIZE, b"d" * 32))])
-            store.commit([PublishedNote(PUBLISHED, b"note")])
+            store.commit([world.published(PUBLISHED)])
             store.spool_submit(SpoolBatch(b"key", b"\0" * 32, (b"waits",))).result()
             self.durable = store.load()
 
@@ -127,9 +127,10 @@ def test_entries_move_the_file_shrinks_and_all_else_is_as_it_was(place: Place) -
     assert sorted(path.name for path in place.data.iterdir()) == ["data.mdb", "lock.mdb", "owner.lock"]
     after = rows(place.data)
     assert after["meta"].pop(schema.META_ARCHIVE)
+    assert after["meta"].pop(schema.META_CHECKSUMS) != before["meta"].pop(schema.META_CHECKSUMS)
     assert after["meta"] == before["meta"] | {schema.META_SCHEMA: schema.u64(3)}, "releases know 1 and 2"
     assert after["blocks"].keys() == before["blocks"].keys()
-    assert [name for name in ALL_NAMES if after[name] != before[name]] == ["meta", "blocks"]
+    assert [name for name in ALL_NAMES if after[name] != before[name]] == ["meta", "blocks", "copies"]
     assert default_guard_path(place.data).read_bytes() == mark
     place.check_goes_on()
 
@@ -147,7 +148,7 @@ def test_small_blocks_give_their_room_back_too(tmp_path: Path) -> None:
     world, data = World(), tmp_path / "data"
     with Store.open(data, create=True, genesis=world.genesis) as store:
         store.commit(world.height(*[world.block("lab-a", 1, size=900) for _ in range(512)]))
-        store.commit([PublishedNote(world.state.size, b"note")])
+        store.commit([world.published()])
     done = archive_store(data, tmp_path / "cold")
     assert done.bytes_after < done.bytes_before - 500 * 900
     with Store.open(data) as store:
@@ -257,7 +258,7 @@ def test_what_cannot_be_done_leaves_the_store_to_the_byte(place: Place, monkeypa
     other.unlink()
     with Store.open(place.data) as store, store.environment.env.begin(write=True) as txn:
         txn.put(schema.tile_key(0, 3), bytes(256 * 32), db=store.environment.db.tiles)
-    refused(place.cold, "STORE-03 .*entries/003 does not match the store's hashes")
+    refused(place.cold, "STORE-17 .*tile 0/3 does not match its parent")
 
 
 def test_who_opens_a_store_waits_while_its_file_is_replaced(place: Place) -> None:
@@ -413,7 +414,7 @@ def test_what_validators_say_of_their_votes_needs_no_archive(tmp_path: Path, mon
         closing(SearchIndex(tmp_path / "index")) as index,
     ):
         for count in (1, 2, 2, 200, 100):
-            store.commit([*world.height(world.block("lab-a", count)), PublishedNote(world.state.size, b"note")])
+            store.commit([*world.height(world.block("lab-a", count)), world.published()])
         index.catch_up(store)
     archive_store(data, tmp_path / "cold")
     shutil.rmtree(tmp_path / "cold")
@@ -438,7 +439,7 @@ def test_who_was_when_a_member_needs_no_archive(tmp_path: Path, monkeypatch: pyt
     with Store.open(place.data) as store:
         for _ in range(2):
             store.commit([world.change(), *world.height(world.block("lab-a", 300))])
-        store.commit([PublishedNote(world.state.size, b"note")])
+        store.commit([world.published()])
         epoch_history = read_epoch_history(store, store.size)
     archive_store(place.data, place.cold)
     shutil.rmtree(place.cold)

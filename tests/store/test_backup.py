@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from glasslog.consensus.effects import OwnVote, PublishedNote
+from glasslog.consensus.effects import OwnVote
 from glasslog.consensus.messages import VoteKind
 from glasslog.ledger.block import Ref
 from glasslog_host.errors import StoreError
@@ -38,7 +38,7 @@ def store(tmp_path: Path, world: World) -> Iterator[Store]:
     with Store.open(tmp_path / "s", create=True, genesis=world.genesis) as store:
         for count in (3, 600, 1):
             store.commit(world.height(world.block("lab-a", count), world.block("lab-b", 2)))
-        store.commit([PublishedNote(world.state.size, b"note"), OwnVote(vote(9, VoteKind.NOTARIZE, b"d" * 32))])
+        store.commit([world.published(), OwnVote(vote(9, VoteKind.NOTARIZE, b"d" * 32))])
         store.commit([held(world.block("lab-a", 1))])
         store.spool_submit(SpoolBatch(b"key", b"\0" * 32, (SECRET,))).result()
         yield store

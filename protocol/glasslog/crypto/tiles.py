@@ -161,6 +161,11 @@ def tile_width(size: int, level: int, index: int) -> int:
     return max(0, min(TILE_WIDTH, (size >> _TILE_BITS * level) - index * TILE_WIDTH))
 
 
+def compute_tile_root(hashes: bytes) -> bytes:
+    """Return the root of a tile's hashes. A proof that follows reuses the work."""
+    return _list_tile_levels(hashes)[-1]
+
+
 class HashReader:
     """A source of subtree hashes and proofs for a tree of ``size`` leaves, computed from tiles.
 
