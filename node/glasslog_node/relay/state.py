@@ -231,7 +231,7 @@ class RelayState:
 
 def read_queued_item(data: bytes, genesis_hash: bytes) -> Item | None:
     """Return the admission, key set or envelope that an item of the spool is; None for any other item."""
-    return _verify(data, genesis_hash) if data[0] >> 5 == _MAP and _is_marked(data) else None
+    return _verify(data, genesis_hash) if _is_marked(data) and data[0] >> 5 == _MAP else None
 
 
 def _verify(data: bytes, genesis_hash: bytes) -> Item | None:

@@ -16,7 +16,9 @@ _FACTS = {
     Reason.OVER_QUOTA: "over the author's quota in epoch {epoch}",
     Reason.AFTER_REJECTED: "an earlier entry of the same publisher was rejected",
     Reason.DAMAGED: "damaged on the node's disk",
+    Reason.AFTER_DAMAGED: "an earlier entry, which may be the same publisher's, was damaged on the node's disk",
 }
+_DAMAGED_STEP = "send the same submission with the same key again, which logs nothing twice"
 _NOT_AN_AUTHOR_STEP = (
     "submit only the rejected entries through another author; or send the same submission with the same key once this "
     "member is an author again, which logs nothing twice"
@@ -113,7 +115,12 @@ def describe_rejection(state: SubmissionState, *, status: int = 410) -> RequestE
         fact += f" and {sum(part.count for part in state.rejected[_RANGES_SHOWN:]):,} more"
     if others := state.count - sum(part.count for part in state.rejected):
         fact += f"; it {'has logged' if state.runs else 'still logs'} the other {others:,}"
-    step = _NOT_AN_AUTHOR_STEP if any(part.reason is Reason.NOT_AN_AUTHOR for part in state.rejected) else None
+    reasons = {part.reason for part in state.rejected}
+    step = None
+    if Reason.NOT_AN_AUTHOR in reasons:
+        step = _NOT_AN_AUTHOR_STEP
+    elif reasons <= {Reason.DAMAGED, Reason.AFTER_DAMAGED}:
+        step = _DAMAGED_STEP
     return RequestError("SUBMIT-12", fact, step, status=status, members={"rejected": state_value(state)["rejected"]})
 
 
