@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+import lmdb
+
 from glasslog.consensus.closing_statement import decode_closing
 from glasslog.consensus.durable_state import DurableState, Epoch, LastFinalized, finalized_at_genesis
 from glasslog.consensus.effects import (
@@ -234,6 +236,8 @@ def _append_blocks(txn: WriteTxn, db: Databases, record: FinalHeight) -> int:
         for ref, leaves in zip(record.blocks, record.block_leaves, strict=True):
             key = schema.block_key(ref)
             if not bodies.set_key(key):
+                if txn.get(key, db=db.pending) is not None:
+                    raise lmdb.CorruptedError("the body of a pending block is missing")
                 raise RuntimeError(
                     f"height {record.proposal.height} needs block {ref.seq} of {ref.author}, which is not stored"
                 )

@@ -84,6 +84,7 @@ PAGE_DAMAGE = (
     lmdb.PageNotFoundError,
     lmdb.IncompatibleError,
     lmdb.CursorFullError,
+    lmdb.BadTxnError,  # an earlier call of the transaction has met a damaged page
     lmdb.NotFoundError,  # of a table
 )
 
@@ -326,10 +327,19 @@ def _lock_folder(path: Path, *, is_shared: bool) -> Generator[None]:
 
 
 def _open_databases(env: lmdb.Environment, *, readonly: bool) -> Databases:
-    """Open all tables; if writable, in one transaction, so that creating them takes one sync."""
-    if readonly:
+    """Open all tables; if writable, in one transaction, so that creating them takes one sync.
+
+    Only a new store, or one of an older release, may lack any. In another, an empty table would hide the loss.
+    """
+    if readonly or env.stat()["entries"]:
         found = {name: env.open_db(name.encode(), create=False) for name in ALL_NAMES if name not in _ADDED}
-        return Databases(**found, **{name: _find_database(env, name) for name in _ADDED})  # type: ignore[arg-type]
+        with env.begin() as txn:
+            has_all = txn.get(schema.META_CHECKSUMS, db=found["meta"]) is not None
+        added = {name: _find_database(env, name) for name in _ADDED}
+        if has_all and None in added.values():
+            raise lmdb.NotFoundError("a table is missing")
+        if readonly or has_all:
+            return Databases(**found, **added)  # type: ignore[arg-type]
     with env.begin(write=True) as txn:
         return Databases(**{name: env.open_db(name.encode(), txn=txn) for name in ALL_NAMES})
 

@@ -12,6 +12,7 @@ from cli.test_cli import Shell
 from glasslog.sealing.commitments import encode_item
 from glasslog_host.errors import RequestError
 from glasslog_lab.spool import Spool, pack
+from glasslog_node.submission.progress import describe_rejection
 from glasslog_node.submission.queue_review import review_queue
 from glasslog_node.submission.request_body_parser import CBOR, batch_of
 from glasslog_node.submission.service import AuthorLimits, NonAuthor
@@ -251,3 +252,24 @@ def test_the_daily_limit_names_the_batch_that_stays_queued(lab, tmp_path, monkey
         assert f"{batch.key}.cbor stays queued" in outcome.json["problems"][0]["next"]
 
     with_api(lab.office, work)
+
+
+def test_damaged_entry_is_rejected_and_logged_once_when_its_submission_is_repeated(lab):
+    items = [statement(number) for number in range(3)]
+    lab.submit("key", items)
+    lab.office.close()
+    file = lab.office.path / "data.mdb"
+    file.write_bytes(file.read_bytes().replace(items[2], items[2][:-1] + b"?"))
+    lab.office = Office.open(lab.office.path, lab.office.world)
+    lab.settle()
+
+    error = describe_rejection(lab.office.author.state("key"))
+    assert "damaged on the node's disk" in error.fact
+    assert error.next_step.startswith("send the same submission with the same key again")
+    for _ in range(2):
+        lab.submit("key", items)
+        lab.submit("other", [statement(3)])
+    lab.settle()
+    state = lab.office.author.state("key")
+    assert all(lab.office.store.entry(state.index(place)).endswith(item) for place, item in enumerate(items))
+    assert len(lab.office.statements()) == 4
