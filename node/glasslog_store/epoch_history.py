@@ -98,8 +98,9 @@ def find_damaged_starts(txn: ReadTxn, db: LedgerDatabases) -> list[bytes]:
         while more and bytes(cursor.key()).startswith(schema.META_EPOCH_START):
             first = bytes(cursor.key()).removeprefix(schema.META_EPOCH_START)
             height, span = _split_start(bytes(cursor.value()))
-            has_span = txn.get(first, db=db.spans) == span
-            if not has_span or (height and txn.get(find_height_key(height), db=db.heights) != height):
+            has_span = bytes(txn.get(first, b"", db=db.spans)) == span
+            has_height = not height or bytes(txn.get(find_height_key(height), b"", db=db.heights)) == height
+            if not has_span or not has_height:
                 damaged.append(first)
             more = cursor.next()
     return damaged

@@ -195,7 +195,7 @@ def _check_block_rows(log: VerifiedLedger, place: Location, leaves: range) -> No
     with log.environment.read() as txn:
         body = txn.get(schema.block_key(ref), b"", db=db.blocks)
         is_whole = len(body) > len(leaf) and schema.body_header(memoryview(body)) == leaf
-        is_chained = txn.get(schema.chain_key(ref.author, header.first), db=db.chains) == expected
+        is_chained = bytes(txn.get(schema.chain_key(ref.author, header.first), b"", db=db.chains)) == expected
     if not is_whole or not is_chained:
         raise LogDamageError(log.environment.path, f"the rows of block {ref.seq} of {ref.author} are wrong", leaves)
 

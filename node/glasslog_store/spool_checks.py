@@ -9,20 +9,29 @@ from __future__ import annotations
 import struct
 import zlib
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from itertools import count
 
+from glasslog.crypto.tiles import split_entries
+from glasslog.errors import DecodeError
 from glasslog_store import schema
 from glasslog_store.lmdb_environment import Database, Databases, ReadTxn, WriteTxn
 
-_ITEMS = b"i"  # with the position of a spool row: the length and CRC of each of its items
+_ITEMS = b"i"  # with the position of a spool row: the lengths of its items, and then their CRCs
 _SUBMISSION = b"s"  # with an idempotency key: a CRC, and the value of its row
-_ITEM = struct.Struct(">HI")
+_ITEM_CHECK_BYTES = 6
 _CRC = struct.Struct(">I")
 _COUNT_BYTES = 4  # before the items of a spool row
 _LENGTH_BYTES = 2  # before each item
 
 
-def _check_item(position: int, item: bytes | memoryview) -> int:
-    return zlib.crc32(item, position & 0xFFFFFFFF)
+def _compute_crcs(first: int, items: Sequence[bytes]) -> list[int]:
+    """Return the CRCs of items at consecutive positions. Each begins with its position, of which zlib takes 32 bits."""
+    return list(map(zlib.crc32, items, count(first)))
+
+
+def _make_layout(items: int) -> str:
+    return f">{items}H{items}I"
 
 
 # --- items ----------------------------------------------------------------------------------------
@@ -30,13 +39,12 @@ def _check_item(position: int, item: bytes | memoryview) -> int:
 
 def put_item_checks(txn: WriteTxn, db: Databases, first: int, items: Sequence[bytes | None]) -> None:
     """Store the checks of the spool row at a position. None stands for an item that is known to be damaged."""
-    checks: list[bytes] = []
-    for position, item in enumerate(items, first):
-        if item is None:
-            checks.append(_ITEM.pack(0, _check_item(position, b"") ^ 1))
-        else:
-            checks.append(_ITEM.pack(len(item), _check_item(position, item)))
-    txn.put(_ITEMS + schema.u64(first), b"".join(checks), db=db.checks)
+    stored = [item or b"" for item in items]
+    crcs = _compute_crcs(first, stored)
+    if None in items:
+        crcs = [crc ^ 1 if item is None else crc for crc, item in zip(crcs, items, strict=True)]
+    checks = struct.pack(_make_layout(len(items)), *map(len, stored), *crcs)
+    txn.put(_ITEMS + schema.u64(first), checks, db=db.checks)
 
 
 def delete_item_checks(txn: WriteTxn, db: Databases, key: bytes) -> None:
@@ -48,7 +56,7 @@ def count_item_checks(txn: ReadTxn | WriteTxn, db: Databases, key: bytes) -> int
     """Return how many items of the spool row with this key have a check."""
     if db.checks is None:
         return 0
-    return len(txn.get(_ITEMS + key, b"", db=db.checks)) // _ITEM.size
+    return len(txn.get(_ITEMS + key, b"", db=db.checks)) // _ITEM_CHECK_BYTES
 
 
 def list_checked_keys(txn: ReadTxn | WriteTxn, db: Databases) -> list[bytes]:
@@ -70,16 +78,24 @@ def read_items(txn: ReadTxn | WriteTxn, db: Databases, key: bytes, value: bytes)
     if len(key) != len(schema.u64(0)):
         return []
     stored = bytes(txn.get(_ITEMS + key, b"", db=db.checks))
-    if len(stored) % _ITEM.size:
+    item_count, rest = divmod(len(stored), _ITEM_CHECK_BYTES)
+    if rest:
         return []
+    first, checks = schema.read_u64(key), struct.unpack(_make_layout(item_count), stored)
+    lengths, crcs = checks[:item_count], list(checks[item_count:])
+    with suppress(DecodeError):
+        whole = split_entries(value[_COUNT_BYTES:])
+        if _compute_crcs(first, whole) == crcs:
+            return [*whole]
+
     items: list[bytes | None] = []
     offset = _COUNT_BYTES
-    for position, (length, crc) in enumerate(_ITEM.iter_unpack(stored), schema.read_u64(key)):
+    for position, length, crc in zip(count(first), lengths, crcs, strict=False):
         start = offset + _LENGTH_BYTES
         item = value[start : start + length]
-        if _check_item(position, item) != crc:
+        if zlib.crc32(item, position) != crc:
             item = value[start : start + int.from_bytes(value[offset:start])]
-            if _check_item(position, item) != crc:
+            if zlib.crc32(item, position) != crc:
                 items.append(None)
                 offset = start + length
                 continue
