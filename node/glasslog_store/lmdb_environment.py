@@ -339,7 +339,7 @@ def _open_databases(env: lmdb.Environment, *, readonly: bool) -> Databases:
         if has_all and None in added.values():
             raise lmdb.NotFoundError("a table is missing")
         if readonly or has_all:
-            return Databases(**found, **added)  # type: ignore[arg-type]
+            return Databases(**found, **added)  # type: ignore[arg-type]  # only added tables can be None
     with env.begin(write=True) as txn:
         return Databases(**{name: env.open_db(name.encode(), txn=txn) for name in ALL_NAMES})
 

@@ -63,7 +63,7 @@ class Checksums:
 def select_checksums(commit: int, meta: _Lookup, copies: _Lookup) -> Checksums | None:
     """Return the checksums that this transaction wrote, from whichever of the two tables has them intact."""
     stored = meta(schema.META_CHECKSUMS), copies(schema.CHECKSUMS_COPY)
-    # A backup numbers its transactions anew, so an older release may reach the checksums' number a second time.
+    # A backup numbers its transactions from 1, so an older release may reach the checksums' number a second time.
     generation, copied = meta(schema.META_GENERATION), copies(_GENERATION_COPY)
     if generation is not None and copied is not None and bytes(generation) > bytes(copied) and stored[0] == stored[1]:
         return None

@@ -239,7 +239,7 @@ def _compare(name: str, found, expected) -> None:
     if method == "run" and expected is not None:  # it ends at the last height that still has its certificate
         assert found.proposals == expected.proposals[: len(found.proposals)]
         assert found.certificate.digest == found.proposals[-1].digest
-    elif method == "spool_depth":  # a repair arranges the queue's rows anew
+    elif method == "spool_depth":  # a repair arranges the queue's rows differently
         assert (found.waiting, found.unfinal) == (expected.waiting, expected.unfinal)
     elif method == "load":  # the replica fetches these again
         assert found.certificates.items() <= expected.certificates.items()
@@ -259,9 +259,9 @@ def main(first: int, end: int) -> int:
                 outcomes = trial.run()
             except Exception:  # noqa: BLE001 - the campaign goes on
                 outcomes = ["FAILED", traceback.format_exc()]
-            print(f"seed {seed}, {trial}: {', '.join(outcomes)}", flush=True)  # noqa: T201
+            sys.stdout.write(f"seed {seed}, {trial}: {', '.join(outcomes)}\n")
             counts.update(outcomes[:1] if outcomes[0] == "FAILED" else outcomes)
-    print(dict(counts))  # noqa: T201
+    sys.stdout.write(f"{dict(counts)}\n")
     return 1 if counts["FAILED"] else 0
 
 

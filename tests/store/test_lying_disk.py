@@ -58,7 +58,7 @@ def require_whole(sample):
     require_audited(sample.data, sample.world)
 
 
-@pytest.mark.parametrize("seed", divide_seeds(range(24), at_landing=[0, 4, 6]))
+@pytest.mark.parametrize("seed", divide_seeds(range(24), at_landing=[4, 6]))
 def test_any_fault_gives_right_answers_or_errors_and_is_repaired(request, seed):
     Trial(request.getfixturevalue("archived" if seed % 2 else "plain"), seed).run()
 
