@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Generator
 from contextlib import contextmanager
+from hashlib import sha256
 from pathlib import Path
 
 import lmdb
@@ -33,6 +34,13 @@ class Rows:
         if key in self.changes or self._txn is None:
             return self.changes.get(key)
         return self._txn.get(key)
+
+    def hash_stored(self) -> bytes:
+        """Return a digest of the snapshot's rows, without the changes in memory."""
+        state = sha256()
+        for key, value in () if self._txn is None else self._txn.cursor():
+            state.update(schema.u64(len(key)) + key + schema.u64(len(value)) + value)
+        return state.digest()
 
     def __setitem__(self, key: bytes, value: bytes, /) -> None:
         self.changes[key] = value
