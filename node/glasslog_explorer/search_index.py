@@ -446,9 +446,27 @@ class IndexCheck:
     false_statements: tuple[IndexAttestation, ...]
 
     @property
+    def corrected_statements(self) -> tuple[IndexAttestation, ...]:
+        """The wrong attestations whose author later attested a correct index that covers the same leaves."""
+        return tuple(
+            wrong
+            for wrong in self.false_statements
+            if any(
+                right.author == wrong.author and right.index > wrong.index and right.size >= wrong.size
+                for right in self.true_statements
+            )
+        )
+
+    @property
+    def uncorrected_statements(self) -> tuple[IndexAttestation, ...]:
+        """The other wrong attestations."""
+        corrected = set(self.corrected_statements)
+        return tuple(wrong for wrong in self.false_statements if wrong not in corrected)
+
+    @property
     def is_sound(self) -> bool:
-        """True if every file is present and correct, and no validator attested a wrong index."""
-        return not (self.missing or self.differing or self.false_statements)
+        """True if every file is present and correct, and every wrong attestation of the index was corrected."""
+        return not (self.missing or self.differing or self.uncorrected_statements)
 
 
 def check_index(

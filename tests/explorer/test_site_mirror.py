@@ -239,3 +239,16 @@ def test_validator_that_stated_a_false_index_is_named(site: Path, tmp_path: Path
     status, said = glasslog("mirror", "check", site)
     assert (status, said[:6]) == (1, "BROKEN")
     assert f"SITE-05      {liar} attested a wrong search index of size 4096, in entry {at}\n" in said
+
+
+def test_false_index_is_only_a_note_once_its_validator_has_stated_the_right_one(site: Path, tmp_path: Path) -> None:
+    world = make_indexed_world()
+    state(world, range(2), page_of(world))
+    at = len(world.leaves)
+    (validator,) = state(world, range(3, 4), indexed=IndexState(4096, bytes(32)))
+    state(world, range(3, 4), page_of(world))
+    write_mirror(world, tmp_path / "source")
+    assert glasslog("mirror", "sync", tmp_path / "source", site)[0] == 0
+    status, said = glasslog("mirror", "check", site)
+    assert (status, "SITE-05" in said) == (0, False)
+    assert f"note         {validator} attested a wrong search index in entry {at}, and a correct one later\n" in said

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Callable, Generator
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from itertools import takewhile
 
@@ -19,8 +19,8 @@ from glasslog.ledger.entry import MembershipLeaf, decode_leaf
 from glasslog.ledger.membership import read_genesis
 from glasslog_reader._sources import Upstream, open_source
 from glasslog_reader._sources.entry_reader import SourceReader
-from glasslog_reader._sources.lmdb_store import ReplicaFolder
-from glasslog_store.finalized_log_reader import Ledger
+from glasslog_reader._sources.verified_store import VerifiedReplica
+from glasslog_store.followed_store import FollowedStore
 
 
 @dataclass(frozen=True)
@@ -35,9 +35,15 @@ class Log:
     slow: bool
 
 
-def of_store(store: Ledger) -> Log:
+def of_store(store: FollowedStore) -> Log:
     """Return the log of a node's own store, which stays open."""
-    return Log(str(store.environment.path), lambda: nullcontext(ReplicaFolder(store)), slow=False)
+
+    @contextmanager
+    def open_snapshot() -> Generator[Upstream]:
+        with store.read() as current:
+            yield VerifiedReplica(current)
+
+    return Log(str(store.data), open_snapshot, slow=False)
 
 
 def of_source(target: str) -> Log:

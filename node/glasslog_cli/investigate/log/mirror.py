@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager, closing
 from pathlib import Path
 from typing import Annotated
 
@@ -13,6 +15,7 @@ from glasslog.codes import find_next_step
 from glasslog.search_index.attested_index_lists import IndexAttestation
 from glasslog.search_index.shards import SMALL
 from glasslog.text.plurals import count_of
+from glasslog.trust.policy import Policy
 from glasslog_cli.options import JsonFlag, PolicyOption
 from glasslog_cli.output import EXIT_BROKEN, EXIT_UNABLE, EXIT_UNCONFIRMED, print_error, print_json, print_lines
 from glasslog_cli.verdicts import print_with_verdict
@@ -101,6 +104,9 @@ def _describe_checked(checked: CheckedSite, copy: str, policy: PolicyUsed) -> It
         yield from _describe_attesters(checked.index.true_statements)
     else:
         yield "  index        none was compared"
+    for wrong in checked.index.corrected_statements:
+        fact = f"{wrong.author} attested a wrong search index in entry {wrong.index}, and a correct one later"
+        yield f"  note         {fact}"
     if not checked.is_confirmed:
         yield "  not checked  who signed the log: no trust policy was given"
     yield policy.line
@@ -178,7 +184,7 @@ def _run(source: str, folder: Path, policy: Path | None, copies: Path | None, *,
         record_export(source, folder),
         with_fresh_checkpoint(source),
         show_progress("mirroring", "mirrored") as progress,
-        open_source(source, policy=trusted) as upstream,
+        _open_upstream(source, trusted) as upstream,
         LogView(source, trusted, source=upstream) as log,
     ):
         if (warning := _ask_witnesses(source, upstream)) is not None:
@@ -195,6 +201,16 @@ def _run(source: str, folder: Path, policy: Path | None, copies: Path | None, *,
         print_json({**mirrored.to_value(), "mirror": str(folder), "trust_policy": describe_policy(policy).to_value()})
     else:
         print_lines(_describe(mirrored, folder, policy))
+
+
+def _open_upstream(source: str, policy: Policy | None) -> AbstractContextManager[Upstream]:
+    """Open the source. A node's own folder, which has a rollback guard beside it, is read verified (S20)."""
+    folder = Path(source)
+    if "://" in source or not os.path.isfile(folder / "data.mdb") or not os.path.isfile(f"{folder}.mark"):  # noqa: PTH113  raises nothing
+        return open_source(source, policy=policy)
+    from glasslog_reader._sources.verified_store import VerifiedReplica  # a mirror of a URL needs no LMDB
+
+    return closing(VerifiedReplica.open(folder))
 
 
 def _ask_witnesses(source: str, upstream: Upstream) -> str | None:

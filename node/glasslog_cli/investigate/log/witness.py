@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from contextlib import ExitStack, nullcontext
+from contextlib import ExitStack, closing, nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -59,7 +59,7 @@ def feed(
     from glasslog_node.operations.telemetry import configure_logging
     from glasslog_reader._witnessing.feeder import Feeder
     from glasslog_reader._witnessing.published_log import of_source, of_store
-    from glasslog_store.store import Store
+    from glasslog_store.followed_store import FollowedStore
 
     if (source is None) != (output is None):
         refuse("WITNESS-10", "--log and --output must be given together")
@@ -69,9 +69,7 @@ def feed(
             configure_logging(settings.log.level, settings.log.format)
             witnessing, folder = settings.witnessing, LogFolder(settings.witnessed)
             genesis = load_genesis(settings.genesis)
-            store = stack.enter_context(
-                Store.open(settings.data, readonly=True, follows=not once, genesis=genesis.leaves)
-            )
+            store = stack.enter_context(closing(FollowedStore(settings.data, genesis.leaves, follows=not once)))
             log = of_store(store)
         else:
             configure_logging("info", "auto")

@@ -283,7 +283,7 @@ def _list_vouching(
 
 
 def _check_index(index: IndexCheck, head: bytes | None, size: int) -> Iterator[Fault]:
-    for attested in index.false_statements:
+    for attested in index.uncorrected_statements:
         yield Fault(
             "SITE-05",
             f"{attested.author} attested a wrong search index of size {attested.size}, in entry {attested.index}",
