@@ -12,7 +12,7 @@ from prometheus_client.metrics import MetricWrapperBase
 from pydantic import AwareDatetime, BaseModel
 
 from glasslog_node import config
-from glasslog_node.operations.status import Accusation, CatchUpStatus, NodeStatus, PeerStatus, State
+from glasslog_node.operations.status import Accusation, CatchUpStatus, NodeStatus, PeerStatus, ScrubStatus, State
 from glasslog_node.operations.telemetry import Metrics
 from glasslog_store import witness_config
 
@@ -100,6 +100,7 @@ _STATUS = NodeStatus(
     validators_spare=1,
     catch_up=CatchUpStatus(1, 1, 1),
     rejected_ms=1,
+    scrub=ScrubStatus(is_running=False, ended_ms=1, due_ms=1, damage_found=0, unrepaired=0, rebuilds=0),
 )
 
 

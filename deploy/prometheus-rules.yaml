@@ -68,7 +68,7 @@ groups:
         expr: glasslog_standstill_seconds > 60
         labels: {severity: page}
         annotations:
-          summary: "Submissions are not being finalized at {{ $labels.instance }}"
+          summary: "Submissions are not being finalized or published at {{ $labels.instance }}"
           next: "Run glasslog node status."
       - alert: GlasslogChangeWaiting
         expr: glasslog_changes_waiting > 0
@@ -141,3 +141,22 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} keeps restarting"
           next: "Read the last lines of its log."
+      - alert: GlasslogDamageFound
+        expr: delta(glasslog_damage_found[1d]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has found damage on its disk"
+          next: "The node repairs itself, but check the disk's health, and replace it if this returns. This alert clears after a day."
+      - alert: GlasslogDamageUnrepaired
+        expr: glasslog_damage_unrepaired > 0
+        for: 15m
+        labels: {severity: page}
+        annotations:
+          summary: "No peer or mirror has supplied a damaged part of the log at {{ $labels.instance }}"
+          next: "Follow the runbook on a damaged disk. The node goes on logging meanwhile."
+      - alert: GlasslogScrubOverdue
+        expr: time() - glasslog_scrub_due_timestamp_seconds > 3 * 86400
+        labels: {severity: ticket}
+        annotations:
+          summary: "The scrub of {{ $labels.instance }} has been due for {{ $value | humanizeDuration }}"
+          next: "Run glasslog node check --scrub, which scrubs faster and says what keeps a scrub from ending."

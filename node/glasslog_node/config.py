@@ -251,6 +251,14 @@ class Timers(Section):
     )
 
 
+class Scrub(Section):
+    """Settings of the scrub, which reads the whole store to find and repair damage."""
+
+    interval_ms: Annotated[int, Field(ge=1_000, le=366 * 86_400_000)] = Field(
+        default=7 * 86_400_000, description="time between the beginnings of two scrubs; the default is a week"
+    )
+
+
 class NodeConfig(Section):
     """One node's settings, with every path made absolute."""
 
@@ -269,6 +277,7 @@ class NodeConfig(Section):
     explorer: Explorer = Field(default_factory=Explorer)
     log: Log = Field(default_factory=Log)
     pacing: Pacing = Field(default_factory=Pacing)
+    scrub: Scrub = Field(default_factory=Scrub)
     timers: Timers = Field(default_factory=Timers)
     witnessing: Witnessing = Field(default_factory=Witnessing)
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import secrets
 import time
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from hashlib import sha256
 
@@ -40,6 +41,7 @@ from glasslog.consensus.effects import (
     RefusedAsDuplicate,
     RequestRefused,
     RollbackDetected,
+    Send,
     Serve,
     SignReadiness,
     Tick,
@@ -71,7 +73,7 @@ from glasslog_host.shell_commands import format_command
 from glasslog_node.effect_executor import Outbox
 from glasslog_node.network.next_keys import NextKeys
 from glasslog_node.network.rate_limit import PeerRateLimiter
-from glasslog_node.network.sync_server import ARCHIVE_SECONDS, SyncServer
+from glasslog_node.network.sync_server import ARCHIVE_SECONDS, SyncServer, send_message
 from glasslog_node.network.transport import (
     DuplicateReported,
     GossipReceived,
@@ -81,13 +83,16 @@ from glasslog_node.network.transport import (
     Transport,
     TransportEvent,
 )
+from glasslog_node.operations.publishing_watch import PublishingWatch
 from glasslog_node.operations.telemetry import Metrics, release_memory
+from glasslog_node.repair.other_copies import RepairRequests
 from glasslog_node.store_io import IndexPacer
 from glasslog_node.submission.queue_review import review_queue
 from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_node.submission.service import Author
 from glasslog_node.validation_pacing import ValidationPacer
 from glasslog_store.archive_reader import ArchiveError
+from glasslog_store.damage import LogDamageError, UnreadableLogError
 from glasslog_store.search_index import SearchIndex
 from glasslog_store.spool import Stage
 from glasslog_store.store import Store
@@ -99,6 +104,7 @@ INDEX_LEAVES = 20_000  # per batch when idle: about a quarter of a second
 INDEX_LEAVES_BUSY = 1_000  # per batch during a burst
 BURST_LEAVES_PER_SECOND = 5_000  # well below a slow machine's burst, whose start must not count as steady load
 IDLE_MS = 3_000
+REPAIR_SECONDS = 5.0  # before the index reads a damaged block again
 EXPIRY_SECONDS = 60.0  # between checks for the keys of expired reconfigurations
 RELEASE_SECONDS = 20.0
 DROPPED_SECONDS = 60.0  # between log lines about dropped messages
@@ -183,6 +189,7 @@ class Runtime:
             for epoch in durable.epochs[-2:]
         ]
         self.cosigners = schemes[-1]
+        self._cosigners_before = schemes[0]
         config = ReplicaConfig(
             name=name,
             verify=verify_ed25519,
@@ -206,6 +213,8 @@ class Runtime:
         self.published_size = 0 if durable.published is None else durable.published.size
         self.finalized_at = float("-inf")  # the trio time of this runtime's latest height
         self._counted_size = store.size
+        self.publishing = PublishingWatch(store.size if store.height else 0, self.published_size, trio.current_time())
+        self.repair_requests = RepairRequests(self._send_request)
         self._alarm = trio.CancelScope()
         self._nursery: trio.Nursery | None = None
         self._log: structlog.typing.FilteringBoundLogger = structlog.get_logger("node")
@@ -232,7 +241,7 @@ class Runtime:
             await nursery.start(self.transport.run)
             self._put(self.replica.start(now(), self.operator_requests))
             self._note_listened()
-            if self.last_line is not None:
+            if self.last_line is not None and self._is_intact(self.last_line.cosignature):
                 self.step(self.last_line)
             for approved in sorted(self.approved_changes, key=lambda approved: approved.terms.expires):
                 self.offer_change(approved)
@@ -248,6 +257,20 @@ class Runtime:
                 self.author.on_progress(self.published_size)
                 nursery.start_soon(self._run_author, self.author)
             task_status.started()
+
+    def _is_intact(self, line: Cosignature) -> bool:
+        """Return whether the stored last cosignature is valid. Peers would blame this node for a damaged one."""
+        before = self._cosigners_before
+        with suppress(ProtocolError):
+            if line.voter == before.own and before.verify(line):
+                return True
+        self._log.warning("the stored cosignature of the previous epoch is damaged, and is not sent again")
+        return False
+
+    def _send_request(self, peer: str, request: Message) -> None:
+        self._rate_limiter.record_request(Send(peer, request))
+        send_message(self.transport, (peer,), request)
+        self.transport.flush()
 
     async def _run_author(self, author: Author) -> None:
         """Create blocks only after the rollback check, because a stale store could reuse a block number (A21)."""
@@ -404,6 +427,10 @@ class Runtime:
             return []
         if self.lacks_epoch_keys and isinstance(message, RecoveryReply):
             return []
+        if self.repair_requests.take(peer, message):
+            return []
+        if isinstance(message, Cosignature):
+            self.publishing.cosigned(peer, message.size)
         return [PeerMessage(peer, message)]
 
     async def _keep_index(self, index: SearchIndex) -> None:
@@ -431,6 +458,8 @@ class Runtime:
                         "the search index is paused", code=error.code, fact=error.fact, next=error.next_step
                     )
                     await trio.sleep(ARCHIVE_SECONDS)
+                except LogDamageError:  # the store has reported it for repair (S26)
+                    await trio.sleep(REPAIR_SECONDS)
                 leaves = INDEX_LEAVES if self._is_idle() else 0
 
     def _is_idle(self) -> bool:
@@ -466,6 +495,7 @@ class Runtime:
     def cosign(self, intent: Cosign) -> None:
         """Sign a checkpoint with all three keys; the intent to sign it is already durable (L9)."""
         self.step(self._sign(intent))
+        self.publishing.cosigned(self.name, intent.size)
 
     def _sign(self, intent: Cosign) -> CosignatureMade:
         index = self.replica.index
@@ -481,6 +511,8 @@ class Runtime:
         self._log.debug("finalized", height=height.height, size=height.size)
         self._grown.set()
         self.finalized_at = trio.current_time()
+        cosigners = (name for name in self._audiences[Audience.VALIDATORS] if name in self.transport.links)
+        self.publishing.finalized(height.size, (self.name, *cosigners), self.finalized_at)
         for author, size in self.store.block_sizes(self._counted_size, height.size):
             self.metrics.author_bytes.labels(author).inc(size)
         self._counted_size = height.size
@@ -490,6 +522,7 @@ class Runtime:
     def published(self, checkpoint: CheckpointPublished) -> None:
         """Record the published size and wake the clients that wait for it."""
         self.published_size = checkpoint.size
+        self.publishing.published(checkpoint.size, trio.current_time())
         if self.author is not None:
             self.author.on_progress(checkpoint.size)
 
@@ -516,7 +549,10 @@ class Runtime:
             return
         if receipt.repeated:
             return
-        state = await self.author.wait(receipt.submission, Stage.FINAL)
+        try:
+            state = await self.author.wait(receipt.submission, Stage.FINAL)
+        except UnreadableLogError:
+            return  # only the line below is lost
         index = None if state is None else state.index(0)
         if index is not None:  # else the epoch ended first
             fault = accusation.fault.value

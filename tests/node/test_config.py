@@ -20,6 +20,7 @@ from glasslog_node.config import (
     Network,
     NodeConfig,
     Pacing,
+    Scrub,
     Timers,
     load_config,
     parse_config,
@@ -55,9 +56,9 @@ def test_minimal_file_gets_documented_defaults() -> None:
     assert config.timers.view_ms_max >= config.timers.fetch_ms + 3 * config.timers.delay_ms
 
 
-@pytest.mark.parametrize("section", [NodeConfig, Network, Http, Pacing, Timers, Witnessing, WitnessSettings])
+@pytest.mark.parametrize("section", [NodeConfig, Network, Http, Pacing, Scrub, Timers, Witnessing, WitnessSettings])
 def test_every_setting_says_what_it_is(section: type[BaseModel]) -> None:
-    sections = {"network", "http", "explorer", "log", "pacing", "timers", "witnessing"}
+    sections = {"network", "http", "explorer", "log", "pacing", "scrub", "timers", "witnessing"}
     assert [n for n, field in section.model_fields.items() if not field.description and n not in sections] == []
 
 

@@ -54,6 +54,9 @@ CASES: dict[str, tuple[dict[str, str], int]] = {
     "GlasslogDiskFullSoon": ({"glasslog_disk_full_timestamp_seconds{NODE}": "3e6x19 2e6x99"}, 80),
     "GlasslogClock": ({"glasslog_clock_offset_seconds{NODE}": "-10x19 -11x99"}, 21),
     "GlasslogRestarting": ({"process_start_time_seconds{NODE}": "0x19 1+1x99"}, 23),
+    "GlasslogDamageFound": ({"glasslog_damage_found{NODE}": "2x19 3x99"}, 20),
+    "GlasslogDamageUnrepaired": ({"glasslog_damage_unrepaired{NODE}": "0x4 1x9 0x4 1x99"}, 35),
+    "GlasslogScrubOverdue": ({"glasslog_scrub_due_timestamp_seconds{NODE}": "0x19 -259200x99"}, 20),
 }
 
 

@@ -13,6 +13,7 @@ from typing import Any
 import pytest
 import yaml
 
+from glasslog_node.operations.status import ScrubStatus
 from glasslog_node.operations.telemetry import Metrics
 from node.operations.test_telemetry import NODE
 from support.paths import ROOT, SPECS
@@ -36,7 +37,8 @@ def list_shown() -> list[str]:
 def list_metrics() -> set[str]:
     """The names that a node answers with, counters and histograms as they are asked for."""
     metrics = Metrics()
-    metrics.show(lambda: replace(NODE, disk_free_bytes=1, disk_full_ms=1, rejected_ms=1))
+    scrub = ScrubStatus(is_running=False, ended_ms=1, due_ms=2, damage_found=0, unrepaired=0, rebuilds=0)
+    metrics.show(lambda: replace(NODE, disk_free_bytes=1, disk_full_ms=1, rejected_ms=1, scrub=scrub))
     kinds = re.findall(r"^# TYPE (\S+) (\S+)$", metrics.text().decode(), re.MULTILINE)
     return {f"{name}_bucket" if kind == "histogram" else name for name, kind in kinds}
 

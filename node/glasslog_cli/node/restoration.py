@@ -26,6 +26,7 @@ from glasslog_host.unchecked_witnesses import skip_witnesses
 from glasslog_node.config import NodeConfig, list_tokens, load_config
 from glasslog_node.operations.bootstrap import RebuiltNode
 from glasslog_node.operations.single_operator import choose_settings
+from glasslog_node.repair.derived_files import discard_all
 from glasslog_node.startup import check_keys, find_member
 from glasslog_reader._trust_files import load_policy
 from glasslog_store.backup import StagedCopy
@@ -156,6 +157,7 @@ def restore_store(
             if target.rebuilt is not None:
                 target.rebuilt.write(network)
             staged.mark_complete(compared.cosigned)
+        discard_all(settings.data)  # the disk that lost the store may have damaged them too
         staged.put_in_place()
     left_out = max([staged.left_out, *(source.waiting for source in sources if source.name != newest)])
     return Restored(target, network, newest, staged, compared, left_out, tokens)

@@ -9,6 +9,7 @@ import errno
 import os
 import signal
 import socket
+import threading
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 from pathlib import Path
@@ -40,6 +41,12 @@ from glasslog_host.on_demand_node import running_as_service, wait_until_unused
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.telemetry import capture_python_errors, configure_logging
+from glasslog_node.repair.fatal_signals import (
+    disable_broken_extension,
+    execute_again,
+    on_fatal_signal,
+    take_fatal_signal,
+)
 
 if TYPE_CHECKING:
     from glasslog_node.operations.preflight import CheckResult
@@ -48,6 +55,10 @@ if TYPE_CHECKING:
 Work = Callable[[NodeConfig], Awaitable[None]]
 PUBLIC_NICENESS = 10  # the node on the same machine gets the CPU before public readers
 WithParent = Annotated[bool, typer.Option("--with-parent", help="Stop when the parent process closes standard input.")]
+ScrubFlag = Annotated[
+    bool,
+    typer.Option("--scrub", help="Also read the whole store to find damage. A running node repairs what it finds."),
+]
 OnDemand = Annotated[bool, typer.Option("--on-demand", hidden=True, help="Stop when no command uses the node.")]
 
 # Errors that may be gone after a restart. All others need an operator.
@@ -105,7 +116,7 @@ def prepare_downgrade(config: ConfigOption, json: JsonFlag = False) -> None:
     print_line("Next: stop the node and start the older release. This release declares the rule again at every start.")
 
 
-def check(config: ConfigOption, json: JsonFlag = False) -> None:
+def check(config: ConfigOption, json: JsonFlag = False, scrub: ScrubFlag = False) -> None:
     """Check a node's keys, ports, clock, disk and peers, without changing anything.
 
     Exit status: 0 all checks passed, 2 something here needs repair, 75 only some peers do not answer yet.
@@ -114,13 +125,21 @@ def check(config: ConfigOption, json: JsonFlag = False) -> None:
     status = _fetch_own_status(config, settings)
     found: list[CheckResult] = []
 
-    async def main() -> None:
-        from glasslog_node.operations.preflight import check_node
+    def report(finding: CheckResult) -> None:
+        found.append(finding)
+        if not json:
+            print_line(_describe_finding(finding), verdict=_find_verdict(finding))
 
+    async def main() -> None:
+        from glasslog_node.operations.preflight import check_by_scrub, check_node
+
+        if scrub:  # first, because the other checks map the store, and a damaged page could end this process
+            for finding in await check_by_scrub(settings, status):
+                report(finding)
+            if any(finding.code == "STORE-03" for finding in found):
+                return
         async for finding in check_node(config, settings, status):
-            found.append(finding)
-            if not json:
-                print_line(_describe_finding(finding), verdict=_find_verdict(finding))
+            report(finding)
 
     trio.run(main)
     wrong = [finding for finding in found if finding.code is not None]
@@ -165,13 +184,51 @@ def run(config: ConfigOption, with_parent: WithParent = False, on_demand: OnDema
     async def work(settings: NodeConfig) -> None:
         from glasslog_node.startup import run_node
 
+        if (received := take_fatal_signal()) is not None:
+            await trio.to_thread.run_sync(_repair_after_signal, settings, received, abandon_on_cancel=True)
         if on_demand:
             await _run_until_unused(settings, config)
             return
         with running_as_service(config):
             await run_node(settings, config)
 
-    _run(config, work, with_parent=with_parent)
+    arguments = ["node", "run", "--node", str(config.absolute())]
+    if with_parent:
+        arguments.append("--with-parent")
+    if on_demand:
+        arguments.append("--on-demand")
+
+    def begin_again(received: signal.Signals) -> None:
+        if not stopping.is_set():
+            execute_again(arguments, received)
+
+    stopping = threading.Event()
+    with on_fatal_signal(begin_again, EXIT_AGAIN):
+        _run(config, work, with_parent=with_parent, stopping=stopping)
+
+
+def _repair_after_signal(settings: NodeConfig, received: str) -> None:
+    """Repair the files whose damage made this process begin again (specs/protocol/storage.md, S26).
+
+    Raises:
+        SystemExit: nothing is damaged, so the signal is a bug.
+    """
+    from glasslog_host.files.genesis_file import load_genesis
+    from glasslog_node.repair.scrub_record import ScrubRecord
+    from glasslog_node.repair.store_recovery import StoreRecovery
+
+    log: structlog.typing.FilteringBoundLogger = structlog.get_logger("node")
+    log.error("the node began again after a fatal signal, and checks its files", signal=received)
+    has_broken_extension = disable_broken_extension()
+    if has_broken_extension:
+        log.error("the native extension is damaged, so the node runs more slowly without it", next="install it again")
+    scrubs = ScrubRecord(settings.data, settings.scrub.interval_ms / 1000)
+    recovery = StoreRecovery(settings, load_genesis(settings.genesis).leaves, scrubs)
+    if not recovery.recover_from_signal(received) and not has_broken_extension:
+        fact = f"BUG-01 the node received {received}, but none of its files is damaged"
+        event = f"{fact}. Next: unless somebody sent that signal, report this line"
+        log.critical(event, status=EXIT_BUG)
+        raise SystemExit(EXIT_BUG)
 
 
 async def _run_until_unused(settings: NodeConfig, config: Path) -> None:
@@ -191,15 +248,24 @@ def serve_public(config: ConfigOption, with_parent: WithParent = False) -> None:
 
     async def work(settings: NodeConfig) -> None:
         from glasslog_node.api.app import run_public
+        from glasslog_node.repair.scrub_record import request_scrub
 
-        await run_public(settings)
+        def report(received: signal.Signals) -> None:
+            fact = f"reading {settings.data} caused {received.name}, so the node is asked to scrub it"
+            structlog.get_logger("node").critical(f"STORE-03 {fact}. Next: start this server again", status=EXIT_AGAIN)
+            request_scrub(settings.data)
+
+        with on_fatal_signal(report, EXIT_AGAIN):
+            await run_public(settings)
 
     os.nice(PUBLIC_NICENESS)
     _run(config, work, with_parent=with_parent)
 
 
-def _run(path: Path, work: Work, *, with_parent: bool) -> None:
+def _run(path: Path, work: Work, *, with_parent: bool, stopping: threading.Event | None = None) -> None:
     """Run ``work`` until a signal stops it. Once the configuration is loaded, all messages go to the node's log.
+
+    ``stopping`` is set when that signal arrives.
 
     Raises:
         SystemExit: with the exit status of the error that stopped it.
@@ -211,9 +277,14 @@ def _run(path: Path, work: Work, *, with_parent: bool) -> None:
     log: structlog.typing.FilteringBoundLogger = structlog.get_logger("node")
     log.info("starting", name=config.name, version=read_version())
 
+    def report(received: signal.Signals) -> None:
+        _log_signal(received)
+        if stopping is not None and received is not signal.SIGHUP:
+            stopping.set()
+
     async def main() -> None:
         async with trio.open_nursery() as nursery:
-            await nursery.start(cancel_when_stopped, nursery.cancel_scope, _log_signal)
+            await nursery.start(cancel_when_stopped, nursery.cancel_scope, report)
             if with_parent:
                 nursery.start_soon(_until_orphaned, nursery.cancel_scope)
             await work(config)

@@ -12,6 +12,8 @@ import os
 import socket
 import stat
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import ExitStack, suppress
+from functools import partial
 from pathlib import Path
 
 import structlog
@@ -38,12 +40,16 @@ from glasslog_node.config import NodeConfig
 from glasslog_node.network.listeners import BACKLOG, bind_tcp
 from glasslog_node.operations.explorer_site import open_site, site_routes
 from glasslog_node.relay.checks import open_relay
+from glasslog_node.repair.scrub_record import request_scrub
 from glasslog_node.scitt.receipt_signing_proxy import connect_to_node, relay_to
+from glasslog_store.followed_store import identify_data_file
 from glasslog_store.published_log_reader import PublishedLog
 from glasslog_store.store import Store
 
 ADMIN_CONNECTIONS_MAX = 32
 PROBE_CONNECTIONS_MAX = 64  # the port is open to a whole cluster, and must not use up the node's descriptors
+_WATCH_SECONDS = 1.0
+_REPORT_SECONDS = 600.0  # between two requests for a scrub, which any reader of a damaged entry can cause
 
 
 def public_app(reader: PublishedLog, more: Sequence[BaseRoute] = (), *, witnessed: Path | None = None) -> ASGIApp:
@@ -193,18 +199,41 @@ async def run_public(config: NodeConfig) -> None:
     if config.http.public_bind is None:
         raise OperatingError("HTTP-22", "http.public_bind is not configured")
     genesis = load_genesis(config.genesis)
-    with (
-        Store.open(config.data, readonly=True, follows=True, genesis=genesis.leaves) as store,
-        open_relay(config, store, genesis.hash, writes=False) as checks,
-    ):
-        async with relay_to(store, config.http.bind) as service, connect_to_node(config.http.bind) as node:
-            more = [
-                *scitt_read_routes(store, service, config.http.scitt_draft),
-                *site_routes(open_site(config, store, genesis.genesis)),
-            ]
-            audit = AuditLog(config.audit_folder / "public", config.http.audit_bytes_max)
-            more += public_relay_routes(checks, genesis.genesis.origin, config, node, audit)
-            app = public_app(PublishedLog(store), more, witnessed=config.witnessed)
-            with open_listener(config.http.public_bind) as listener:  # last, so that an open socket means ready
-                structlog.get_logger().info("public reads", bind=config.http.public_bind, size=store.size)
-                await serve(app, listener, stop=trio.sleep_forever if checks is None else audit.run)
+    audit = AuditLog(config.audit_folder / "public", config.http.audit_bytes_max)
+    with ExitStack() as listening:
+        listener: socket.socket | None = None
+        while True:  # once for each file of the store
+            file = identify_data_file(config.data)
+            with (
+                Store.open(config.data, readonly=True, follows=True, genesis=genesis.leaves) as store,
+                open_relay(config, store, genesis.hash, writes=False) as checks,
+            ):
+                async with relay_to(store, config.http.bind) as service, connect_to_node(config.http.bind) as node:
+                    more = [
+                        *scitt_read_routes(store, service, config.http.scitt_draft),
+                        *site_routes(open_site(config, store, genesis.genesis)),
+                        *public_relay_routes(checks, genesis.genesis.origin, config, node, audit),
+                    ]
+                    app = public_app(PublishedLog(store), more, witnessed=config.witnessed)
+                    if listener is None:  # last, so that an open socket means ready
+                        listener = listening.enter_context(open_listener(config.http.public_bind))
+                        listening.callback(remove_unix, listener.getsockname())
+                    structlog.get_logger().info("public reads", bind=config.http.public_bind, size=store.size)
+                    stop = partial(_watch_store, store, file, None if checks is None else audit)
+                    await serve(app, listener.dup(), stop=stop, is_last=False)
+
+
+async def _watch_store(store: Store, file: tuple[int, int] | None, audit: AuditLog | None) -> None:
+    """Return once a rebuild has replaced the store's file. Meanwhile, tell the node of damage that reads meet (S26)."""
+    data = store.environment.path
+    silent_until = trio.current_time()
+    async with trio.open_nursery() as nursery:
+        if audit is not None:
+            nursery.start_soon(audit.run)
+        while identify_data_file(data) in (file, None):
+            if trio.current_time() >= silent_until and store.damage.take():
+                silent_until = trio.current_time() + _REPORT_SECONDS
+                with suppress(OperatingError):  # the node's next regular scrub finds it too
+                    request_scrub(data)
+            await trio.sleep(_WATCH_SECONDS)
+        nursery.cancel_scope.cancel()

@@ -604,7 +604,7 @@ components:
         rules: {<<: *count, description: The version of the log's rules in this epoch.}
         voting: {type: [boolean, "null"], description: Whether this validator may vote.}
         final_time_ms: {<<: *count_or_null, description: The Unix time of the last height.}
-        standstill_seconds: {type: number, description: The time with pending work but no finalized height.}
+        standstill_seconds: {type: number, description: "The time with pending work but no finalized height, or with finalized entries but no checkpoint."}
         lag: {<<: *count_or_null, description: "Heights behind, according to f + 1 validators."}
         catch_up: {oneOf: [{$ref: "#/components/schemas/CatchUp"}, {type: "null"}]}
         recovery: {oneOf: [{$ref: "#/components/schemas/Recovery"}, {type: "null"}]}
@@ -614,12 +614,22 @@ components:
         disk_free_bytes: {<<: *count_or_null, description: The free space on its disk.}
         disk_full_ms: {<<: *count_or_null, description: The Unix time at which the disk will be full at that rate.}
         clock_ms: &clock {type: [integer, "null"], description: The clock's offset from the validators' common time.}
-        validators_spare: {type: [integer, "null"], description: How many more validators may fail before finalization stops.}
+        validators_spare: {type: [integer, "null"], description: How many more validators may fail before finalization or publishing stops.}
         independence: {type: [object, "null"], description: "The label of this epoch's validators: `kind`, `validators` and the sentence `caution`."}
         waiting_changes: {type: array, items: {$ref: "#/components/schemas/WaitingChange"}}
         oldest_submission_seconds: {type: number, description: The age of the oldest submission that is not final yet; 0 if there is none.}
         rejected: {<<: *count, description: Accepted entries that can no longer be logged.}
         rejected_ms: {<<: *count_or_null, description: The Unix time of the latest rejection.}
+        scrub: {oneOf: [{$ref: "#/components/schemas/Scrub"}, {type: "null"}]}
+    Scrub:
+      description: A node's scrubs, and the damage that it has found on its disk.
+      properties:
+        is_running: {type: boolean, description: Whether a scrub runs.}
+        ended_ms: {<<: *count_or_null, description: The Unix time at which the last scrub ended.}
+        due_ms: {<<: *count, description: "The Unix time at which the next scrub should begin, or the running one began."}
+        damage_found: {<<: *count, description: How often damage was found.}
+        unrepaired: {<<: *count, description: Damaged places that no peer or mirror has supplied yet.}
+        rebuilds: {<<: *count, description: How often the store was rebuilt.}
     WaitingChange:
       description: An approved reconfiguration that has not taken effect.
       properties:

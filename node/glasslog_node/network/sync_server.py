@@ -30,6 +30,7 @@ from glasslog.consensus.wire import encode_message, has_form
 from glasslog_node.network.token_bucket import TokenBucket
 from glasslog_node.network.transport import Lane, Transport
 from glasslog_store.archive_reader import ArchiveError
+from glasslog_store.damage import LogDamageError
 from glasslog_store.store import Store
 
 QUEUED_BYTES_MAX = 4 << 20  # read ahead per peer
@@ -93,14 +94,16 @@ class SyncServer:
     ) -> Message | None:
         """Return the next message for a peer's request, unless the peer has disconnected.
 
-        If the archive is unreadable, the peer must ask elsewhere (S16).
+        If the archive is unreadable or the log is damaged, the peer must ask elsewhere (S16, S20).
         """
         if request.peer not in self._transport.links:
             return None
-        if self._store.archived is None or not isinstance(request.request, BlockRequest):
-            return next(answer, None)
         try:
+            if self._store.archived is None or not isinstance(request.request, BlockRequest):
+                return next(answer, None)
             return await trio.to_thread.run_sync(lambda: next(answer, None), limiter=thread)
+        except LogDamageError:
+            return None  # the store has reported it for repair
         except ArchiveError as error:
             if trio.current_time() >= self._silent_until:
                 self._silent_until = trio.current_time() + ARCHIVE_SECONDS

@@ -7,9 +7,12 @@ other output is the reason why it exited.
 
 from __future__ import annotations
 
+import errno
 import gc
 import os
 import sys
+from collections.abc import Generator
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
@@ -18,9 +21,11 @@ from glasslog_explorer.search_index import IndexState, update_index
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.node_owner import share_owner
 from glasslog_host.files.static_log_files import LogFolder
+from glasslog_node.repair.derived_files import discard
 from glasslog_store.store import Store
 
 _NICENESS = 10  # about a tenth of a contended CPU, so the index lags but does not starve
+_NO_DAMAGE = (errno.ENOSPC, errno.EDQUOT, errno.EACCES, errno.EROFS, errno.EMFILE, errno.ENFILE, errno.ENOMEM)
 _OBJECTS_PER_COLLECTION = 50_000  # more than a decoded entry bundle has, whose objects form no cycles
 
 
@@ -35,6 +40,21 @@ def _update(store: Store, folder: Path, parent: int, *, with_tail: bool) -> Inde
     return update_index(folder, size, read, with_tail=with_tail, is_validated=True, read_hashes=partial(store.tile, 0))
 
 
+@contextmanager
+def _discarding_if_damaged(folder: Path) -> Generator[None]:
+    """Discard the index after an error that its own files may have caused, so that the next run builds it again."""
+    try:
+        yield
+    except OperatingError as error:
+        cause = error.__cause__
+        if error.code == "MIRROR-06" and isinstance(cause, OSError) and cause.errno not in _NO_DAMAGE:
+            discard(folder)
+        raise
+    except Exception:
+        discard(folder)
+        raise
+
+
 def main(data: Path, folder: Path) -> None:
     """Update the index on request until standard input closes."""
     os.nice(_NICENESS)
@@ -44,7 +64,8 @@ def main(data: Path, folder: Path) -> None:
     try:
         with LogFolder(folder).locked(), Store.open(data, readonly=True) as store:
             for line in sys.stdin:
-                indexed = _update(store, folder, parent, with_tail=line == "tail\n")
+                with _discarding_if_damaged(folder):
+                    indexed = _update(store, folder, parent, with_tail=line == "tail\n")
                 tail = "" if indexed.tail is None else f" {indexed.tail.span.end} {indexed.tail.root.hex()}"
                 sys.stdout.write(f"{indexed.size} {indexed.digest.hex()}{tail}\n")
                 sys.stdout.flush()

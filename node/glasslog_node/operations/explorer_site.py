@@ -9,7 +9,7 @@ import math
 import re
 import subprocess
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache, partial
@@ -25,7 +25,7 @@ from starlette.routing import Route
 from glasslog.encoding.statement import encode_statement
 from glasslog.ledger.entry import Genesis
 from glasslog.reconfiguration.epoch_history import EpochMembership
-from glasslog.search_index.attested_index_lists import TailRoot
+from glasslog.search_index.attested_index_lists import HEAD_PATH, TailRoot
 from glasslog.search_index.shards import SMALL, Range
 from glasslog_explorer.mirror_site_builder import PAGE, POLICY, SiteFiles, attest_site, choose_epoch, make_site_files
 from glasslog_explorer.page import read_copies
@@ -35,6 +35,7 @@ from glasslog_host.files.file_io import cannot_read, describe_os_error
 from glasslog_host.files.page_settings import COPIES_MAX, Copy, normalize_address
 from glasslog_node.api.public_routes import CHANGING, IMMUTABLE, OCTETS, compress, file_response, prefers_gzip
 from glasslog_node.config import NodeConfig
+from glasslog_node.repair.file_checks import run_check
 from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_node.submission.service import Author
 from glasslog_store.finalized_log_reader import Ledger
@@ -42,6 +43,7 @@ from glasslog_store.finalized_log_reader import Ledger
 # The indexer's reply. Python warnings may precede it.
 _ANSWER = re.compile(rb"^([0-9]+) ([0-9a-f]{64})(?: ([0-9]+) ([0-9a-f]{64}))?\n", re.MULTILINE)
 _RANGE_POLL_SECONDS = 0.25  # only while the log grows
+_DAMAGE_CODES = ("STORE-03", "STORE-17", "ARCHIVE-02", "ARCHIVE-03")
 _HTML = "text/html; charset=utf-8"
 # Forbid framing, which a page cannot do itself, so that no other site can present it in a false context.
 _PAGE_HEADERS = {
@@ -57,11 +59,16 @@ class Site:
 
     def __init__(self, log: Ledger, genesis: Genesis, copies: tuple[Copy, ...], folder: Path) -> None:
         self.folder = folder
+        self._copies = copies
         self._log = log
         self._genesis = genesis
         # Requests are unauthenticated, so cache the result per checkpoint and the page per epoch.
         self._front_at = lru_cache(1)(self._find_front)
         self._front_of = lru_cache(1)(partial(make_site_files, genesis, copies=copies))
+
+    def list_addresses(self) -> list[str]:
+        """Return the addresses of the other copies of the log."""
+        return [copy.address for copy in self._copies]
 
     def front(self) -> SiteFiles:
         """Return the explorer's page and the trust policy."""
@@ -95,6 +102,12 @@ def open_site(config: NodeConfig, log: Ledger, genesis: Genesis) -> Site:
         fields = {"code": error.code, "fact": error.fact, "next": error.next_step}
         structlog.get_logger("node").error("the explorer's list of copies is unreadable", **fields)
     return Site(log, genesis, copies, config.site)
+
+
+async def check_site_files(config: NodeConfig) -> None:
+    """Compare a node's search index with its log, in a child process. Raises as ``run_check``."""
+    if await trio.Path(config.site / HEAD_PATH).exists():  # otherwise the indexer has not finished its first update
+        await run_check("glasslog_node.operations.explorer_index_check", config.data)
 
 
 def count_copies(path: Path) -> int:
@@ -147,6 +160,7 @@ class ExplorerIndexUpdater:
         self._pace = pace or IndexIntervals()
         self._attested: bytes = b""
         self._silent_until = -math.inf
+        self.report_damage: Callable[[], None] = lambda: None  # of the log, which the indexer has met
 
     async def run(self) -> None:
         """Update the index until cancelled. Errors are logged and retried, and never stop the node."""
@@ -160,6 +174,8 @@ class ExplorerIndexUpdater:
             except OperatingError as error:
                 reason = f"{error.code} {error.fact}"
             structlog.get_logger("node").error("the explorer's search index is paused", reason=reason)
+            if reason.startswith(_DAMAGE_CODES):
+                self.report_damage()
             await trio.sleep(self._pace.retry)
 
     async def _follow(self) -> str:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from math import ceil, inf
 from pathlib import Path
@@ -20,6 +20,7 @@ from glasslog.consensus.messages import Participation, VoteKind
 from glasslog.consensus.replica import Replica
 from glasslog.ledger.entry import Member
 from glasslog.ledger.independence import name_jurisdiction
+from glasslog_host.errors import StoreError
 from glasslog_host.install_command_hints import read_version
 from glasslog_host.shell_commands import format_command
 from glasslog_node.network.transport import PeerState
@@ -35,7 +36,9 @@ from glasslog_node.operations.status import (
     State,
 )
 from glasslog_node.operations.waiting_work import explain_changes, explain_queue, list_changes
+from glasslog_node.repair.scrub_record import ScrubRecord
 from glasslog_node.runtime import Runtime, now
+from glasslog_store.damage import UnreadableLogError
 from glasslog_store.finalized_log_reader import Ledger
 from glasslog_store.lmdb_environment import FULL_BYTES, LOW_BYTES, free_bytes, used_bytes
 from glasslog_store.spool_rejections import RejectedTotal
@@ -83,6 +86,14 @@ def forecast_full(free_bytes: int | None, growth: int | None, now_ms: int) -> in
     return None if free_bytes is None or not growth else now_ms + free_bytes * DAY_MS // growth
 
 
+def _unless_unreadable(read: Callable[[], int | None]) -> int | None:
+    """Return a number from the log; None, which means unknown, while that part of the log is damaged."""
+    try:
+        return read()
+    except UnreadableLogError:
+        return None
+
+
 @dataclass(frozen=True, slots=True)
 class _DiskReadings:
     """The parts of a node's status that need disk access."""
@@ -103,8 +114,9 @@ class HealthMonitor:
     ``status`` reads only memory, so it works while the disk hangs; ``refresh`` reads the disk in a thread.
     """
 
-    def __init__(self, runtime: Runtime) -> None:
+    def __init__(self, runtime: Runtime, scrubs: ScrubRecord | None = None) -> None:
         self._runtime = runtime
+        self._scrubs = scrubs
         self._version = read_version()
         self._began_at = trio.current_time()
         self._moved_at = inf  # while there is nothing to do
@@ -123,6 +135,10 @@ class HealthMonitor:
         self._read_started_at = time.monotonic()
         try:
             self._readings = self._read_disk()
+        except StoreError as error:
+            if error.code == "STORE-03":
+                self._runtime.store.damage.add(error)
+            raise
         finally:
             self._read_started_at = inf
 
@@ -132,15 +148,16 @@ class HealthMonitor:
     def _read_disk(self) -> _DiskReadings:
         store = self._runtime.store
         store_bytes, published = used_bytes(store.environment.path), store.published_size
+        now_ms = time.time_ns() // 1_000_000
         return _DiskReadings(
             spooled=store.spool_depth().unfinal,
             oldest_waiting_ms=store.oldest_waiting_ms(),
             rejected=store.rejected_total(),
             store_bytes=store_bytes,
             free_bytes=free_bytes(store.environment.path),
-            growth_bytes=measure_growth(store, store_bytes, time.time_ns() // 1_000_000),
+            growth_bytes=_unless_unreadable(lambda: measure_growth(store, store_bytes, now_ms)),
             lost_reason=store.lost_reason,
-            published_height=store.height_of_index(published - 1) if published else 0,
+            published_height=_unless_unreadable(lambda: store.height_of_index(published - 1)) if published else 0,
         )
 
     async def watch(self) -> None:
@@ -152,6 +169,7 @@ class HealthMonitor:
                     height, self._moved_at = self._replica.branches.state.height, trio.current_time()
                 if lag := self._lag():
                     self._samples.append((trio.current_time(), height, lag))
+                    self._runtime.publishing.postpone(trio.current_time())
                 else:
                     self._samples.clear()
                 await trio.sleep(1)
@@ -202,7 +220,7 @@ class HealthMonitor:
             rules=replica.membership.version,
             voting=None if replica.index is None else replica.may_sign,
             final_time_ms=replica.branches.last_final.time if state.height else None,
-            standstill_seconds=round(max(self._standstill(), self._queue_standstill()), 1),
+            standstill_seconds=round(max(self._standstill(), self._queue_standstill(), self._unpublished_seconds()), 1),
             lag=self._lag(),
             evidence=tuple(Accusation(*accused) for accused in sorted(replica.accused)),
             store_bytes=disk.store_bytes,
@@ -211,14 +229,27 @@ class HealthMonitor:
             recovery=self._recovering(),
             store_growth_bytes=disk.growth_bytes,
             disk_full_ms=forecast_full(disk.free_bytes, disk.growth_bytes, moment.wall),
-            validators_spare=self._count_appending() - replica.membership.quorum,
+            validators_spare=self._count_appending() - len(self._list_not_cosigning()) - replica.membership.quorum,
             catch_up=self._catching_up(),
             independence=replica.membership.independence.to_value(),
             waiting_changes=list_changes(replica.change_pool),
             oldest_submission_seconds=round(self._oldest_seconds(), 1),
             rejected=disk.rejected.count,
             rejected_ms=disk.rejected.latest_ms if disk.rejected.count else None,
+            scrub=None if self._scrubs is None else self._scrubs.summarize(),
         )
+
+    def _unpublished_seconds(self) -> float:
+        return self._runtime.publishing.measure_wait(trio.current_time())
+
+    def _list_not_cosigning(self) -> list[Member]:
+        """Return the validators that vote for new entries, but do not cosign them."""
+        replica = self._replica
+        appending = self._validators_with(Participation.VOTES)
+        if replica.index is not None and replica.may_sign and not replica.transition.is_draining:
+            appending.append(self._validators[replica.index])
+        silent = self._runtime.publishing.list_silent(trio.current_time())
+        return [member for member in appending if member.name in silent]
 
     def _oldest_seconds(self) -> float:
         accepted_ms = self._readings.oldest_waiting_ms
@@ -286,6 +317,8 @@ class HealthMonitor:
             yield from self._lone_loss(folder) or (*self._recovery(), *self._quorum())
             yield from self._lagging()
             yield from self._stalled()
+            yield from self._unpublished()
+        yield from self._unrepaired()
         yield from explain_changes(list_changes(self._replica.change_pool))
         yield from explain_queue(self._oldest_seconds(), self._readings.rejected, now().wall)
         yield from self._forgotten()
@@ -303,6 +336,23 @@ class HealthMonitor:
         is_full = free < FULL_BYTES
         fact = f"only {free >> 20} MiB are free for {folder}"
         yield Cause("DISK-01", fact, "free disk space", State.FAILED if is_full else None, blocks=is_full)
+
+    def _unrepaired(self) -> Iterator[Cause]:
+        """Report damage that no copy has supplied. The node stays ready, because it logs and serves everything else."""
+        facts = [] if self._scrubs is None else list(self._scrubs.state.unrepaired.values())
+        if facts:
+            more = f" (and {len(facts) - 1} more)" if len(facts) > 1 else ""
+            yield Cause("DISK-03", f"{facts[0]}{more}", find_next_step("DISK-03"), blocks=False)
+
+    def _unpublished(self) -> Iterator[Cause]:
+        """Report finalized entries that stay unpublished although a quorum votes."""
+        seconds = self._unpublished_seconds()
+        if seconds <= STANDSTILL_SECONDS or self._count_voting() < self._replica.membership.quorum:
+            return
+        fact = f"finalized entries have not been published for {seconds:.0f} s"
+        if silent := self._list_not_cosigning():
+            fact += f"; cosignatures are missing from {_names(silent)}"
+        yield Cause("QUORUM-07", fact, find_next_step("QUORUM-07"), State.WAITING)
 
     def _twin(self) -> list[Cause]:
         """Report another process with this node's keys. The node is unready only if f + 1 validators report it."""

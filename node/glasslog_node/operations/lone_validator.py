@@ -8,9 +8,12 @@ from pathlib import Path
 
 import trio
 
-from glasslog.crypto.signed_note import Note
+from glasslog.crypto.signed_note import NOTE_BYTES_MAX, Note
+from glasslog.errors import ProtocolError
+from glasslog.ledger.entry import Genesis
+from glasslog.trust.policy import make_policy
 from glasslog_host.errors import OperatingError, StoreError
-from glasslog_host.files.file_io import write_atomically
+from glasslog_host.files.file_io import read_small, write_atomically
 from glasslog_host.files.genesis_file import NetworkGenesis
 from glasslog_host.files.last_checkpoint import (
     find_signing_time,
@@ -58,16 +61,30 @@ def check_state(config: NodeConfig, network: NetworkGenesis, source: Path | None
         raise explain_state_loss(config.data, reason, source)
 
 
-async def keep_last_checkpoint(store: Store, config: NodeConfig) -> None:
+async def keep_last_checkpoint(store: Store, config: NodeConfig, genesis: Genesis) -> None:
     """As a log's only validator, save the published checkpoint beside the store, each second and when stopping."""
     if store.epochs()[-1].members.independence.operator != config.name:
         return
+    await trio.to_thread.run_sync(_delete_if_damaged, store, config.data, genesis)
     try:
         while True:
             await trio.to_thread.run_sync(_save_checkpoint, store, config.data)
             await trio.sleep(_SAVE_SECONDS)
     finally:
         _save_checkpoint(store, config.data)
+
+
+def _delete_if_damaged(store: Store, data: Path, genesis: Genesis) -> None:
+    """Delete a saved checkpoint that no epoch's validators signed. With too large a size, it would stay for good."""
+    path = locate_last_checkpoint(data)
+    with suppress(OperatingError, OSError):
+        saved = read_small(path, NOTE_BYTES_MAX)
+        for epoch in reversed(store.epochs()):
+            with suppress(ProtocolError):
+                make_policy(genesis.origin, genesis.network, epoch.members).check(Note.parse(saved))
+                return
+        if not store.state_lost:  # otherwise it may be of an epoch that the store lacks
+            path.unlink()
 
 
 def _save_checkpoint(store: Store, data: Path) -> None:

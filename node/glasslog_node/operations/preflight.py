@@ -34,9 +34,10 @@ from glasslog_node.network import libp2p_imports
 from glasslog_node.network.dialling import DNS_ADVICE, UNRESOLVED, UnreachableError, connect_first, resolve_name
 from glasslog_node.network.link import DEFAULT_TIMEOUTS, Timeouts
 from glasslog_node.network.transport import Endpoint
-from glasslog_node.operations.explorer_site import count_copies
+from glasslog_node.operations.explorer_site import check_site_files, count_copies
 from glasslog_node.operations.lone_validator import check_state
 from glasslog_node.operations.reconfiguration import read_epochs
+from glasslog_node.repair.scrub_check import scrub_store
 from glasslog_node.scitt.receipt_keys import read_signers
 from glasslog_node.startup import check_keys, find_member, list_peer_keys, read_seed
 from glasslog_store.archive_reader import Archive
@@ -95,6 +96,12 @@ async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] |
     if member is not None:
         for finding in (*await _check_peers(config, member, epochs, status), *_list_unconfigured(config, epochs)):
             yield finding
+
+
+async def check_by_scrub(config: NodeConfig, status: Mapping[str, Any] | None) -> list[CheckResult]:
+    """Scrub the node's store. A running node does that itself, unless its release is too old."""
+    findings = await scrub_store(config, check_site_files, is_by_node=status is not None and "scrub" in status)
+    return [CheckResult("scrub", each) if isinstance(each, str) else _as_finding("scrub", each) for each in findings]
 
 
 def _run_check(what: str, check: Callable[[], str]) -> CheckResult:

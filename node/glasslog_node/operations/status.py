@@ -96,6 +96,18 @@ class WaitingChange:
 
 
 @dataclass(frozen=True, slots=True)
+class ScrubStatus:
+    """A node's scrubs, and the damage that they and its reads have found (specs/protocol/storage.md, S26)."""
+
+    is_running: bool
+    ended_ms: int | None  # when the last scrub ended; None before the first
+    due_ms: int  # when the next should begin, or the running one began
+    damage_found: int
+    unrepaired: int  # damaged places that no peer or mirror has supplied yet
+    rebuilds: int
+
+
+@dataclass(frozen=True, slots=True)
 class NodeStatus:
     """A snapshot of a node's status. None means unknown or not applicable."""
 
@@ -118,7 +130,7 @@ class NodeStatus:
     rules: int = 1  # version of the log's rules in this epoch
     voting: bool | None = None  # None if it is not a validator
     final_time_ms: int | None = None  # of the last height
-    standstill_seconds: float = 0.0  # time with pending work but no finalized height
+    standstill_seconds: float = 0.0  # time with pending work but no finalized height, or no checkpoint for it
     lag: int | None = None  # heights behind, according to f + 1 validators
     evidence: tuple[Accusation, ...] = ()
     store_bytes: int | None = None
@@ -127,13 +139,14 @@ class NodeStatus:
     recovery: RecoveryStatus | None = None  # None unless state was lost
     store_growth_bytes: int | None = None  # in the last 24 hours
     disk_full_ms: int | None = None  # when the disk will be full at the current growth rate
-    validators_spare: int | None = None  # how many more may fail before finalization stops
+    validators_spare: int | None = None  # how many more may fail before publishing stops
     catch_up: CatchUpStatus | None = None  # None unless the node is behind
     independence: Mapping[str, object] | None = None  # the label of this epoch (specs/protocol/log.md, L17)
     waiting_changes: tuple[WaitingChange, ...] = ()
     oldest_submission_seconds: float = 0.0  # since the oldest unfinalized submission was acknowledged
     rejected: int = 0  # acknowledged entries that a reconfiguration has barred from the log
     rejected_ms: int | None = None  # when the latest entry was rejected; None if ``rejected`` is 0
+    scrub: ScrubStatus | None = None
 
     @property
     def unready(self) -> Cause | None:

@@ -270,7 +270,7 @@ _PLAIN: tuple[tuple[str, str, Callable[[NodeStatus], float | None]], ...] = (
     ),
     (
         "standstill_seconds",
-        "Seconds with pending work but no finalized height; 0 when idle",
+        "Seconds with pending work but no finalized height, or with finalized entries but no checkpoint; 0 when idle",
         lambda node: node.standstill_seconds,
     ),
     (
@@ -290,6 +290,31 @@ _PLAIN: tuple[tuple[str, str, Callable[[NodeStatus], float | None]], ...] = (
         "validators_spare",
         "Number of further validator failures that the network tolerates; negative if quorum is lost",
         lambda node: node.validators_spare,
+    ),
+    (
+        "scrub_timestamp_seconds",
+        "Unix time at which the last scrub of the store ended; absent before the first",
+        lambda node: None if node.scrub is None or node.scrub.ended_ms is None else node.scrub.ended_ms / 1000,
+    ),
+    (
+        "scrub_due_timestamp_seconds",
+        "Unix time at which the next scrub should begin, or the running one began",
+        lambda node: None if node.scrub is None else node.scrub.due_ms / 1000,
+    ),
+    (
+        "damage_found",
+        "Number of times that this node has found damage on its disk; kept across restarts",
+        lambda node: None if node.scrub is None else node.scrub.damage_found,
+    ),
+    (
+        "damage_unrepaired",
+        "Number of damaged places in the store that no peer or mirror has supplied yet",
+        lambda node: None if node.scrub is None else node.scrub.unrepaired,
+    ),
+    (
+        "store_rebuilds",
+        "Number of times that this node has rebuilt its store; kept across restarts",
+        lambda node: None if node.scrub is None else node.scrub.rebuilds,
     ),
 )
 

@@ -5,12 +5,14 @@ The public process runs these checks first, so that only acceptable requests rea
 
 from __future__ import annotations
 
+import shutil
 import time
 from collections.abc import Generator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 from hashlib import sha256
+from pathlib import Path
 from typing import cast
 
 import trio
@@ -219,6 +221,29 @@ def open_relay(config: NodeConfig, store: Store, genesis_hash: bytes, *, writes:
             if config.http.relay
             else None
         )
+
+
+def is_table_right(folder: Path, store: Store, sponsor: str) -> bool:
+    """Derive a sponsor's table of publishers again, and return whether the one in ``folder`` has the same rows.
+
+    Raises:
+        StoreError: the log or the table cannot be read, or there is no room for a second table.
+    """
+    with closing(PublisherTable(folder, store, sponsor, readonly=True)) as table, table.read() as rows:
+        size, digest = rows.size, rows.hash_stored()
+    if not size:
+        return True  # the node begins such a table again by itself
+    second = folder / ".check"
+    shutil.rmtree(second, ignore_errors=True)  # left by an interrupted check
+    try:
+        with closing(PublisherTable(second, store, sponsor)) as table:
+            state = RelayState(store, table, sponsor, store.genesis_hash, writes=True)
+            while not state.advance(size):
+                pass
+            with table.read() as rows:
+                return rows.hash_stored() == digest
+    finally:
+        shutil.rmtree(second, ignore_errors=True)
 
 
 def apply_all(view: View, sponsor: str, items: Sequence[Item]) -> None:

@@ -50,6 +50,8 @@ class Sponsor:
                 await self._state.follow()
             except StoreError as error:
                 structlog.get_logger("relay").error("relaying is paused", code=error.code, fact=error.fact)
+                if error.code == "STORE-03":  # of the table or the store; the node checks both (storage.md, S26)
+                    self._state.store.damage.add(error)
                 await trio.sleep(_RETRY_SECONDS)
             except Exception:  # noqa: BLE001 - the boundary: another member's entry must not end this node
                 structlog.get_logger("relay").exception("bug: relaying is paused")

@@ -145,7 +145,7 @@ class RelayState:
         Raises:
             StoreError: the log cannot be read, or the table cannot be written.
         """
-        while not await trio.to_thread.run_sync(self._advance, self.store.size, limiter=self._thread):
+        while not await trio.to_thread.run_sync(self.advance, self.store.size, limiter=self._thread):
             pass
 
     async def use(self, publisher: bytes | None, work: Callable[[View], T]) -> T:
@@ -179,7 +179,7 @@ class RelayState:
         self, size: int, pending: list[Item], publisher: bytes | None, work: Callable[[View], T]
     ) -> tuple[T] | None:
         if self._writes:
-            self._advance(size)
+            self.advance(size)
         with self._table.read() as rows:
             if rows.size < size:
                 return None
@@ -190,7 +190,7 @@ class RelayState:
                         view.apply(PENDING, self.sponsor, item, day)
             return (work(view),)
 
-    def _advance(self, size: int) -> bool:
+    def advance(self, size: int) -> bool:
         """Add some leaves to the table, and return whether it covers ``size``."""
         with self._table.read() as rows:
             if (reached := rows.size) >= size:

@@ -22,6 +22,7 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_host.errors import RequestError
 from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_node.submission.service import Author
+from glasslog_store.damage import UnreadableLogError
 from glasslog_store.search_index import SearchIndex
 from glasslog_store.store import Store
 
@@ -35,7 +36,12 @@ async def declare_rules(name: str, vote_key: bytes, author: Author, store: Store
     statement = encode_statement(state_rules(name, vote_key))
     await _wait_for_own_entries(name, store, index)
     about = (sha256(vote_key).digest(), sha256(statement).digest())
-    earlier_count, is_in_force = await trio.to_thread.run_sync(_find_declarations, name, about, store, index)
+    while True:
+        try:
+            earlier_count, is_in_force = await trio.to_thread.run_sync(_find_declarations, name, about, store, index)
+            break
+        except UnreadableLogError:  # the declaration may be in that part of the log
+            await trio.sleep(_RETRY_SECONDS)
     if is_in_force:
         return
     # The idempotency key is the same after a crash, and changes after each withdrawal.

@@ -146,13 +146,21 @@ def store_of_a_newer_schema(here: Place) -> str:
     return "STORE-01"
 
 
+def remove_peers(here: Place) -> None:
+    """Leave the node nobody to fetch the log from. With peers, it would rebuild its store (system/lying_disk)."""
+    for name, address in here.node.config.network.peers.items():
+        here.edit(f'"{name}" = "{address}"\n', "")
+
+
 def store_cut_short(here: Place) -> str:
+    remove_peers(here)
     begin_store(here.node, genesis_of(here.node))
     os.truncate(here.node.config.data / "data.mdb", 3 * 4096)
     return "STORE-03"
 
 
 def store_that_is_something_else(here: Place) -> str:
+    remove_peers(here)
     here.node.config.data.mkdir()
     (here.node.config.data / "data.mdb").write_bytes(b"my holiday photographs" * 1000)
     return "STORE-03"

@@ -28,7 +28,8 @@ class Step:
 
 def list_drills() -> list[Path]:
     """Return the runbooks that the campaign runs. tests/node/operations and the manual's tests run the others."""
-    return sorted(page for page in DRILLS.glob("*.md") if page.name not in ("closing.md", "looping-pipeline.md"))
+    others = ("closing.md", "damaged-disk.md", "looping-pipeline.md")
+    return sorted(page for page in DRILLS.glob("*.md") if page.name not in others)
 
 
 def read_script(drill: Path) -> str:
