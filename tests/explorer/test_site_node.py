@@ -24,7 +24,15 @@ from glasslog_explorer.search_index import IndexState, check_index
 from glasslog_host.files.page_settings import find_network
 from glasslog_node.api.app import public_app
 from glasslog_node.config import NodeConfig, parse_config
-from glasslog_node.operations.explorer_site import ExplorerIndexUpdater, IndexIntervals, Site, open_site, site_routes
+from glasslog_node.operations.explorer_site import (
+    ExplorerIndexUpdater,
+    IndexIntervals,
+    Site,
+    check_site_files,
+    open_site,
+    site_routes,
+)
+from glasslog_node.repair.derived_files import DerivedDamageError
 from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_reader._mirror.explorer_site import SiteOptions
 from glasslog_reader._mirror.sync import sync_mirror
@@ -36,6 +44,7 @@ from node.author_world import Office, until
 from support.audit_ledger import LAB, make_statement
 from support.stored_ledger import write_store
 from support.waiting import PATIENCE
+from system.lying_disk.faults import flip_text, write_at
 
 CORS = "access-control-allow-origin"
 QUICK = IndexIntervals(look=0.01, state=0.0, retry=0.01)
@@ -254,3 +263,37 @@ def test_a_validator_attests_the_tail_that_grew_while_it_had_to_wait(tmp_path: P
     tails = [tail.span.end for index, leaf in enumerate(leaves) if (tail := read_attested_tail(index, leaf))]
     assert tails == [4_096 + 512]
     assert not check_index(validator.site.folder, len(leaves), bundles_of(leaves)).false_statements
+
+
+@pytest.mark.processes
+def test_no_index_is_attested_from_a_damaged_entry_and_a_scrub_finds_a_wrong_file(tmp_path: Path) -> None:
+    validator = Validator(tmp_path)
+    store, config = validator.office.store, configure(tmp_path)
+
+    async def play() -> None:
+        await validator.grow(4_100)
+        leaf, reported = store.entry(2_000) or b"", trio.Event()
+        flip_text(tmp_path / "data/data.mdb", leaf)
+        async with validator.run() as keeper:
+            keeper.report_damage = reported.set
+            await reported.wait()
+        assert (store.spool_depth().unfinal, validator.site.read("index/head")) == (0, None)
+
+        flip_text(tmp_path / "data/data.mdb", bytes([leaf[0] ^ 4]) + leaf[1:])  # it is right again
+        async with validator.run():
+            await validator.rest()
+        assert validator.list_stated() == [validator.make_statement(4096)]
+        await check_site_files(config)
+        write_at(validator.site.folder / "index/4096/0/5", 300, b"wrong")
+        with pytest.raises(DerivedDamageError, match="index/4096/0/5 is wrong"):
+            await check_site_files(config)
+
+    async def main() -> None:
+        with trio.fail_after(PATIENCE):
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(validator.office.author.run)
+                await play()
+                nursery.cancel_scope.cancel()
+
+    trio.run(main)
+    validator.office.close()

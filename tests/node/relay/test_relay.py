@@ -16,9 +16,11 @@ from glasslog.publishers.statements import make_sealed, sign_key_set
 from glasslog_host.errors import RequestError
 from glasslog_node.api import relay_routes
 from glasslog_node.relay import checks, state
+from glasslog_node.relay.checks import is_table_right
 from node.author_world import AUTHOR, Office
 from node.relay_world import CBOR, OTHER, bearer, encode, note, outcome, with_desk
 from support.publishers import FakePublisher
+from system.lying_disk.faults import flip_text
 
 SECRET = "hf_" + "aB3dE6gH9jK2mN5pQ8sT1vW4yZ7cF0iLxY"
 
@@ -274,3 +276,17 @@ def test_the_rate_limit_is_per_client_and_trusts_only_a_configured_proxy(monkeyp
         assert await ask("1.1.1.1", "") == "answered"
 
     trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
+
+
+def test_a_scrub_finds_a_wrong_row_in_the_table_of_publishers(office, tmp_path):
+    async def work(desk):
+        acme = await desk.admit("acme")
+        await desk.relay(acme.envelope(note(1)))
+        await desk.settle()
+        await desk.checks.state.follow()
+
+    with_desk(office, work)
+    folder = tmp_path / "data.publishers"
+    assert is_table_right(folder, office.store, AUTHOR)
+    flip_text(folder / "data.mdb", b"active")
+    assert not is_table_right(folder, office.store, AUTHOR)

@@ -1,0 +1,136 @@
+"""One seeded fault on one validator's disk, and the promises that must hold afterwards."""
+
+import random
+import re
+import shutil
+import signal
+import time
+from collections import Counter
+
+from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.signed_note import Note
+from glasslog.crypto.tiles import TILE_WIDTH, entries_path, tile_path, tile_width
+from glasslog.errors import ProtocolError
+from glasslog.trust.policy import Policy
+from glasslog_node.repair.scrub_record import ScrubRecord, locate_request, request_scrub
+from support.command_line import run_process
+from system.lying_disk import faults
+from system.lying_disk.network import BrokenPromiseError, require
+
+MOMENTS = {"running": 5, "stopped": 3, "killed": 2}
+QUEUED = 5  # entries that the victim acknowledges just before the fault
+
+
+def fill(network, entries):
+    """Give the log full tiles, and blocks of every size from every author."""
+    for number, name in enumerate(network.validators):
+        network.log_entries(name, f"first{number}", entries // len(network.validators))
+
+
+def run_trial(network, seed):
+    """Damage the last validator's disk, and return what happened.
+
+    Raises:
+        BrokenPromiseError: with the fault's description.
+    """
+    rng = random.Random(seed)
+    healthy, victim = network.validators[0], network.validators[-1]
+    kind, moment = faults.choose(rng, faults.KINDS), faults.choose(rng, MOMENTS)
+    path = faults.choose_file(rng, network.data(victim).parent)
+    outcome = {"seed": seed, "file": str(path.relative_to(network.data(victim).parent)), "kind": kind, "moment": moment}
+    earlier = path.read_bytes()
+    try:
+        network.log_entries(healthy, f"before{seed}", rng.randrange(1, 20))
+        network.wait(lambda: network.post(victim, f"queued{seed}", QUEUED), "the victim acknowledges entries")
+        time.sleep(rng.random() * 0.2)
+        if moment != "running":
+            network.stop(victim, signal.SIGTERM if moment == "stopped" else signal.SIGKILL)
+        if path.exists():  # the indexer may have replaced it
+            outcome["where"] = faults.damage(rng, path, kind, earlier)
+        if rng.random() < 0.25:
+            check_backup(network, victim)
+        if moment != "running":
+            network.start(victim)
+        network.wait(lambda: network.get(victim, "/health"), "the victim answers")
+        check_served(network, victim, healthy, must_serve=False)
+        network.log_entries(healthy, f"during{seed}", 1)  # the victim writes to its damaged store
+
+        wait_until_whole(network, victim)
+        network.log_entries(victim, f"after{seed}", 1)
+        log = check_served(network, victim, healthy, must_serve=True)
+        lines = "\n".join(network.require_no_accusation())
+        outcome |= {
+            "rebuilt": "rebuilt the store" in lines,
+            "started_over": '"kept_state": false' in lines,
+            "lost": "state was lost" in lines or "TWIN-02" in lines,
+            "signal": "after a fatal signal" in lines,
+            "noticed": bool(re.search("found damage|repaired damage|rebuilding", lines)),
+        }
+        check_acknowledged(network, victim, f"queued{seed}", log, may_be_lost=outcome["lost"])
+        audit(network, network.data(victim))
+    except BrokenPromiseError as error:
+        raise BrokenPromiseError(f"{outcome}: {error}") from None
+    for folder in network.data(victim).glob("damaged-*"):
+        shutil.rmtree(folder)
+    return outcome
+
+
+def wait_until_whole(network, name):
+    """Stand in for the weekly timer, and wait until the scrub has ended and has left nothing damaged."""
+    data = network.data(name)
+    request_scrub(data)
+
+    def is_whole():
+        network.status(name)  # which fails if the node has ended
+        has_begun = not locate_request(data).exists()
+        state = ScrubRecord(data, 1).state
+        return has_begun and state.began is not None and state.stage is None and not state.unrepaired
+
+    network.wait(is_whole, f"{name} has scrubbed and repaired its store")
+    network.wait_until_ready(name)
+    skipped = ScrubRecord(data, 1).state.skipped
+    require(skipped is None, f"the scrub skipped a part: {skipped}")
+
+
+def check_served(network, name, healthy, *, must_serve):
+    """Compare a node's checkpoint, tiles and entries with a healthy node's, and return the entry bundles."""
+    size = network.status(healthy)["published"]
+    if (note := network.get(name, "/checkpoint")) is not None:
+        try:
+            Policy.parse((network.folder / "policy").read_bytes()).check(Note.parse(note))
+        except ProtocolError as error:
+            raise BrokenPromiseError(f"{name} served an invalid checkpoint: {error}") from None
+        size = min(size, Checkpoint.parse(Note.parse(note).text).size)
+    log = b""
+    for index in range(-(-size // TILE_WIDTH)):
+        width = tile_width(size, 0, index)
+        for path in (tile_path(0, index, width), entries_path(index, width)):
+            right, served = network.get(healthy, f"/{path}"), network.get(name, f"/{path}")
+            require(served in (right, None), f"{name} served a wrong {path}")
+            require(served is not None or not must_serve, f"{name} does not serve {path}")
+        log += right
+    return log
+
+
+def check_acknowledged(network, name, key, log, *, may_be_lost):
+    """Require each acknowledged entry once in the log, unless it is rejected, or the node has lost its state."""
+    counts = Counter(re.findall(rb"%s-(\d+) score 41" % key.encode(), log))
+    require(set(counts.values()) <= {1}, f"entries of {key} are logged twice")
+    if len(counts) < QUEUED and not may_be_lost:
+        progress = network.get_json(name, f"/v1/submissions/{key}")
+        require(
+            progress.get("rejected"), f"{len(counts)} entries of {key} are logged, and none is rejected: {progress}"
+        )
+
+
+def audit(network, store):
+    done = run_process("audit", "--log", store, "--policy", network.folder / "policy", "--log-only")
+    require(done.returncode == 0, f"the audit of {store.name} failed: {done.stdout}{done.stderr}")
+
+
+def check_backup(network, name):
+    """A backup may fail, but one that succeeds must be intact."""
+    backup = network.folder / "backup"
+    if run_process("node", "backup", backup, "--node", network.config(name)).returncode == 0:
+        audit(network, backup)
+    shutil.rmtree(backup, ignore_errors=True)
