@@ -107,6 +107,8 @@ def anchor_bind(bind: str, base: Path) -> str:
 def split_address(value: str) -> tuple[str, int]:
     """Split ``host:port`` or ``[v6]:port``; the host is an IP address or a DNS name.
 
+    A name may be absolute, as in Kubernetes, or have an underscore, as a Compose service may.
+
     Raises:
         ValueError: not such an address.
     """
@@ -120,7 +122,7 @@ def split_address(value: str) -> tuple[str, int]:
         if not bracketed:
             raise ValueError("an IPv6 address needs brackets: [::1]:7001")
         ipaddress.IPv6Address(host)
-    elif not re.fullmatch(r"[A-Za-z0-9]([A-Za-z0-9.-]{0,252}[A-Za-z0-9])?", host):
+    elif not re.fullmatch(r"\w([\w.-]{0,252}\w)?\.?", host, re.ASCII):
         raise ValueError(f"{host!r} is neither an IP address nor a host name")
     return host, int(port)
 
@@ -133,4 +135,4 @@ def is_loopback(bind: str) -> bool:
     try:
         return ipaddress.ip_address(host).is_loopback
     except ValueError:
-        return host == "localhost"
+        return host.removesuffix(".") == "localhost"

@@ -27,14 +27,14 @@ def _impatient(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.delenv(name.upper(), raising=False)
 
 
-@pytest.mark.parametrize("first", [Reply(429), Reply(502), Reply(503), Reply(504), Reply(body=b"a whole file", sent=5)])
+@pytest.mark.parametrize("first", [*map(Reply, (429, 500, 502, 503, 504, 522)), Reply(body=b"a whole file", sent=5)])
 def test_what_passes_is_asked_for_again(first: Reply) -> None:
     with serve(lambda _, before: WHOLE if before == 2 else first) as (url, asked):
         assert ask(f"{url}/file", size_max=99).body == b"a whole file"
     assert len(asked) == 3
 
 
-@pytest.mark.parametrize("status", [400, 401, 403, 404, 500])
+@pytest.mark.parametrize("status", [400, 401, 403, 404])
 def test_what_stays_is_asked_for_once(status: int) -> None:
     with serve(lambda *_: Reply(status, b"no")) as (url, asked):
         answer = ask(url, size_max=99)

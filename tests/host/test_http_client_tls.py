@@ -72,6 +72,9 @@ def network(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Network
     class Proxy(BaseHTTPRequestHandler):
         def do_CONNECT(self) -> None:
             seen.tunnels.append((self.path, self.headers["proxy-authorization"]))
+            if self.path == "log.example:502" and len(seen.tunnels) == 1:
+                self.wfile.write(b"HTTP/1.1 502 Bad Gateway\r\n\r\n")
+                return
             if self.headers["proxy-authorization"] != LOGIN:
                 self.wfile.write(b"HTTP/1.1 407 Login required\r\n\r\n")
                 return
@@ -149,3 +152,13 @@ def test_the_authorities_of_other_programs_are_trusted(network, variable, tmp_pa
     assert "SSL_CERT_FILE" in step
     monkeypatch.setenv(variable, str(tmp_path / "tls.pem"))
     assert ask(network.server, size_max=9).status == 200
+
+
+def test_a_tunnel_that_a_proxy_fails_to_open_is_asked_for_again(network: Network) -> None:
+    assert ask("https://log.example:502/file", size_max=9).body == b"/file"
+    assert len(network.tunnels) == 2
+
+
+def test_an_absolute_name_matches_the_certificate_without_its_dot(network: Network) -> None:
+    assert ask("https://log.example./file", size_max=9).body == b"/file"
+    assert network.tunnels == [("log.example.:443", LOGIN)]

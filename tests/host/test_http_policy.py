@@ -171,3 +171,10 @@ def test_publish_keeps_the_advice_about_a_proxy(monkeypatch, tmp_path):
     monkeypatch.setenv("https_proxy", "http://127.0.0.1:1")
     with pytest.raises(OperatingError, match="Next: ask the proxy's administrator"):
         glasslog.publish(tmp_path, name="m@1", license="MIT", node="https://node.example")
+
+
+@pytest.mark.parametrize(("host", "listed"), [("node.example.", ".example"), ("node.example", "node.example.")])
+def test_no_proxy_ignores_the_final_dot_of_a_name(host, listed, monkeypatch):
+    monkeypatch.setenv("https_proxy", "proxy.test:3128")
+    monkeypatch.setenv("no_proxy", listed)
+    assert find_route("https", host, is_secret=False).proxy is None

@@ -141,6 +141,21 @@ def test_contradictions_are_refused(change: Mapping[str, Any], where: str) -> No
     assert line.startswith(f"CONFIG-06 {where}:")
 
 
+@pytest.mark.parametrize("host", ["node.lab.svc.cluster.local.", "lab_node", "_node.example", "node_"])
+def test_a_host_name_may_be_absolute_or_have_an_underscore(host: str) -> None:
+    assert split_address(f"{host}:7001") == (host, 7001)
+
+
+@pytest.mark.parametrize("host", [".", "node..", "node-.", "-node"])
+def test_a_malformed_host_name_is_refused(host: str) -> None:
+    with pytest.raises(ValueError, match="nor a host name"):
+        split_address(f"{host}:7001")
+
+
+def test_the_absolute_name_of_this_machine_is_loopback() -> None:
+    assert is_loopback("localhost.:8001")
+
+
 @given(st.text())
 def test_any_text_as_an_address_is_split_or_refused(text: str) -> None:
     try:

@@ -146,7 +146,7 @@ def explain_obstacle(response: Foreign, url: str) -> HubError | None:
     elif proxy is not None and status in (403, 407, 502, 503, 504):
         blamed = blame_proxy(f"cannot request {url}: HTTP {status}", proxy, wants_login=status == 407)
         error = HubError(Failure.NO_ANSWER, *blamed, status)
-    elif status in TEMPORARY or status == HTTPStatus.INTERNAL_SERVER_ERROR:
+    elif status in TEMPORARY:
         error = _explain_server(url, status)
         error.wait = read_retry_after(headers)
     else:

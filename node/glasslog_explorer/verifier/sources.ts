@@ -4,7 +4,6 @@ import { join, toHex } from "./bytes.ts";
 import { Refusal } from "./refusal.ts";
 import type { Condense, Source } from "./types.ts";
 
-const PASSING = [429, 502, 503, 504];
 /** The files that a complete copy may lack. Some servers answer every unknown path with a web page. */
 const OPTIONAL = /^(dates|handover|v1|witnessed)\/|^index\/head$|\.p\/\d+$/;
 const COMPRESSIONS = { gzip: "1f8b08", Zstandard: "28b52ffd" };
@@ -71,11 +70,8 @@ async function request(base: string, path: string, limit: number | Condense, cac
     }
     if (status === 451) throw new Refusal("unreachable", "the file is unavailable for legal reasons (HTTP 451)", path);
     if (status !== 200) {
-      throw new (PASSING.includes(status) ? TransientError : Refusal)(
-        "unreachable",
-        `the server answers ${status}`,
-        path,
-      );
+      const isTransient = status === 408 || status === 429 || status >= 500;
+      throw new (isTransient ? TransientError : Refusal)("unreachable", `the server answers ${status}`, path);
     }
     hasBegun = true;
     if (typeof limit !== "number") return await limit(readParts(answer.body, heard));

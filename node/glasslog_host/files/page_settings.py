@@ -61,6 +61,8 @@ def normalize_address(text: str) -> str:
     if found is None:
         if "://[" in text:
             raise ValueError("is an IPv6 address, which a Content-Security-Policy cannot list: give the host's name")
+        if re.match(r"https?://[^/]*(?:_|\.(?:[:/]|$))", text):
+            raise ValueError("has an underscore or a final dot in its host, which an explorer's page cannot list")
         raise ValueError("is not https://HOST[:PORT][/PATH], in ASCII letters, digits and . _ ~ -")
     scheme, host, port = found[1].lower(), found[2].lower(), found[3]
     is_local = _parse_ipv4(host).is_loopback if _NUMBER.fullmatch(host.rpartition(".")[2]) else host == "localhost"

@@ -69,9 +69,8 @@ def is_interruption(error: ClientError) -> bool:
 
 
 def _is_temporary(status: int) -> bool:
-    from glasslog_host.http.http_messages import TEMPORARY  # lazy: help needs no HTTP
-
-    return status in TEMPORARY
+    """Judge a node's own status. Unlike a proxy's, its 500 (a bug), 501 and 507 (a full disk) do not pass."""
+    return status in (408, 429, 502, 503, 504)
 
 
 def check_not_rejected(progress: Mapping[str, Any]) -> None:

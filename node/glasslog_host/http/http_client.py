@@ -287,6 +287,8 @@ def _explain(error: Exception, request: Request, route: Route | None) -> NoRespo
         return NoResponseError(f"no data for {request.silence:g} seconds", route)
     if isinstance(error, _BROKEN):
         return BrokenOffError("the connection broke off", route)
+    if str(error).startswith("Tunnel connection failed: 5"):  # the standard library gives the status only as text
+        return BrokenOffError(str(error).lower(), route)
     if isinstance(error, http.client.BadStatusLine):
         return NoResponseError("its response is not HTTP", route)
     return NoResponseError(str(error).lower() or type(error).__name__, route)

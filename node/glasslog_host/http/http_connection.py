@@ -131,7 +131,8 @@ class Connection(http.client.HTTPConnection):
             super().connect()
         self._limits.watch(self.sock)
         if self._tls is not None:
-            self.sock = self._tls.wrap_socket(self.sock, server_hostname=self._tls_name)
+            name = self._tls_name.removesuffix(".")  # certificates and SNI have no final dot (RFC 6066)
+            self.sock = self._tls.wrap_socket(self.sock, server_hostname=name)
 
     def _connect_unix(self) -> None:
         if not hasattr(socket, "AF_UNIX"):

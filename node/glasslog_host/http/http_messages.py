@@ -16,7 +16,8 @@ Condense: TypeAlias = Callable[[Iterable[bytes]], bytes]
 """A function that reads a body of any length in parts, and returns what to keep. A retry calls it again."""
 
 REDIRECTS = frozenset((301, 302, 303, 307, 308))
-TEMPORARY = frozenset((408, 429, 502, 503, 504))  # the same request may succeed later
+SERVER_ERRORS = range(500, 600)  # buckets and CDNs use many of them for a passing fault
+TEMPORARY = frozenset((408, 429, *SERVER_ERRORS))  # the same request may succeed later
 _GATEWAY_ERRORS = (502, 503, 504)
 _UNKNOWN_AUTHORITY = (2, 18, 19, 20, 21)  # OpenSSL's codes for a chain that ends at no trusted certificate
 _PAGE = re.compile(rb"(?:\xef\xbb\xbf)?\s*<(?:!doctype html|html|head|!--)\b", re.IGNORECASE)
@@ -83,11 +84,11 @@ class HttpResponse:
         fact = f"{shown} answered with HTTP status {self.status}"
         if self.retry_after is not None:
             fact += f" and asks to retry in {self.retry_after:.0f} seconds"
-        if self.proxy is not None and self.status in (403, 407, 500, *_GATEWAY_ERRORS):
+        if self.proxy is not None and self.status in (403, 407, *SERVER_ERRORS):
             return blame_proxy(fact, self.proxy, wants_login=self.status == HTTPStatus.PROXY_AUTHENTICATION_REQUIRED)
         if self.status in _GATEWAY_ERRORS:
             return Explanation(fact, "the server behind this address is not available; try again later")
-        if self.status in TEMPORARY:
+        if self.status in TEMPORARY and self.status != HTTPStatus.NOT_IMPLEMENTED:  # a web server that takes no POST
             return Explanation(fact, "try again later")
         if self.status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE:
             return Explanation(fact, "ask the server's administrator to allow larger requests in its reverse proxy")
@@ -140,7 +141,7 @@ class NoResponseError(Exception):
 
 
 class BrokenOffError(NoResponseError):
-    """A connection that broke before the response was complete; a retry may succeed."""
+    """A connection that broke before the response was complete, or that a proxy failed to make; a retry may succeed."""
 
 
 def blame_proxy(fact: str, proxy: str, *, wants_login: bool = False) -> Explanation:

@@ -113,7 +113,8 @@ def _is_listed(name: str, port: int, no_proxy: str) -> bool:
         if parts is not None and int(parts["port"] or port) != port:
             continue
         item = entry if parts is None else parts["address"] or parts["name"] or ""
-        if item == "*" or f".{name}".endswith(f".{item.lstrip('*.')}"):
+        domain = item.lstrip("*.").removesuffix(".")
+        if item == "*" or f".{name.removesuffix('.')}".endswith(f".{domain}"):
             return True
         with suppress(ValueError):
             if ip_address(name) in ip_network(item, strict=False):
