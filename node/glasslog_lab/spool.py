@@ -43,6 +43,7 @@ from glasslog_lab._submission import spool_files
 from glasslog_lab._submission.spool_files import (
     SUBMISSION_NAME,
     describe_invalid,
+    describe_unfinished,
     encode_record,
     move,
     read_content,
@@ -141,7 +142,7 @@ class Spool:
             rules: The protocol rules of the target log.
 
         Returns:
-            An error for each file that could not be imported.
+            An error for each file that could not be imported to its end.
         """
         problems, imports = list[OperatingError](), Imports(self.folder)
         paths = imports.list_pending(self.names())
@@ -156,12 +157,14 @@ class Spool:
         return problems
 
     def _import(self, path: Path, imports: Imports, rules: Rules) -> None:
-        content = read_content(path, rules)
+        content = read_content(path, rules, may_grow=True)
         for items in imports.split_pending(path, content.items):
             for item in _pack_as(items, content.media_type):
                 self.put(replace(item, as_is=_is_as_is(path)))
                 imports.known.add(item.key)
-        imports.finish(path, content)
+        kept = imports.finish(path, content)
+        if content.is_unfinished:
+            raise describe_unfinished(kept)
 
     def read(self, name: str) -> Waiting | None:
         """Return the submission in the queued file ``name``, or None if another process has just moved it.

@@ -388,6 +388,26 @@ def test_a_growing_file_is_logged_once_whatever_crashes(steps: list[tuple[int, b
         assert all(b"".join(node.ledger).count(encode_statement(line)) == 1 for line in written)
 
 
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+@pytest.mark.parametrize("complete", [0, 1, 2])
+def test_the_lines_before_an_unfinished_one_are_sent_and_the_rest_follows_once(
+    tmp_path: Path, complete: int, encoding: str
+) -> None:
+    statements = [make(number) for number in range(4)]
+    lines = [to_json(statement) + "\n" for statement in statements]
+    data = "".join(lines).encode(encoding)
+    cut = len("".join(lines[:complete]).encode(encoding)) + 41
+    node = FakeNode()
+    with (tmp_path / "job.jsonl").open("ab", buffering=0) as file, node.client(tmp_path) as client:
+        file.write(data[:cut])
+        for _ in range(2):  # the job may have been killed, so the rest is reported until it is complete
+            assert [problem.code for problem in client.send_spool().problems] == ["SPOOL-04"]
+            assert b"".join(node.ledger) == b"".join(map(encode_statement, statements[:complete]))
+        file.write(data[cut:])
+        assert client.send_spool().problems == ()
+    assert b"".join(node.ledger) == b"".join(map(encode_statement, statements))
+
+
 def test_a_refusal_is_reported_until_its_file_is_deleted(tmp_path: Path) -> None:
     (item,) = pack([encode_statement(make_misspelt(1))])
     Spool(tmp_path).put(item)

@@ -243,7 +243,10 @@ def _read_all(file: str, rules: Rules, waivers: frozenset[str]) -> list[tuple[Pa
     queued += filter(is_ours, (folder / name for name in names))
     files = [(path, read_content(path, rules).items) for path in queued if Spool(path.parent).read(path.name)]
     for path in imports.list_pending(names):
-        groups = imports.split_pending(path, read_content(path, rules).items)
+        content = read_content(path, rules, may_grow=True)
+        if content.is_unfinished:
+            print_error(f"warning: the last line of {path} is unfinished, and would not be sent")
+        groups = imports.split_pending(path, content.items)
         files.append((path, [item for group in groups for item in group]))
     return files
 

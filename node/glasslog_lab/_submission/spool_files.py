@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import json
 import os
 import re
@@ -34,19 +35,27 @@ _OWN_FOLDERS = ("done", "refused", "waivers")
 
 
 class Content(NamedTuple):
-    """A file's encoded items, the media type under which they are sent, and the number of bytes that were read."""
+    """A file's encoded items, the media type under which they are sent, and the number of bytes that they take.
+
+    ``is_unfinished`` says that an incomplete line follows them.
+    """
 
     items: list[bytes]
     media_type: str
     size: int
+    is_unfinished: bool = False
 
 
-def read_content(path: Path, rules: Rules) -> Content:
-    """Read a file of attestations; raise FileNotFoundError, SPOOL-02 or SPOOL-04."""
+def read_content(path: Path, rules: Rules, *, may_grow: bool = False) -> Content:
+    """Read a file of attestations; raise FileNotFoundError, SPOOL-02 or SPOOL-04.
+
+    If a job may still be writing it, JSON Lines are read up to the last complete one.
+    """
     if path.suffix.lower() not in SUFFIXES:
         step = f"remove it, or rename it to one of {', '.join(SUFFIXES)}"
         raise OperatingError("SPOOL-02", f"{path} has an unknown file type", step)
-    data = read_file(path)
+    whole = read_file(path)
+    data = _drop_unfinished_line(whole, path.suffix) if may_grow else whole
     body, media_type = detect_format(data, path.suffix)
     try:
         items = list_items(body, media_type, rules)
@@ -56,7 +65,26 @@ def read_content(path: Path, rules: Rules) -> Content:
             raise describe_invalid(path, fact, f"{step}; then remove it from the spool") from error
         step = "if a job is still writing it, send the spool again afterwards; otherwise correct or remove it"
         raise describe_invalid(path, _locate(error, body, media_type), step) from error
-    return Content(items, CBOR if media_type in (JSON, NDJSON) else media_type, len(data))
+    return Content(items, CBOR if media_type in (JSON, NDJSON) else media_type, len(data), len(data) < len(whole))
+
+
+def _drop_unfinished_line(data: bytes, suffix: str) -> bytes:
+    """Return JSON Lines without a last line that has no line break and is not JSON, and all other data unchanged."""
+    encoding = {codecs.BOM_UTF16_LE: "utf-16-le", codecs.BOM_UTF16_BE: "utf-16-be"}.get(data[:2], "utf-8")
+    lines, line_break, rest = data.rpartition("\n".encode(encoding))
+    if not lines.strip() or not rest.strip():
+        return data
+    with suppress(ValueError, RecursionError):
+        json.loads(rest.decode(encoding))
+        return data  # only its line break is missing
+    complete = lines + line_break
+    return complete if detect_format(complete, suffix)[1] == NDJSON else data
+
+
+def describe_unfinished(path: Path) -> OperatingError:
+    """Return the error SPOOL-04 for a file of which all but the last line is queued."""
+    step = "if a job is still writing it, send the spool again afterwards; otherwise complete or delete that line"
+    return OperatingError("SPOOL-04", f"the last line of {path} is unfinished; the lines before it are queued", step)
 
 
 def _locate(error: RequestError, body: bytes, media_type: str) -> str:

@@ -115,8 +115,8 @@ class Imports:
                 longest = count
         return longest
 
-    def finish(self, path: Path, content: Content) -> None:
-        """Record that a file's content is queued, and keep the file in ``done``."""
+    def finish(self, path: Path, content: Content) -> Path:
+        """Record that a file's content is queued, keep the file in ``done``, and return its path there."""
         name, is_new = path.name, path.parent != self._done
         if is_new and (self._done / name).exists():  # an earlier job may still write to that file
             name = f"{time.time_ns()}-{name[-_NAME_KEPT:]}"
@@ -125,6 +125,7 @@ class Imports:
             write_durably(self._records / name, encode_record(record))
         if is_new:
             move(path, self._done, name)
+        return self._done / name
 
 
 def _digest(items: Sequence[bytes]) -> str:
