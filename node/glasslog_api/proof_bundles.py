@@ -9,7 +9,8 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
-from glasslog.bundle.builder import make_bundle, make_dated_bundle
+from glasslog.bundle.builder import export_tlog_proof, make_bundle, make_dated_bundle
+from glasslog.bundle.encoding import entry_bundle
 from glasslog.bundle.verifier import verify_bundle
 from glasslog.errors import ProtocolError
 from glasslog.ledger.block import decode_header_leaf
@@ -19,7 +20,9 @@ from glasslog_host.files.file_io import cannot_write, write_atomically
 from glasslog_host.shell_commands import format_command
 from glasslog_reader._log_view import LogView
 from glasslog_reader._publisher_bundles import extend_bundle, find_credit
+from glasslog_reader._searching.newest_checkpoint import open_newest
 from glasslog_reader._sources.entry_reader import SourceReader
+from glasslog_reader._witnessing.witnessed_log import open_with_cosignatures
 from glasslog_reader.light._trust_root import follow_to_newest
 
 _ID = re.compile("[0-9a-f]{64}")
@@ -71,6 +74,21 @@ def make_from_log(log: str, entry: str, *, dated: bool = True, policy: Policy | 
                 f"give an author's entry below the published size, or audit the log: {format_command('audit', log=log)}"
             )
             raise RequestError("PROVE-01", error.fact, step, status=0) from error
+
+
+def make_witnessed_tlog_proof(log: str, bundle: bytes) -> bytes | None:
+    """Return the tlog-proof of a bundle's entry under the log's witnessed checkpoint; None unless that covers it.
+
+    Raises:
+        OperatingError: The log cannot be read; WITNESS-05, that checkpoint is not of this log.
+    """
+    index = entry_bundle(bundle).index
+    with as_operating(), ExitStack() as stack:
+        whole, _, _ = open_newest(stack, log, None, None, at_least=0, wait=0)
+        witnessed = open_with_cosignatures(whole.source, index)
+        if witnessed is None:
+            return None
+        return export_tlog_proof(make_bundle(SourceReader(witnessed), index))
 
 
 @dataclass(frozen=True, slots=True)

@@ -28,7 +28,13 @@ from glasslog_reader._searching.relied_authors import rely_on_works
 from glasslog_reader._seen_log import SeenLog
 from glasslog_reader._sources import Upstream, open_side, open_source
 from glasslog_reader._trust_files import load_policy
-from glasslog_reader._witnessing.witnessed_log import WitnessedLog, limit_to_witnessed, locate_witnessed, read_witnessed
+from glasslog_reader._witnessing.witnessed_log import (
+    LaggingWitnessError,
+    WitnessedLog,
+    limit_to_witnessed,
+    locate_witnessed,
+    read_witnessed,
+)
 from glasslog_reader.light._trust_root import FollowedPolicy, follow_source, read_trust_root
 
 if TYPE_CHECKING:
@@ -42,6 +48,7 @@ Progress: TypeAlias = Callable[[], AbstractContextManager[Callable[[str, int, in
 
 WAIT_SECONDS = 30.0
 UNINDEXED_MAX = 1 << 15  # entries that every search of an indexed question would have to read
+_UNWITNESSED = ("WITNESS-05", "WITNESS-07", "WITNESS-11", "SOURCE-03")  # these do not prevent an audit
 
 
 class AskedModel(NamedTuple):
@@ -128,7 +135,10 @@ class LogView(ExitStack):
     @cached_property
     def signed(self) -> Lookup:
         """The search of all that the validators have signed, which can only object to a model (N10)."""
-        lookup = self.lookup
+        try:
+            lookup = self.lookup
+        except LaggingWitnessError:
+            return self.unwitnessed
         if not (unread := lookup.witnessed.unread):
             return lookup
         signed = self.open_lookup(at_least=lookup.size + unread, wait=0, needs_witnesses=False)
@@ -137,6 +147,11 @@ class LogView(ExitStack):
             copies = self.target, locate_witnessed(signed.source)
             raise ForkedError("WITNESS-05", fact, copies, proven=True, policy=self.policy)
         return signed
+
+    @cached_property
+    def unwitnessed(self) -> Lookup:
+        """The search of the whole log, which has not been compared with a witnessed part. It can only object."""
+        return self.open_lookup(needs_witnesses=False)
 
     def open_lookup(
         self,
@@ -173,6 +188,7 @@ class LogView(ExitStack):
                 root = root.with_witnesses(None)
             trusted = None if root is None else root.witnesses or root.epochs[0].policy
             opened = open_newest(stack, self.target, self._source, trusted, at_least=at_least, wait=wait)
+            opened[0].require_policys_keys(trusted)
             lookup = Lookup(*opened, policy=policy, trust_root=root or genesis_hash, earlier=earlier)
             self.enter_context(stack.pop_all())
         return lookup
@@ -301,11 +317,12 @@ class LogView(ExitStack):
         """Return the part that the policy's witnesses cosigned, or else the whole log and why they did not."""
         whole = WitnessedLog(self._open_source())
         try:
-            return self.witnessed, None
+            self.witnessed.require_policys_keys(self.trusted)
         except (ProtocolError, OperatingError) as error:
-            if isinstance(error, OperatingError) and error.code not in ("WITNESS-05", "WITNESS-07", "SOURCE-03"):
+            if isinstance(error, OperatingError) and error.code not in _UNWITNESSED:
                 raise
             return whole, error
+        return self.witnessed, None
 
 
 class _LookupOptions(TypedDict, total=False):

@@ -16,6 +16,7 @@ from glasslog_reader._witnessing.witnessed_bundles import load_policy_for_bundle
 from glasslog_reader.light import LightClient, LightError
 from support.audit_ledger import LAB, flip
 from support.command_line import run_cli
+from support.monitored_log import withdraw
 from support.released_log import change_proof, verify
 from support.witnessed_log import WitnessedReleases, cosign
 
@@ -252,3 +253,32 @@ def test_a_caller_that_does_not_ask_for_witnesses_is_refused(log):
     assert load_policy(log.policy()) == log.world.policy
     with pytest.raises(glasslog.OperatingError, match="POLICY-12"):
         load_policy(log.required)
+
+
+def test_a_witness_that_lags_after_a_rotation_is_named_and_hides_no_withdrawal(log):
+    kept, withdrawn = log.release(1), log.release(2)
+    before = cosign(log.world.note)
+    log.world.change(renew=NAMES)
+    log.attest(LAB, withdraw(log.latest))
+    updated, mirror = log.top / "updated", log.serve(before)
+    assert run_cli("log", "policy", "update", log.required, mirror, "-o", updated).returncode == 0
+    for policy in (log.required, updated):
+        assert verify(withdrawn, policy, "--log", mirror)[:2] == (1, ["withdrawn"])
+    assert verify(kept, updated, "--log", mirror)[:2] == (2, ["WITNESS-11"])
+    for command, status in ((("audit",), 3), (("log", "list"), 2)):
+        done = run_cli(*command, "--log", mirror, "--policy", updated)
+        assert (done.returncode, "a.example/w, b.example/w" in done.stdout + done.stderr) == (status, True), done
+    with pytest.raises(LightError, match=r"WITNESS-11 .*a\.example/w"):
+        LightClient.open(log.top / "light", policy=updated).update(mirror)
+
+
+def test_a_tlog_proof_has_the_witnessed_checkpoint_if_that_covers_the_entry(log):
+    log.release(1)
+    witnessed, early = cosign(log.world.note), log.world.state.size - 3
+    log.release(2)
+    mirror, leaf, proof = log.serve(witnessed), log.top / "leaf", log.top / "proof"
+    for entry, status in ((early, 0), ("latest", 1)):
+        made = run_cli("log", "prove", entry, "--log", mirror, "--format", "tlog-proof", "--leaf", leaf, "-o", proof)
+        assert made.returncode == 0, made.stderr
+        assert run_cli("verify", proof, "--content", leaf, "--policy", log.required).returncode == status
+        assert run_cli("verify", proof, "--content", leaf, "--policy", log.policy()).returncode == 0

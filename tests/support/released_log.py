@@ -56,6 +56,7 @@ class ReleasedLog:
             access="weights",
         ).statement(*list_subjects(model))
         self.attest(LAB, model, release)
+        self.latest = release
         with open_lookup(self.mirror(), self.policy()) as lookup:
             entries = lookup.find([statement_id(model), statement_id(release)], subjects_only=True)
             proof = make_proof(lookup, entries, entries[-1], download.measured, [])

@@ -139,6 +139,8 @@ def read_request(allowlist: Path, log: str | None, policy: Path | None, trust: S
 
 def list_inventory(log: LogJudge) -> list[InventoryRow]:
     """Return the rows, the one that changed last first. Raises OperatingError as ``Lookup.find`` and ``SeenLog``."""
+    if log.lag is not None:
+        raise log.lag
     entries = _find_entries(log.witnessed, log.request.authors)
     models = [*_group_pins(entries), *_group_releases(entries)]
     for lookup in (log.witnessed, log.signed):

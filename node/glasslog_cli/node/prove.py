@@ -14,12 +14,12 @@ import typer
 from glasslog.bundle.builder import export_tlog_proof
 from glasslog.bundle.encoding import PUBLISHER_HEAD, Bundle, PublisherBundle, entry_bundle, is_dated
 from glasslog.encoding.statement import ENVELOPE_TYPE
-from glasslog_api.proof_bundles import make_from_log
+from glasslog_api.proof_bundles import make_from_log, make_witnessed_tlog_proof
 from glasslog_cli.node.client import NodeClient, connect, find_policy, locate
 from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOption, location_option
-from glasslog_cli.output import print_json, print_line
+from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_host.contexts import resolve_publisher
-from glasslog_host.errors import RequestError, refuse
+from glasslog_host.errors import OperatingError, RequestError, refuse
 from glasslog_host.files.output_files import write_output
 from glasslog_host.http.client_errors import ClientError
 from glasslog_host.shell_commands import format_command
@@ -98,12 +98,13 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     if log is None:
         with connect(config, url, token_file, starts=True) as node:
             bundle = _fetch(node, f"{path}?version=2" if dated else path, entry)
+            address = locate(config, url, None, write=False)[0]
             if ENVELOPE_TYPE.encode() in bundle:
-                bundle = _extend(bundle, locate(config, url, None, write=False)[0], dated=dated)
+                bundle = _extend(bundle, address, dated=dated)
+            data = _encode(add_opening(bundle), form, address)
     else:
         bundle = make_from_log(log, entry, dated=dated)
-    bundle = add_opening(bundle)
-    data = export_tlog_proof(bundle) if form is ProofFormat.TLOG_PROOF else bundle
+        data = _encode(add_opening(bundle), form, log)
     if leaf is not None:
         write_output(leaf, entry_bundle(bundle).entry)
     write_output(output, data)
@@ -119,6 +120,18 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         print_line(f"{output}: {len(data)} bytes. Next: {step}{named}")
         if (is_publishers := data.startswith(PUBLISHER_HEAD)) or dated:
             print_line(_PUBLISHER if is_publishers else _DATED if is_dated(data) else _UNDATED)
+
+
+def _encode(bundle: bytes, form: ProofFormat, log: str) -> bytes:
+    """Return a bundle in a format. A tlog-proof is verified alone, so it needs the witnesses' cosignatures (N9)."""
+    if form is not ProofFormat.TLOG_PROOF:
+        return bundle
+    try:
+        witnessed = make_witnessed_tlog_proof(log, bundle)
+    except OperatingError as error:
+        print_error(f"warning: the proof has no witness's cosignature: {error.fact} ({error.code})")
+        witnessed = None
+    return witnessed or export_tlog_proof(bundle)
 
 
 def _fetch(node: NodeClient, path: str, entry: str) -> bytes:

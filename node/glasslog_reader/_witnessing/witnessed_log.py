@@ -15,7 +15,7 @@ from glasslog.ledger.date_list import DateList
 from glasslog.light.epoch_transitions import EpochTransitionProof
 from glasslog.trust.policy import Policy
 from glasslog.trust.witness_protocol import Witnessed, check_witnesses, drop_witness_lines
-from glasslog_host.errors import ForkedError, refuse
+from glasslog_host.errors import ForkedError, OperatingError, refuse
 from glasslog_host.files.static_log_files import LogFolder
 from glasslog_reader._checkpoint_files import read_checkpoint
 from glasslog_reader._sources import Upstream
@@ -24,6 +24,10 @@ from glasslog_reader._sources.static_tiles import TlogSource
 from glasslog_reader.light._trust_root import is_confirmed
 
 WITNESSED = "witnessed/checkpoint"
+
+
+class LaggingWitnessError(OperatingError):
+    """The witnesses have cosigned nothing that the trust policy's validators signed, as after a key rotation."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +61,20 @@ class WitnessedLog:
             return []
         later = f" The log has {self.unread:,} later entries, which {treatment}."
         return [self.witnessed.sentence + (later if self.unread else "")]
+
+    def require_policys_keys(self, policy: Policy | None) -> None:
+        """Raise LaggingWitnessError (WITNESS-11) if a policy confirms the published checkpoint, but not this one."""
+        if policy is None or self.witnessed is None or self.published is None:
+            return
+        if is_confirmed(self.source, policy, read_published(self.source)[1]):
+            return
+        if is_confirmed(self.published, policy, read_published(self.published)[1]):
+            fact = (
+                f"{', '.join(self.witnessed.names)} last cosigned the log at size {self.source.size:,}, "
+                "which the validators did not sign with the keys in your trust policy"
+            )
+            step = "after a key rotation, a witness needs the new log keys: ask the log's operator to send them"
+            raise LaggingWitnessError("WITNESS-11", fact, step)
 
     def limit_time(self, signed: int) -> int:
         """Return the time, in seconds since 1970, from which to measure the age of a checkpoint signed at this time."""
@@ -95,10 +113,26 @@ def limit_to_witnessed(source: Upstream, policy: Policy | None) -> WitnessedLog:
     if published == checkpoint:
         return WitnessedLog(source, witnessed)
     unread = max(0, published.size - checkpoint.size)
-    return WitnessedLog(_LogAtCheckpoint(source, note, policy), witnessed, unread, source if unread else None)
+    limited = _LogAtCheckpoint(source, drop_witness_lines(note, policy), note)
+    return WitnessedLog(limited, witnessed, unread, source if unread else None)
 
 
-def require_same_log(source: Upstream, note: Note, policy: Policy) -> Checkpoint:
+def open_with_cosignatures(source: Upstream, index: int) -> Upstream | None:
+    """Return the log at its witnessed checkpoint, with every signature, or None unless that covers a log index.
+
+    No signature is verified. Raises as ``limit_to_witnessed``.
+    """
+    data = read_witnessed(source)
+    if data is None:
+        return None
+    note, checkpoint = read_checkpoint(data, f"the witnessed checkpoint of {source.label}")
+    if checkpoint.size <= index:
+        return None
+    require_same_log(source, note, None)
+    return _LogAtCheckpoint(source, note, note)
+
+
+def require_same_log(source: Upstream, note: Note, policy: Policy | None) -> Checkpoint:
     """Check that a log's published checkpoint is consistent with a witnessed one, and return the published one.
 
     Raises:
@@ -123,17 +157,17 @@ def require_same_log(source: Upstream, note: Note, policy: Policy) -> Checkpoint
             raise UnconfirmedError("WITNESS-05", fact) from None
     if not is_consistent or published.origin != witnessed.origin:
         fact = f"the served log differs from the one that witnesses cosigned at size {witnessed.size}"
-        proven = all(is_confirmed(source, policy, each) for each in (signed, note))
+        proven = policy is not None and all(is_confirmed(source, policy, each) for each in (signed, note))
         raise ForkedError("WITNESS-05", fact, (source.label, locate_witnessed(source)), proven=proven)
     return published
 
 
 class _LogAtCheckpoint(TlogSource):
-    """A log that publishes its witnessed checkpoint, without the witnesses' lines, and has nothing later."""
+    """A log that publishes its witnessed checkpoint, with the signatures of ``published``, and has nothing later."""
 
-    def __init__(self, source: Upstream, note: Note, policy: Policy) -> None:
+    def __init__(self, source: Upstream, published: Note, witnessed: Note) -> None:
         self.label, self._source = source.label, source
-        self._notes = {"checkpoint": drop_witness_lines(note, policy).format(), WITNESSED: note.format()}
+        self._notes = {"checkpoint": published.format(), WITNESSED: witnessed.format()}
 
     def read(self, path: str, *, size_max: int) -> bytes | None:
         if path in self._notes or not isinstance(self._source, TlogSource):

@@ -27,7 +27,7 @@ from glasslog_reader._log_view import LogView
 from glasslog_reader._publisher_bundles import extend_bundle
 from glasslog_reader._sources import open_source
 from glasslog_reader._sources.entry_reader import SourceReader
-from glasslog_reader._witnessing.witnessed_log import WitnessedLog
+from glasslog_reader._witnessing.witnessed_log import LaggingWitnessError, WitnessedLog
 from glasslog_reader.light._state_file import StateFile
 from glasslog_reader.light._trust_root import follow_saved, read_bounded, read_trust_root, translate_file_errors
 
@@ -205,9 +205,10 @@ class LightClient:
             view = stack.enter_context(LogView(str(log), trusted.witnesses, source=source))
             try:
                 opened = view.witnessed
+                opened.require_policys_keys(trusted.witnesses)
             except ForkedError as error:
                 raise LightError("LIGHT-06" if error.proven else error.code, error.fact, error.next_step) from error
-            except ProtocolError as error:
+            except (ProtocolError, LaggingWitnessError) as error:
                 raise LightError(error.code, error.fact, error.next_step) from error
             yield opened
 

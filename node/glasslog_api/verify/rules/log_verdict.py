@@ -36,6 +36,7 @@ from glasslog_reader._searching.query import Query
 from glasslog_reader._seen_log import SeenLog
 from glasslog_reader._trusted_examiners import check_trust
 from glasslog_reader._verdict_claims import VerdictStore
+from glasslog_reader._witnessing.witnessed_log import LaggingWitnessError
 
 _OBJECTING_TYPES = frozenset(
     uri for kind in (CompromiseNotice, Admission, Replay, GradedFinding) for uri in kind.type_uris()
@@ -53,11 +54,21 @@ def open_log(request: Request) -> Generator[LogJudge]:
 
 
 class LogJudge:
-    """Gives a request's verdicts, from what the required witnesses cosigned and from all that validators signed."""
+    """Gives a request's verdicts, from what the required witnesses cosigned and from all that validators signed.
+
+    If the policy confirms no witnessed part, ``lag`` says why. Both lookups then search the whole log, and no verdict
+    accepts a model.
+    """
 
     def __init__(self, request: Request, view: LogView) -> None:
         self.request, self.view = request, view
-        self.witnessed, self.signed = view.lookup, view.signed
+        self.lag: LaggingWitnessError | None = None
+        try:
+            self.witnessed = view.lookup
+        except LaggingWitnessError as error:
+            self.lag = error
+            self.witnessed = view.unwitnessed
+        self.signed = view.signed
         check_trust(request.trust, self.signed.epochs, self.signed.publisher, self.signed.size)
 
     def search_pins(self, query: Query) -> list[Entry]:
@@ -119,12 +130,16 @@ class _Views:
 
     def __init__(self, search: LogSearch, judge: Callable[[Find], Outcome], log: LogJudge) -> None:
         self._judge, self._witnessed, self._signed = judge, log.witnessed, log.signed
+        self._lag = log.lag
         self._of_witnessed = search
         self._of_signed = search if log.signed is log.witnessed else search.move_to(log.signed)
 
     def judge_copy(self) -> Outcome:
         """Return the verdict on the witnessed part, with what the later entries have against the model."""
         outcome = self._judge(self._of_witnessed.find)
+        is_refused = isinstance(outcome, VerificationError) and outcome.status == REFUSED
+        if self._lag is not None and not is_refused:
+            return VerificationError(UNDETERMINED, [Reason(self._lag.code, self._lag.fact, self._lag.next_step)])
         if self._signed is self._witnessed:
             return outcome
         later = self._judge(self._of_signed.find)

@@ -151,6 +151,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     kinds = [uri for text in kind or () for uri in read_kinds(text)]
     filters = EntryFilter(place.authors, kinds, *_read_days(first, last))
     with LogView(place.log, place.policy) as view:
+        view.witnessed.require_policys_keys(view.trusted)
         published = open_listing(view.witnessed.source)
         _require_members([name for name in place.authors if not is_publisher(name)], published)
         followed = view.follow(view.witnessed.source)
