@@ -22,7 +22,9 @@ from glasslog_cli.verdicts import describe_operator
 from glasslog_host.contexts import Context, check_name, edit_contexts, is_same_node
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files.genesis_file import NetworkGenesis
+from glasslog_host.keys.checkpoint_keys import open_for_new_keys, parse_token_uri
 from glasslog_host.keys.governance_key import open_governance
+from glasslog_host.keys.pkcs11_uri import TokenUri
 from glasslog_host.on_demand_node import with_fresh_checkpoint
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
@@ -34,17 +36,19 @@ _NODE_MODULES = ("glasslog_node.startup", "glasslog_node.network.gossip", "glass
 _FOLDER = "The folder for the log, its keys and its configuration. Default: glasslog/NAME in ~/.local/share."
 _JURISDICTION = "Your jurisdiction, such as DE. You need one before the log grows into a consortium."
 _GOVERNANCE = "A folder for the governance key, or its pkcs11: URI in a hardware token. Default: FOLDER.governance."
+_CHECKPOINT_KEYS = "Keep the log key and the cosigning keys in the hardware token with this pkcs11: URI."
 _BIND = "The address of the HTTP API for your own clients. Default: a free port on 127.0.0.1."
 _PUBLIC_BIND = "The address at which `node serve-public` serves readers and publishers. Default: as --bind."
 _RESTORE = "Continue a lost log from DIR/keys and this mirror or backup. Repeat it for other copies and proof files."
 
 
-def command(
+def command(  # noqa: PLR0913 - a command's options
     name: Annotated[str, typer.Argument(help="Your organisation's permanent name in the log, such as acme.example.")],
     *,
     folder: Annotated[Path | None, typer.Option(metavar="DIR", help=_FOLDER)] = None,
     jurisdiction: Annotated[str | None, typer.Option(help=_JURISDICTION)] = None,
     governance: Annotated[str | None, typer.Option(metavar="FOLDER|URI", help=_GOVERNANCE)] = None,
+    checkpoint_keys: Annotated[str | None, typer.Option(metavar="URI", help=_CHECKPOINT_KEYS)] = None,
     bind: Annotated[str | None, typer.Option(metavar="HOST:PORT", help=_BIND)] = None,
     public_bind: Annotated[str | None, typer.Option(metavar="HOST:PORT", help=_PUBLIC_BIND)] = None,
     restore: Annotated[list[str] | None, typer.Option(metavar="COPY", help=_RESTORE)] = None,
@@ -61,12 +65,13 @@ def command(
         refuse("FOUND-09", f"{quote(name)} is not a valid name for a log", step)
     check_name(name)
     _check_packages()
+    uri = None if checkpoint_keys is None else _read_token_uri(checkpoint_keys)
     home = Path(os.path.abspath(folder or _find_data_home() / "glasslog" / name))  # noqa: PTH100  keeps links
     context = Context(node=str(home / "config.toml"), log=str(home / "data"), policy=str(home / "policy"))
     if restore:
         if jurisdiction is not None or governance is not None:
             refuse("INIT-05", "a restored log keeps its jurisdiction and governance key", "leave those options out")
-        _restore(name, context, _find_target(name, home, bind, public_bind), restore, json=json)
+        _restore(name, context, _find_target(name, home, bind, public_bind, uri), restore, json=json)
         return
     with edit_contexts() as contexts:  # under its lock, so that two commands cannot both create the log
         undo_interrupted_move(home)
@@ -81,18 +86,25 @@ def command(
         if name in contexts.named:
             step = f"choose another name, or remove that context: {format_command('context', 'remove', name)}"
             refuse("CONTEXT-04", f"the context {name} exists already", step)
-        with as_operating(), open_governance(governance or home.with_name(f"{home.name}.governance")) as offline:
+        with (
+            as_operating(),
+            open_governance(governance or home.with_name(f"{home.name}.governance")) as offline,
+            open_for_new_keys(uri) as token,
+        ):
             if isinstance(offline, Path) and offline.resolve().is_relative_to(home.resolve()):
                 refuse(
                     "INIT-02", f"the governance key belongs offline, not in {home}", "give --governance another folder"
                 )
-            log = NewLog(name, jurisdiction or UNDECLARED, bind, public_bind)
+            log = NewLog(name, jurisdiction or UNDECLARED, bind, public_bind, token)
             genesis = create_log(home, offline, log, time.time_ns() // 1_000_000)
+            token_lines = [] if token is None else token.describe()
         previous, contexts.current, contexts.named[name] = contexts.current, name, context
     with with_fresh_checkpoint(str(home / "data")):
         pass  # readers can open the log once its node has created the store and signed a checkpoint
 
     key_place = str(offline if isinstance(offline, Path) else offline.uri)
+    for line in token_lines:
+        print_error(line)
     if json:
         print_json({**_to_value(name, genesis, home), "governance": key_place})
     else:
@@ -100,18 +112,29 @@ def command(
     warn_of_overrides(name)
 
 
-def _find_target(name: str, home: Path, bind: str | None, public_bind: str | None) -> Target:
+def _read_token_uri(text: str) -> TokenUri:
+    uri = parse_token_uri(text)
+    if uri.path("pin-source") is None:
+        step = f"put the PIN into a file: {uri.option({'pin-source': 'FILE'})}"
+        refuse("PKCS11-04", "a node that starts on demand cannot ask for the token's PIN", step)
+    return uri
+
+
+def _find_target(name: str, home: Path, bind: str | None, public_bind: str | None, uri: TokenUri | None) -> Target:
     """Return the node to restore. A configuration that was saved, or left by an interrupted restore, is kept."""
     from glasslog_cli.node.restoration import Target  # slow to import
 
     config = home / "config.toml"
+    token = None if uri is None else str(uri)
     if not os.path.lexists(config):
-        target = Target.from_keys(home, bind, public_bind)
+        target = Target.from_keys(home, bind, public_bind, token)
     else:
         target = replace(Target.load(config), is_founding_only=True)
         http = target.settings.http
         if bind not in (None, http.bind) or public_bind not in (None, http.public_bind):
             refuse("INIT-05", f"{config} has other addresses", "leave out --bind and --public-bind, and edit that file")
+        if token not in (None, target.settings.checkpoint_keys):
+            refuse("INIT-05", f"{config} does not name this token", "leave out --checkpoint-keys, and edit that file")
     if (owner := target.settings.name) != name:
         refuse("INIT-05", f"the keys in {home} belong to {owner}, not to {name}", f"give {owner} as the name")
     return target

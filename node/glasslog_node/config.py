@@ -22,6 +22,8 @@ from glasslog.encoding.codec import is_name
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import read_small
 from glasslog_host.http.admin_socket import UNIX_PATH_BYTES_MAX
+from glasslog_host.keys.checkpoint_keys import parse_token_uri
+from glasslog_host.keys.pkcs11_uri import TokenUri
 from glasslog_host.node_address import (
     UNIX_PREFIX,
     anchor_bind,
@@ -107,6 +109,16 @@ def _check_network(value: str) -> str:
         ip_network(value, strict=False)
     except ValueError:
         raise ValueError("neither an IP address nor a range such as 10.0.0.0/8") from None
+    return value
+
+
+def _check_token_uri(value: str) -> str:
+    try:
+        is_absolute = parse_token_uri(value).path("pin-source") == TokenUri.parse(value).path("pin-source")
+    except OperatingError as error:
+        raise ValueError(error.fact) from None
+    if not is_absolute:
+        raise ValueError("pin-source is not an absolute path")
     return value
 
 
@@ -260,6 +272,9 @@ class NodeConfig(Section):
     )
     genesis: Path = Field(default=Path("genesis"), description="the network's genesis file")
     keys: Path = Field(default=Path("keys"), description="the folder of this member's keys, mode 0700")
+    checkpoint_keys: Annotated[str, AfterValidator(_check_token_uri)] | None = Field(
+        default=None, description="the pkcs11: URI of the token with the log and cosigning keys that are not files"
+    )
     newcomer: bool = Field(default=False, description="follow the log until a reconfiguration admits this member")
     on_demand: bool = Field(
         default=False, description="commands start this node while they need it; only for a single operator"
@@ -480,6 +495,7 @@ def _problem(detail: ErrorDetails) -> Problem:
         case _:
             message = str(detail.get("ctx", {}).get("error") or detail["msg"])
             is_shown = "tokens" not in detail["loc"] or not _SHOWN_TOKEN_KEYS.isdisjoint(detail["loc"])
+            is_shown = is_shown and where != "checkpoint_keys"  # it may have a PIN
             value = f" (it is {_format_value(detail['input'])})" if is_shown else ""
             return Problem("CONFIG-05", where, f"{message[:1].lower()}{message[1:]}{value}")
 

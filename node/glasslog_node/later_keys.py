@@ -8,6 +8,7 @@ from dataclasses import replace
 from glasslog.ledger.entry import Member
 from glasslog.ledger.membership import Membership
 from glasslog_host.errors import OperatingError
+from glasslog_host.keys.checkpoint_keys import CHECKPOINT_KEYS
 from glasslog_host.keys.key_files import Purpose, SecretKey, read_key
 from glasslog_host.keys.membership_requests import find_key, list_folders, signing_key
 from glasslog_node.config import NodeConfig
@@ -42,6 +43,8 @@ def replace_destroyed_keys(config: NodeConfig, member: Member, present: Membersh
         return member
 
     def choose(purpose: Purpose, public: bytes | None) -> bytes | None:
+        if config.checkpoint_keys is not None and purpose in CHECKPOINT_KEYS:
+            return public  # a key without a file is in the token
         later = [] if public is None else list_later_keys(config, purpose, present.epoch)
         if later and find_key(config.keys, purpose, config.name, public) is None:
             return signing_key(later[0]).public

@@ -10,6 +10,7 @@ import secrets
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from hashlib import sha256
 
 import structlog
@@ -86,6 +87,8 @@ from glasslog_node.store_io import IndexPacer
 from glasslog_node.submission.queue_review import review_queue
 from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_node.submission.service import Author
+from glasslog_node.token_cosigning import TokenCosigner
+from glasslog_node.token_keys import TokenKeys
 from glasslog_node.validation_pacing import ValidationPacer
 from glasslog_store.archive_reader import ArchiveError
 from glasslog_store.search_index import SearchIndex
@@ -109,7 +112,7 @@ class ValidatorKeys:
     """A validator's vote signer and its three checkpoint keys."""
 
     sign_vote: Callable[[bytes], bytes]
-    cosigner: CosignerKeys
+    cosigner: CosignerKeys | TokenKeys
 
 
 @dataclass(frozen=True, slots=True)
@@ -195,6 +198,8 @@ class Runtime:
             screen_entries=find_entry_screen(),
         )
         self.replica = Replica(config, durable)
+        in_token = keys.cosigner if keys is not None and isinstance(keys.cosigner, TokenKeys) else None
+        self.token = TokenCosigner(in_token, self.replica, self.step)
         self._old_evidence = frozenset(durable.evidence)  # which the replica reports again at every start
         self._audiences = _list_audiences(name, membership, transport)
         self.outbox = Outbox(store, transport, self, self._audiences, metrics)
@@ -228,6 +233,7 @@ class Runtime:
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
             nursery.start_soon(self.outbox.run)
+            nursery.start_soon(self.token.run)
             await nursery.start(self._sync_server.run)
             await nursery.start(self.transport.run)
             self._put(self.replica.start(now(), self.operator_requests))
@@ -285,10 +291,15 @@ class Runtime:
             self._rate_limiter.record_request(effect)
             if isinstance(effect, EpochEnded | RollbackDetected) and self.author is not None:
                 self.author.leave()  # before the record is queued, so that no block is closed after it
-        if (intent := find_transition_cosign(effects)) is not None:
-            self.save_cosignature(
-                self._sign(intent)
-            )  # only the next epoch's replica sends it, once the intent is durable
+        intent = find_transition_cosign(effects)
+        if intent is not None and self.token.keys is not None:
+            self.token.put_last(intent, partial(self._queue, effects))
+        elif not self.token.is_ending:  # nothing may overtake the effects that end the epoch
+            self._queue(effects, None if intent is None else self._sign(intent))
+
+    def _queue(self, effects: Sequence[Effect], last_line: CosignatureMade | None) -> None:
+        if last_line is not None:
+            self.save_cosignature(last_line)  # only the next epoch's replica sends it, once the intent is durable
         self.outbox.put(effects)
         self.acted.set()
         self.acted = trio.Event()
@@ -465,11 +476,15 @@ class Runtime:
 
     def cosign(self, intent: Cosign) -> None:
         """Sign a checkpoint with all three keys; the intent to sign it is already durable (L9)."""
-        self.step(self._sign(intent))
+        if self.token.keys is None:
+            self.step(self._sign(intent))
+        else:
+            self.token.put(intent)
 
     def _sign(self, intent: Cosign) -> CosignatureMade:
         index = self.replica.index
         assert self._keys is not None
+        assert isinstance(self._keys.cosigner, CosignerKeys)
         assert index is not None
         checkpoint = Checkpoint(self.cosigners.origin, intent.size, intent.root)
         log, ed25519, mldsa44 = self._keys.cosigner.sign(checkpoint, intent.time)
@@ -555,16 +570,25 @@ class Runtime:
     def sign_readiness(self, request: SignReadiness) -> None:
         """Sign a readiness statement if this node has all of its next keys. Otherwise log the reason, once (RC3)."""
         statement = request.statement
+        on_failure = partial(self._log_lacking_keys, statement.terms)
         try:
             keys = self.load_keys(request.member)
         except OperatingError as error:
-            if statement.terms not in self._lacks_keys:
-                self._lacks_keys.add(statement.terms)
-                event = "this node lacks the keys that an approved reconfiguration gives it"
-                self._log.error(event, fingerprint=statement.terms.hex(), code=error.code, fact=error.fact)
+            on_failure(error)
             return
-        if keys is not None:
-            self.step(PeerMessage(self.name, replace(statement, signature=keys.sign_vote(statement.signed_bytes()))))
+        if keys is None:
+            return
+        ready = PeerMessage(self.name, replace(statement, signature=keys.sign_vote(statement.signed_bytes())))
+        if isinstance(keys.cosigner, CosignerKeys):
+            self.step(ready)
+        elif self._nursery is not None:
+            self._nursery.start_soon(self.token.check_next, keys.cosigner, partial(self.step, ready), on_failure)
+
+    def _log_lacking_keys(self, terms: bytes, error: OperatingError) -> None:
+        if terms not in self._lacks_keys:
+            self._lacks_keys.add(terms)
+            event = "this node lacks the keys that an approved reconfiguration gives it"
+            self._log.error(event, fingerprint=terms.hex(), code=error.code, fact=error.fact)
 
     def forgot(self, vote: RollbackDetected) -> None:
         """Log a detected rollback of the store and end this runtime, so that a new one starts in recovery (A20)."""

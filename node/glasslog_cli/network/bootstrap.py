@@ -22,6 +22,7 @@ from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.files.file_io import write_atomically
 from glasslog_host.files.genesis_file import NetworkGenesis, print_genesis
 from glasslog_host.files.output_files import write_output
+from glasslog_host.keys.checkpoint_keys import open_for_new_keys, parse_token_uri
 from glasslog_host.keys.governance_key import describe_token_key, open_governance
 from glasslog_host.keys.pkcs11_uri import is_uri
 from glasslog_host.member_cards import (
@@ -49,6 +50,8 @@ from glasslog_node.operations.bootstrap import (
 _ADDRESS = "The address at which other members reach your node. Validators need one."
 _PUBLIC = "The public address of your copy of the log, as https://HOST."
 _GOVERNANCE = "A folder for the governance key, or its pkcs11: URI in a hardware token. Default: NAME.governance."
+_NEW_CHECKPOINT_KEYS = "Create the log key and the cosigning keys in the hardware token with this pkcs11: URI."
+_CHECKPOINT_KEYS = "The pkcs11: URI of the hardware token with the log key and the cosigning keys."
 _OWN_KEY = "The folder of your governance key, or its pkcs11: URI in a hardware token."
 _FILES = (
     "The members' cards (signed public keys), the genesis and the founders' signatures, in any order. With --log, only "
@@ -82,6 +85,7 @@ def new_member(  # noqa: PLR0913, PLR0917 - a command's options
     governance: Annotated[str | None, typer.Option(metavar="FOLDER|URI", help=_GOVERNANCE)] = None,
     waives: WaiverFlag = False,
     json: JsonFlag = False,
+    checkpoint_keys: Annotated[str | None, typer.Option(metavar="URI", help=_NEW_CHECKPOINT_KEYS)] = None,
 ) -> None:
     """Create a member's keys, and a signed card with the public keys to send to the other members."""
     home, target = Path(name), Path(f"{name}.card")
@@ -89,8 +93,16 @@ def new_member(  # noqa: PLR0913, PLR0917 - a command's options
         raise OperatingError("FILE-10", f"{target} already exists")
     quota = quota_entries, quota_bytes
     applicant = MemberDetails(name, Role[role.upper()], jurisdiction, address, public, *quota, waives)
-    with as_operating(), open_governance(governance or Path(f"{name}.governance")) as offline:
-        card, signature = create_member(home, offline, applicant, time.time_ns() // 1_000_000)
+    if checkpoint_keys is not None and applicant.role is not Role.VALIDATOR:
+        raise typer.BadParameter("only a validator has checkpoint keys: leave out --checkpoint-keys")
+    uri = None if checkpoint_keys is None else parse_token_uri(checkpoint_keys)
+    with (
+        as_operating(),
+        open_governance(governance or Path(f"{name}.governance")) as offline,
+        open_for_new_keys(uri) as token,
+    ):
+        card, signature = create_member(home, offline, applicant, time.time_ns() // 1_000_000, token=token)
+        token_lines = [] if token is None else token.describe()
     text = print_card(card, signature)
     write_atomically(target, text.encode("ascii"), replace=False)
     digest = text.split(maxsplit=3)[2]
@@ -104,6 +116,8 @@ def new_member(  # noqa: PLR0913, PLR0917 - a command's options
         return
     print_line(f"{target}: the card, {digest[:16]}…")
     print_line(f"{home / 'keys'}: the node's keys. Keep a copy offline: they cannot be recreated")
+    if token_lines:
+        print_lines([*token_lines, "  Give `glasslog node init` the same --checkpoint-keys."])
     if has_governance and not isinstance(offline, Path):
         print_line(describe_token_key(offline))
         print_line(
@@ -179,23 +193,25 @@ def init(  # noqa: PLR0913, PLR0917 - a command's options
     policy: Annotated[Path | None, typer.Option(help=_POLICY)] = None,
     peer: Annotated[list[str] | None, typer.Option(metavar="NAME=HOST:PORT", help=_PEER)] = None,
     json: JsonFlag = False,
+    checkpoint_keys: Annotated[str | None, typer.Option(metavar="URI", help=_CHECKPOINT_KEYS)] = None,
 ) -> None:
     """Write a node's configuration, token, rollback guard and trust policy, once all founders have signed.
 
     With --log, the node joins a running network instead, and starts from an audited copy of its log.
     """
+    token = None if checkpoint_keys is None else str(parse_token_uri(checkpoint_keys))
     if log is not None:
         if policy is None or restored:
             raise typer.BadParameter("--log needs --policy, and is only for keys that were never used")
         peers = dict(map(_read_peer, peer or []))
-        joining = NodeSettings(listen, bind, explorer=True, is_newcomer=True, peers=peers)
+        joining = NodeSettings(listen, bind, explorer=True, is_newcomer=True, peers=peers, checkpoint_keys=token)
         _join(NewcomerNode.plan(folder, read_bootstrap_files(files).cards, joining), log, policy, json=json)
         return
     if policy is not None or peer:
         raise typer.BadParameter("--policy and --peer are for joining a running network: add --log")
     given, genesis = _read_genesis(files)
     check_time(given.cards.values(), time.time_ns() // 1_000_000)
-    settings = NodeSettings(listen, bind, restored=restored, explorer=True)
+    settings = NodeSettings(listen, bind, restored=restored, explorer=True, checkpoint_keys=token)
     create_node(folder, genesis, given.cards, given.signatures, settings)
     config = folder / "config.toml"
     if json:

@@ -34,8 +34,10 @@ from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.files.file_io import destroy
 from glasslog_host.files.reconfiguration_file import load_change, require_unexpired
 from glasslog_host.http.client_errors import ClientError
+from glasslog_host.keys.checkpoint_keys import CHECKPOINT_KEYS, parse_token_uri
+from glasslog_host.keys.governance_key import open_token
 from glasslog_host.keys.key_files import Purpose, key_path, read_key
-from glasslog_host.keys.membership_requests import MEMBER_KEYS, find_key, list_folders, signing_key
+from glasslog_host.keys.membership_requests import MEMBER_KEYS, find_key, find_optional_key, list_folders, signing_key
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.reconfiguration import open_log
 
@@ -199,11 +201,21 @@ def _find_foreign_keys(change: ChangeFile, settings: NodeConfig) -> Iterator[str
         return
     new = {MEMBER_KEYS[place]: member.key_fields[place] for place in list_new_keys(member, change.present.member(name))}
     new.pop(Purpose.GOVERNANCE, None)  # it is stored offline
-    if foreign := [purpose.value for purpose, key in new.items() if find_key(folder, purpose, name, key) is None]:
+    places = folder if settings.checkpoint_keys is None else f"{folder} or its token"
+    if foreign := [purpose.value for purpose, key in new.items() if not _has_key(settings, purpose, key)]:
         yield (
-            f"the change gives {name} keys that are not in {folder} ({', '.join(foreign)}): warn the others not "
+            f"the change gives {name} keys that are not in {places} ({', '.join(foreign)}): warn the others not "
             "to approve it"
         )
+
+
+def _has_key(settings: NodeConfig, purpose: Purpose, public: bytes | None) -> bool:
+    if settings.checkpoint_keys is None or purpose not in CHECKPOINT_KEYS or public is None:
+        return find_key(settings.keys, purpose, settings.name, public) is not None
+    if find_optional_key(settings.keys, purpose, settings.name, public) is not None:
+        return True
+    with open_token(parse_token_uri(settings.checkpoint_keys)) as token:
+        return token.find_public(settings.name, public) is not None
 
 
 def _find_wrong_epoch(change: ChangeFile, local: _LocalState) -> Iterator[str]:
@@ -369,6 +381,8 @@ def status(
         print_line(f"Destroyed {path}")
     if destroy_old_keys:
         print_line("Next: destroy every copy of these keys" if destroyed else "This node has no old keys to destroy")
+    if destroy_old_keys and settings.checkpoint_keys is not None:
+        print_line("Keys in a token are not destroyed: delete those that you have replaced with the token's own tool")
     if is_over and _has_old_governance_key(settings.name, local):
         print_line(f"Your governance key of epoch {members.epoch - 1} is no longer valid: destroy its offline copies")
 

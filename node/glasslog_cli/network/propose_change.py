@@ -21,12 +21,14 @@ from glasslog.rule_versions import ONLINE_CHANGES_FROM, Rules
 from glasslog_cli.expiry import parse_expiry
 from glasslog_cli.network.review_change import OVERRIDDEN, WaiverFlag, change_value, describe_file
 from glasslog_cli.network.single_operator_closing import close_alone, require_single_operator
+from glasslog_cli.network.token_rotation import IN_FILES, open_next_token
 from glasslog_cli.node.client import connect_admin
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_error, print_line, print_result
 from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files.locks import is_held
 from glasslog_host.files.reconfiguration_file import is_expired, join_file, load_change, write_change
+from glasslog_host.keys.checkpoint_keys import NewTokenKeys
 from glasslog_host.keys.governance_key import Governance, describe_token_key, open_governance
 from glasslog_host.keys.key_files import Purpose, key_path
 from glasslog_host.keys.membership_requests import (
@@ -55,6 +57,10 @@ _CLOSE = "For a single operator: wait until new validators follow the log, close
 _SELF = "Request your own membership, with new keys."
 _NEW_KEY = "With --self: rotate only this key."
 _GOVERNANCE = "With --self: the folder of your governance key, or the pkcs11: URI of a new one in a hardware token."
+_CHECKPOINT_KEYS = (
+    f"With --self: the pkcs11: URI of a hardware token for the new log key and cosigning keys, or {IN_FILES}. "
+    "Default: the node's token, if it has one."
+)
 _JURISDICTION = "With --self: the code of your country, such as DE."
 _NEW_FINGERPRINT = (
     "the change has a new fingerprint, and a key approves only one per epoch. If any institute has approved the "
@@ -92,6 +98,7 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
     config: ConfigOption = Path("config.toml"),
     json: JsonFlag = False,
     expires: Annotated[str | None, typer.Option(metavar="WHEN", help=_EXPIRES, show_default=_VALIDITY)] = None,
+    checkpoint_keys: Annotated[str | None, typer.Option(metavar="URI", help=_CHECKPOINT_KEYS)] = None,
 ) -> None:
     """Create a reconfiguration, or a part of one. It takes effect only once institutes approve and apply it."""
     carded = [path for path in files or [] if is_card(path)]
@@ -100,6 +107,8 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
     if target is None:
         raise typer.BadParameter("give the output file with -o FILE")
     request = _read_request(own, new_key, governance, role, jurisdiction, waives=waives)
+    if checkpoint_keys is not None and not own:
+        raise typer.BadParameter("--checkpoint-keys describes your own membership: add --self")
     quotas, report = dict(map(_read_quota, quota or [])), print_error if json else print_line
     original = load_change(named[0]) if named else _begin(load_config(config))
     file = _merge(original, [*named[1:], *(put or []), *(closing or [])])
@@ -111,7 +120,11 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
         if request is not None:
             name = load_config(config).name
             request = _complete_request(request, cards.get(name), quotas.pop(name, None))
-            file = file.ask(_ask_for_own(config, request, file.present, governance, report, has_card=name in cards))
+            with open_next_token(config, checkpoint_keys, file.present, cards.get(name), report) as token:
+                candidate = _ask_for_own(
+                    config, request, file.present, governance, report, token=token, has_card=name in cards
+                )
+            file = file.ask(candidate)
         file = file.ask(
             *[alter_quota(file, *quota_entry) for quota_entry in quotas.items()], drop=drop or [], version=rules
         )
@@ -271,7 +284,14 @@ def _describe_next_step(file: ChangeFile, target: Path, config: Path, *, own: bo
 
 
 def _ask_for_own(
-    config: Path, request: MemberRequest, present: Membership, governance: str | None, report: Report, *, has_card: bool
+    config: Path,
+    request: MemberRequest,
+    present: Membership,
+    governance: str | None,
+    report: Report,
+    *,
+    token: NewTokenKeys | None,
+    has_card: bool,
 ) -> Candidate:
     """Return the membership request of this node's institute, and report where a new governance key is."""
     settings = load_config(config)
@@ -282,13 +302,19 @@ def _ask_for_own(
         if has_card and is_new and isinstance(key, Path) and not key_path(key, Purpose.GOVERNANCE).exists():
             fact = f"the card's governance key must sign the request, and is not in {key}"
             refuse("FILE-01", fact, "name its folder or token with --governance")
-        candidate = _create_own(settings, request, present, key)
+        candidate = _create_own(settings, request, present, key, token)
         for line in _describe_new_key(candidate, present, key):
             report(line)
     return candidate
 
 
-def _create_own(settings: NodeConfig, request: MemberRequest, present: Membership, governance: Governance) -> Candidate:
+def _create_own(
+    settings: NodeConfig,
+    request: MemberRequest,
+    present: Membership,
+    governance: Governance,
+    token: NewTokenKeys | None,
+) -> Candidate:
     """Create any missing keys, and sign the request with the new ones.
 
     A newcomer's keys have never been used, so they have lost no state. The rollback guard records that as soon as the
@@ -298,7 +324,7 @@ def _create_own(settings: NodeConfig, request: MemberRequest, present: Membershi
     guard, first = default_guard_path(settings.data), key_path(settings.keys, Purpose.NETWORK)
     is_new = present.member(settings.name) is None and not first.exists()
     try:
-        return create_candidate(settings.name, request, present, places)
+        return create_candidate(settings.name, request, present, places, token)
     finally:
         if not adopt_guard(guard, present.genesis_hash) and is_new and first.exists():
             create_guard(guard, present.genesis_hash)

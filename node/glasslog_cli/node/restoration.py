@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import NoReturn
 
@@ -61,9 +61,11 @@ class Target:
         return cls(config, load_config(config))
 
     @classmethod
-    def from_keys(cls, folder: Path, bind: str | None = None, public_bind: str | None = None) -> Target:
+    def from_keys(
+        cls, folder: Path, bind: str | None = None, public_bind: str | None = None, token: str | None = None
+    ) -> Target:
         """Return a single operator's node with a new configuration. Raises as ``RebuiltNode.plan``."""
-        rebuilt = RebuiltNode.plan(folder, choose_settings(bind, public_bind))
+        rebuilt = RebuiltNode.plan(folder, replace(choose_settings(bind, public_bind), checkpoint_keys=token))
         return cls(folder / "config.toml", rebuilt.config, rebuilt, is_founding_only=True)
 
 

@@ -27,7 +27,17 @@ def open_governance(named: str | Path) -> Generator[Governance]:
     if isinstance(named, Path) or not is_uri(named):
         yield Path(named)
         return
-    uri = TokenUri.parse(named)
+    with open_token(TokenUri.parse(named)) as token:
+        yield token
+
+
+@contextmanager
+def open_token(uri: TokenUri) -> Generator[Token]:
+    """Yield a token, and log out of it afterwards.
+
+    Raises:
+        OperatingError: EXTRA-01, python-pkcs11 is not installed.
+    """
     try:
         from glasslog_host.keys.pkcs11_keys import Token
     except ModuleNotFoundError as error:

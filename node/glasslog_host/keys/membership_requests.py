@@ -20,6 +20,7 @@ from glasslog.ledger.membership import Membership
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX
 from glasslog.reconfiguration.messages import Candidate, candidate_bytes
 from glasslog_host.errors import refuse
+from glasslog_host.keys.checkpoint_keys import NewTokenKeys
 from glasslog_host.keys.governance_key import Governance
 from glasslog_host.keys.key_files import (
     Purpose,
@@ -81,6 +82,18 @@ def find_key(keys: Path, purpose: Purpose, owner: str, public: bytes | None) -> 
     return next((key for key in read if signing_key(key).public == public), None)
 
 
+def find_optional_key(keys: Path, purpose: Purpose, owner: str, public: bytes | None) -> SecretKey | None:
+    """Return a key as ``find_key`` does, but None if this purpose has no file at all, as for a key in a token."""
+    if not any(key_path(folder, purpose).exists() for folder in list_folders(keys)):
+        return None
+    return find_key(keys, purpose, owner, public)
+
+
+def list_public_keys(member: Member) -> dict[Purpose, bytes | None]:
+    """Return a member's public keys by their purpose."""
+    return dict(zip(MEMBER_KEYS, member.key_fields, strict=True))
+
+
 def read_owner(keys: Path, purpose: Purpose, next_step: str | None = None) -> str:
     """Return the owner named in the latest key file for a purpose. Raises as ``read_key``."""
     found = (key_path(folder, purpose) for folder in list_folders(keys))
@@ -114,12 +127,16 @@ class MemberRequest:
 
 
 def create_candidate(
-    name: str, request: MemberRequest, present: Membership, places: Mapping[Purpose, Governance]
+    name: str,
+    request: MemberRequest,
+    present: Membership,
+    places: Mapping[Purpose, Governance],
+    token: NewTokenKeys | None = None,
 ) -> Candidate:
     """Return a member's proposed membership entry for the next epoch, signed by each of its new keys.
 
     New keys are read from ``places`` or created there; an existing member's go in the next epoch's subfolder. An empty
-    request rotates every key except the governance key, which alone may be in a token.
+    request rotates every key except the governance key. New checkpoint keys go into ``token``, if it can hold them.
 
     Raises:
         OperatingError: CHANGE-12 a newcomer has no jurisdiction; KEY-nn or FILE-nn, a key cannot be read or created;
@@ -142,7 +159,11 @@ def create_candidate(
         refuse(
             "PKCS11-10", f"a PKCS#11 token was given, but {name} gets no new governance key", f"{step} --governance out"
         )
-    signers = {purpose: signing_key(_take_key(places[purpose], purpose, name, present)) for purpose in new}
+    in_token = {} if token is None else {purpose: token.take(purpose, name) for purpose in new}
+    signers = {
+        purpose: in_token.get(purpose) or signing_key(_take_key(places[purpose], purpose, name, present))
+        for purpose in new
+    }
     public = [signers[purpose].public if purpose in signers else kept.get(purpose) for purpose in MEMBER_KEYS]
     quota = request.quota or ((before.quota_entries, before.quota_bytes) if before else _USUAL_QUOTA)
     network, vote, log, ed25519, mldsa44, author, governance = public

@@ -1,4 +1,4 @@
-"""Create and use governance keys in a PKCS#11 token, which also records their approvals (Y7).
+"""Create and use keys in a PKCS#11 token, which also records the approvals of a governance key (Y7).
 
 This module needs the ``pkcs11`` extra, so it is imported only when a token URI is given.
 """
@@ -24,12 +24,13 @@ from pkcs11.exceptions import (
     PinLenRange,
     PinLocked,
     PKCS11Error,
+    UserAlreadyLoggedIn,
 )
-from pkcs11.mechanisms import KeyType, Mechanism
+from pkcs11.mechanisms import KeyType, Mechanism, MLDSAParameterSet
 from pkcs11.types import PROTECTED_AUTH, Object, Session, SignMixin
 from pkcs11.types import Token as Device
 
-from glasslog.crypto.identity import ED25519_KEY_BYTES, verify_ed25519
+from glasslog.crypto.identity import ED25519_KEY_BYTES, MLDSA44_KEY_BYTES, verify_ed25519, verify_mldsa44
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.keys.key_files import create_keys_folder
 from glasslog_host.keys.passphrases import find_pin
@@ -44,7 +45,7 @@ _UNLOCK = "have the token's security officer set a new PIN"
 
 @dataclass(frozen=True, slots=True)
 class TokenKey:
-    """An Ed25519 key that stays in its token."""
+    """An Ed25519 or ML-DSA-44 key that stays in its token."""
 
     token: Token
     owner: str
@@ -52,7 +53,7 @@ class TokenKey:
     private: Object = field(repr=False)
 
     def sign(self, message: bytes) -> bytes:
-        """Return the 64-byte signature. Raises as ``Token.sign``."""
+        """Return the signature. Raises as ``Token.sign``."""
         return self.token.sign(self, message)
 
 
@@ -62,6 +63,7 @@ class Token:
     def __init__(self, uri: TokenUri) -> None:
         self.uri = uri
         self.has_made_key = False
+        self.has_rejected_pin = False
         self._opened = ExitStack()
 
     def __str__(self) -> str:
@@ -91,7 +93,7 @@ class Token:
         with self._token_errors():
             self._try_record()
             if not self._list(ObjectClass.PRIVATE_KEY, self._selector):
-                self._generate()
+                self._generate(self.uri.text("object"))
             named = self._list(ObjectClass.PRIVATE_KEY, self._selector)
             if len(named) > 1:
                 self._refuse_several(named, f"{len(named)} keys in {self} match the URI")
@@ -134,6 +136,51 @@ class Token:
                 self._refuse_several([key.private for key in found], fact)
         return next(iter(found), None)
 
+    def has_mldsa(self) -> bool:
+        """Return whether the token can create ML-DSA keys and sign with them (PKCS#11 3.2). Raises PKCS11-nn."""
+        with self._token_errors():
+            return {Mechanism.ML_DSA_KEY_PAIR_GEN, Mechanism.ML_DSA} <= set(self._device.slot.get_mechanisms())
+
+    def take_labelled(self, owner: str, label: str, *, is_mldsa: bool) -> TokenKey:
+        """Return the key with a label, creating it if necessary, and test now that it can sign. Raises PKCS11-nn."""
+        with self._token_errors():
+            if not self._list(ObjectClass.PRIVATE_KEY, {Attribute.LABEL: label}):
+                self._generate(label, is_mldsa=is_mldsa)
+            found = self._list_keys(owner, {Attribute.LABEL: label}, is_mldsa=is_mldsa)
+        if len(found) != 1:
+            step = "delete the objects with that label with the token's tool, unless a membership has their key"
+            refuse("PKCS11-07", f"{self} does not have exactly one key pair with the label {label}", step)
+        found[0].sign(_TRIAL.encode())
+        return found[0]
+
+    def find_public(self, owner: str, public: bytes) -> TokenKey | None:
+        """Return the key with this public half, whatever its label; None if there is none. Raises PKCS11-nn."""
+        with self._token_errors():
+            keys = self._list_keys(owner, {}, is_mldsa=len(public) == MLDSA44_KEY_BYTES)
+        return next((key for key in keys if key.public == public), None)
+
+    def require_key(self, owner: str, public: bytes) -> TokenKey:
+        """Return the key with this public half. Raises PKCS11-05 if there is none, and other PKCS11-nn."""
+        key = self.find_public(owner, public)
+        if key is None:
+            kind = "ML-DSA-44" if len(public) == MLDSA44_KEY_BYTES else "Ed25519"
+            fact = f"the {kind} key {public[:8].hex()}… of {owner} is neither in {self} nor in a key file"
+            refuse("PKCS11-05", fact, "connect the token that has it, or restore its file and restart the node")
+        return key
+
+    def _list_keys(self, owner: str, selector: Mapping[Attribute, Any], *, is_mldsa: bool) -> list[TokenKey]:
+        if is_mldsa and not self.has_mldsa():
+            return []
+        kind = KeyType.ML_DSA if is_mldsa else KeyType.EC_EDWARDS
+        read = self._read_mldsa44 if is_mldsa else self._read_public
+        named = self._list(ObjectClass.PRIVATE_KEY, {**selector, Attribute.KEY_TYPE: kind})
+        return [TokenKey(self, owner, public, private) for private in named for public in read(private)]
+
+    def _read_mldsa44(self, private: Object) -> list[bytes]:
+        same = {Attribute.KEY_TYPE: KeyType.ML_DSA, Attribute.ID: private[Attribute.ID]}
+        values: list[bytes] = [key[Attribute.VALUE] for key in self._list(ObjectClass.PUBLIC_KEY, same)]
+        return [value for value in values if len(value) == MLDSA44_KEY_BYTES]
+
     def sign(self, key: TokenKey, message: bytes) -> bytes:
         """Sign a message and verify the result, because tokens implement different variants of Ed25519.
 
@@ -145,11 +192,14 @@ class Token:
             with suppress(PKCS11Error):  # not all tokens know this attribute
                 again = key.private[Attribute.ALWAYS_AUTHENTICATE]
             if not isinstance(key.private, SignMixin):
-                refuse("PKCS11-07", f"{self} does not let this key sign", self._new_label())
-            signature = key.private.sign(message, mechanism=Mechanism.EDDSA, pin=self._pin if again else None)
-            if not verify_ed25519(key.public, message, signature):
+                refuse("PKCS11-07", f"{self} does not let this key sign", self._advise_replacement())
+            is_mldsa = len(key.public) == MLDSA44_KEY_BYTES
+            mechanism = Mechanism.ML_DSA if is_mldsa else Mechanism.EDDSA
+            verify = verify_mldsa44 if is_mldsa else verify_ed25519
+            signature = key.private.sign(message, mechanism=mechanism, pin=self._pin if again else None)
+            if not verify(key.public, message, signature):
                 fact = f"the signature from {self} does not verify under the key's public key"
-                refuse("PKCS11-07", fact, self._new_label())
+                refuse("PKCS11-07", fact, self._advise_replacement())
         return signature
 
     @property
@@ -172,29 +222,35 @@ class Token:
         bare = [point if len(point) == ED25519_KEY_BYTES else point.removeprefix(_OCTETS) for point in points]
         return sorted({point for point in bare if len(point) == ED25519_KEY_BYTES})
 
-    def _generate(self) -> None:
+    def _generate(self, label: str | None, *, is_mldsa: bool = False) -> None:
         """Generate a non-extractable key that can only sign."""
         random_ids = (secrets.token_bytes(2) for _ in count())  # some tokens take no longer id
         free = (key_id for key_id in random_ids if not self._list(ObjectClass.PRIVATE_KEY, {Attribute.ID: key_id}))
+        name = "ML-DSA-44" if is_mldsa else "Ed25519"
+        parameters: dict[Attribute, Any] = {Attribute.EC_PARAMS: _CURVE}
+        if is_mldsa:
+            parameters = {Attribute.PARAMETER_SET: MLDSAParameterSet.ML_DSA_44}
         try:
             self._session.generate_keypair(
-                KeyType.EC_EDWARDS,
+                KeyType.ML_DSA if is_mldsa else KeyType.EC_EDWARDS,
                 id=self.uri.attributes.get("id") or next(free),
-                label=self.uri.text("object"),
+                label=label,
                 store=True,
                 capabilities=MechanismFlag.SIGN | MechanismFlag.VERIFY,
-                mechanism=Mechanism.EC_EDWARDS_KEY_PAIR_GEN,
-                public_template={Attribute.EC_PARAMS: _CURVE},
+                mechanism=Mechanism.ML_DSA_KEY_PAIR_GEN if is_mldsa else Mechanism.EC_EDWARDS_KEY_PAIR_GEN,
+                public_template=parameters,
                 private_template={Attribute.SENSITIVE: True, Attribute.EXTRACTABLE: False},
             )
         except PKCS11Error as error:
-            step = "create an Ed25519 key with the token's own tool and select it, or use a token that supports Ed25519"
+            step = f"use a token that supports {name}"
+            if self._selector:
+                step = f"create an {name} key with the token's own tool and select it, or {step}"
             why = (
                 "the mechanism is not supported"
                 if isinstance(error, MechanismInvalid)
                 else f"it reports {_format_error(error)}"
             )
-            raise OperatingError("PKCS11-09", f"{self} cannot create an Ed25519 key: {why}", step) from error
+            raise OperatingError("PKCS11-09", f"{self} cannot create an {name} key: {why}", step) from error
         self.has_made_key = True
 
     def _refuse_several(self, keys: Sequence[Object], fact: str) -> NoReturn:
@@ -203,6 +259,11 @@ class Token:
         if len(set(options)) < len(keys):
             refuse("PKCS11-06", fact, "give each key its own id with the token's tool, and add id= to the URI")
         refuse("PKCS11-06", fact, f"name one: {' or '.join(options)}")
+
+    def _advise_replacement(self) -> str:
+        if self.uri.flag == "--governance":
+            return self._new_label()
+        return "test the key with the token's own tool; if it is unusable, rotate it"
 
     def _new_label(self) -> str:
         labels = (f"governance-{number}" for number in count(2))
@@ -314,6 +375,7 @@ class Token:
         try:
             yield
         except (PinIncorrect, PinInvalid, PinLenRange) as error:
+            self.has_rejected_pin = True
             raise OperatingError("PKCS11-04", f"wrong PIN for {self}{self._warn()}") from error
         except PinLocked as error:
             raise OperatingError("PKCS11-04", f"the PIN of {self} is locked", _UNLOCK) from error
@@ -321,6 +383,9 @@ class Token:
             raise OperatingError(
                 "PKCS11-04", f"the PIN of {self} has expired", "change the PIN with the token's tool"
             ) from error
+        except UserAlreadyLoggedIn as error:
+            step = "keep the governance key in another token than the checkpoint keys, because the node has their PIN"
+            raise OperatingError("PKCS11-09", f"{self} is already in use for another key", step) from error
         except PKCS11Error as error:
             raise OperatingError("PKCS11-09", f"the token reports {_format_error(error)}") from error
 

@@ -31,9 +31,13 @@ def is_uri(text: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class TokenUri:
-    """A PKCS#11 URI's attributes by name. It never contains a PIN, so it is safe to print."""
+    """A PKCS#11 URI's attributes by name. It never contains a PIN, so it is safe to print.
+
+    ``flag`` is the option that takes it.
+    """
 
     attributes: Mapping[str, bytes]
+    flag: str = "--governance"
 
     @classmethod
     def parse(cls, text: str) -> TokenUri:
@@ -74,10 +78,10 @@ class TokenUri:
         return None if text is None else Path(_FILE.sub("", text))
 
     def option(self, changes: Mapping[str, str | bytes | None]) -> str:
-        """Return a shell-quoted ``--governance`` option with these attributes changed; None removes one."""
+        """Return the shell-quoted option with these attributes changed; None removes one."""
         changed = {**self.attributes, **changes}
         kept = {name: value.encode() if isinstance(value, str) else value for name, value in changed.items() if value}
-        return join_words(["--governance", str(TokenUri(kept))])
+        return join_words([self.flag, str(TokenUri(kept))])
 
 
 def _read_part(text: str, sign: str, known: Collection[str], where: str) -> dict[str, bytes]:

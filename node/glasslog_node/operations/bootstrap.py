@@ -26,6 +26,7 @@ from glasslog.trust.policy import Policy, make_policy, select_validators, write_
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import destroy, make_private_folder, write_atomically, write_private
 from glasslog_host.files.genesis_file import NetworkGenesis, found_network, print_genesis
+from glasslog_host.keys.checkpoint_keys import NewTokenKeys
 from glasslog_host.keys.governance_approval import has_approved, sign_approval
 from glasslog_host.keys.governance_key import Governance
 from glasslog_host.keys.key_files import (
@@ -37,7 +38,7 @@ from glasslog_host.keys.key_files import (
     read_key,
     read_private_file,
 )
-from glasslog_host.keys.membership_requests import KEYS_OF_ROLE, MEMBER_KEYS, read_owner, signing_key
+from glasslog_host.keys.membership_requests import KEYS_OF_ROLE, MEMBER_KEYS, list_folders, read_owner, signing_key
 from glasslog_host.member_cards import OTHER_GENESIS, Signature, check_addresses, check_signatures
 from glasslog_host.node_address import split_address
 from glasslog_node.config import InvalidConfigError, NodeConfig, parse_config
@@ -70,12 +71,19 @@ class MemberDetails:
 
 
 def create_member(
-    folder: Path, governance: Governance, applicant: MemberDetails, created_ms: int, *, has_governance_key: bool = False
+    folder: Path,
+    governance: Governance,
+    applicant: MemberDetails,
+    created_ms: int,
+    *,
+    has_governance_key: bool = False,
+    token: NewTokenKeys | None = None,
 ) -> tuple[Card, bytes]:
     """Create a member's keys; return its card, dated ``created_ms`` (Unix time), and the card's signature.
 
     A validator's governance key goes into a separate folder or a token, which may already have it. All other keys go
-    into the node's ``keys`` folder. ``has_governance_key`` accepts the key that an interrupted attempt has left.
+    into the node's ``keys`` folder, except the checkpoint keys that ``token`` can hold. ``has_governance_key`` accepts
+    the key that an interrupted attempt has left.
 
     Raises:
         ProtocolError: MEMBER-nn, the jurisdiction or a quota is invalid.
@@ -89,9 +97,11 @@ def create_member(
     for purpose, home in homes.items():
         if isinstance(home, Path) and purpose not in kept and key_path(home, purpose).exists():
             raise OperatingError("FILE-10", f"{key_path(home, purpose)} already exists")
-    # Create the governance key first, so that a failure of its token or folder leaves no files to block a retry.
+    # Create the keys in tokens and the governance key first, so that a failure leaves no files to block a retry.
+    in_token = {} if token is None else {purpose: token.take(purpose, applicant.name) for purpose in purposes}
     keys = {
-        purpose: signing_key(
+        purpose: in_token.get(purpose)
+        or signing_key(
             (read_key if purpose in kept else create_key)(home, purpose, applicant.name)
             if isinstance(home, Path)
             else home.take_key(applicant.name)
@@ -257,7 +267,7 @@ class NodeSettings:
     ``shared`` is the folder for the genesis and trust policy. ``restored`` means that the keys were used before and may
     have voted. ``explorer`` enables the search index and lists the members' public addresses as copies of the log.
     With ``relay_bind``, the node sponsors publishers at that address. A newcomer joins a running network, and reaches
-    its members at the addresses in ``peers``.
+    its members at the addresses in ``peers``. ``checkpoint_keys`` is the URI of the token with those keys.
     """
 
     listen: str | None = None
@@ -269,6 +279,7 @@ class NodeSettings:
     is_on_demand: bool = False
     is_newcomer: bool = False
     peers: Mapping[str, str] = field(default_factory=dict[str, str])
+    checkpoint_keys: str | None = None
 
     def check(self) -> None:
         """Raise ``OperatingError`` CONFIG-nn if a node could not use these addresses. ``listen`` must be set."""
@@ -304,6 +315,7 @@ def create_node(
     path = folder / "config.toml"
     if path.exists():
         raise OperatingError("FILE-10", f"{path} already exists")
+    _require_token(folder, settings)
     text = _write_config(name, cards, settings)
     config = _parse_new_config(text, path)
     if not settings.restored:  # restored keys may have been rotated since the genesis
@@ -320,6 +332,16 @@ def create_node(
         OperatorRequests(config.data).keep_founding(founding)
     _write_shared(folder / settings.shared, genesis, cards)
     _write_own(folder, text, _list_public(cards), settings)
+
+
+def _require_token(folder: Path, settings: NodeSettings) -> None:
+    """Raise FILE-01 if a validator's log key is in no file, and no token is given."""
+    folders = list(list_folders(folder / "keys"))
+    is_validator = any(key_path(each, Purpose.VOTE).exists() for each in folders)
+    has_log_key = any(key_path(each, Purpose.LOG).exists() for each in folders)
+    if is_validator and not has_log_key and settings.checkpoint_keys is None:
+        step = "if it is in a token, add --checkpoint-keys with that token's URI; otherwise restore the file"
+        refuse("FILE-01", f"{key_path(folder / 'keys', Purpose.LOG)} does not exist", step)
 
 
 def _write_own(folder: Path, config: str, public: Mapping[str, str], settings: NodeSettings) -> None:
@@ -359,6 +381,7 @@ class NewcomerNode:
             refuse("FOUND-04", f"the keys in {folder} are not those on the card of {name}", "give its current card")
         if path.exists():
             raise OperatingError("FILE-10", f"{path} already exists")
+        _require_token(folder, settings)
         text = _write_config(name, cards, settings)
         return cls(folder, cards, settings, text, _parse_new_config(text, path))
 
@@ -408,6 +431,7 @@ class RebuiltNode:
             OperatingError: FILE-01 or KEY-nn the keys cannot be read, CONFIG-nn an address is invalid.
         """
         name = read_owner(folder / "keys", Purpose.NETWORK, f"put your saved keys back into {folder / 'keys'}")
+        _require_token(folder, settings)
         text = _write_config(name, {}, settings)
         return cls(folder, settings, text, _parse_new_config(text, folder / "config.toml"))
 
@@ -461,13 +485,14 @@ def _write_config(name: str, cards: Mapping[str, Card], settings: NodeSettings) 
     explorer = f"[explorer]\ncopies = {_quote(f'{shared}copies')}\nindex = true\n\n" if settings.explorer else ""
     on_demand = "on_demand = true\n" if settings.is_on_demand else ""
     newcomer = "newcomer = true\n" if settings.is_newcomer else ""
+    token = "" if settings.checkpoint_keys is None else f"checkpoint_keys = {_quote(settings.checkpoint_keys)}\n"
     relay = "" if settings.relay_bind is None else f"public_bind = {_quote(settings.relay_bind)}\nrelay = true\n"
     return f"""# Made by glasslog. Paths are relative to this file.
 name = {_quote(name)}
 data = "data"
 genesis = {_quote(f"{shared}genesis")}
 keys = "keys"
-{on_demand}{newcomer}
+{token}{on_demand}{newcomer}
 [network]
 listen = {_quote(settings.listen or _listen_everywhere(cards[name].address))}
 

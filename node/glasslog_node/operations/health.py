@@ -279,6 +279,7 @@ class HealthMonitor:
             yield Cause(halt.code, halt.fact, step, State.HALTED)
         if failure is not None:
             yield Cause(failure.code, failure.fact, failure.next_step, State.FAILED)
+        yield from self._runtime.token.explain()
         twin = self._twin()
         yield from twin
         yield from self._disk(folder)

@@ -1,12 +1,12 @@
-"""Add peers to a node's configuration file, keeping its comments and all other settings (epochs.md, Y3)."""
+"""Add peers or a token to a node's configuration file, keeping its comments and all other settings (epochs.md, Y3)."""
 
 from __future__ import annotations
 
 import json
 import re
 import tomllib
-from collections.abc import Iterable
-from contextlib import ExitStack, suppress
+from collections.abc import Generator, Iterable
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -33,11 +33,7 @@ def add_peers(path: Path, cards: Iterable[Card], listen: str | None) -> bool:
         if card.address is not None:
             settings.append(("network.peers", card.member.name, card.address))
         settings.append(("network.keys", card.member.name, (card.member.network_key or b"").hex()))
-    with ExitStack() as stack:
-        try:
-            stack.enter_context(hold_lock(path.with_name(f".{path.name}.lock"), wait=True))  # as `node token` does
-        except OSError as error:
-            raise cannot_write(path, error) from error
+    with _locked(path):
         data = read_config_file(path)
         before, wanted = parse_config_file(data, path), _apply(parse_config_file(data, path), settings)
         if wanted == before:
@@ -55,6 +51,39 @@ def add_peers(path: Path, cards: Iterable[Card], listen: str | None) -> bool:
     listed = "; ".join(f"{_quote(key)} = {_quote(value)} in [{table}]" for table, key, value in settings)
     step = f"remove on_demand if it is there, set {listed}, and restart the node"
     return refuse("CONFIG-22", f"{path} was not changed, because its [network] tables are not plain tables", step)
+
+
+def set_checkpoint_keys(path: Path, uri: str) -> None:
+    """Write the URI of the token with the checkpoint keys.
+
+    Raises:
+        OperatingError: CONFIG-22, the layout is unusual; FILE-nn.
+    """
+    assignment = f"checkpoint_keys = {_quote(uri)}"
+    with _locked(path):
+        data = read_config_file(path)
+        lines = [
+            line for line in data.decode("utf-8-sig", "replace").splitlines() if not _assigns(line, "checkpoint_keys")
+        ]
+        place = next((at + 1 for at, line in enumerate(lines) if _assigns(line, "name")), 0)
+        lines.insert(place, assignment)
+        text = "\n".join([*lines, ""])
+        with suppress(tomllib.TOMLDecodeError):
+            if tomllib.loads(text) == {**parse_config_file(data, path), "checkpoint_keys": uri}:
+                write_atomically(path, text.encode())
+                return
+    step = f"put {assignment} before its first table, and run this again"
+    refuse("CONFIG-22", f"{path} was not changed, because its layout is unusual", step)
+
+
+@contextmanager
+def _locked(path: Path) -> Generator[None]:
+    with ExitStack() as stack:
+        try:
+            stack.enter_context(hold_lock(path.with_name(f".{path.name}.lock"), wait=True))  # as `node token` does
+        except OSError as error:
+            raise cannot_write(path, error) from error
+        yield
 
 
 def _apply(config: dict[str, Any], settings: Iterable[tuple[str, str, str]]) -> dict[str, Any]:

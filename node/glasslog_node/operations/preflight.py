@@ -37,6 +37,7 @@ from glasslog_node.network.transport import Endpoint
 from glasslog_node.operations.explorer_site import count_copies
 from glasslog_node.operations.lone_validator import check_state
 from glasslog_node.operations.reconfiguration import read_epochs
+from glasslog_node.operations.token_check import check_token_keys
 from glasslog_node.scitt.receipt_keys import read_signers
 from glasslog_node.startup import check_keys, find_member, list_peer_keys, read_seed
 from glasslog_store.archive_reader import Archive
@@ -82,6 +83,8 @@ async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] |
         yield (keys := _run_check("keys", partial(_check_keys, config, member, network, epochs[-1])))
         for finding in _list_key_digests(config, member) if keys.code is None else ():
             yield finding
+        if config.checkpoint_keys is not None and keys.code is None:
+            yield await _check_checkpoint_keys(config, member, network)
     yield _run_check("governance key", partial(_check_governance_key, path, config))
     yield _run_check("token", partial(_check_token, config))
     if config.explorer.copies is not None:
@@ -127,7 +130,15 @@ def _check_keys(config: NodeConfig, member: Member, network: NetworkGenesis, epo
         if find_state_loss(config.data, network.leaves) is None:
             raise explain_missing_keys(config, epoch.members.epoch)
         return f"they are newer than epoch {epoch.members.epoch}, so the node must catch up before it signs"
-    return f"they match the log's keys for {config.name}"
+    checked = "they" if config.checkpoint_keys is None else "the key files"
+    return f"{checked} match the log's keys for {config.name}"
+
+
+async def _check_checkpoint_keys(config: NodeConfig, member: Member, network: NetworkGenesis) -> CheckResult:
+    try:
+        return CheckResult("checkpoint keys", await check_token_keys(config, member, network.genesis.network))
+    except OperatingError as error:
+        return _as_finding("checkpoint keys", error)
 
 
 def _list_key_digests(config: NodeConfig, member: Member) -> Iterator[CheckResult]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Generator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from glasslog.ledger.entry import Role
@@ -14,6 +14,7 @@ from glasslog_host.files.file_io import cannot_write, write_private
 from glasslog_host.files.genesis_file import NetworkGenesis
 from glasslog_host.files.temporary_files import is_temporary, temporary_folder
 from glasslog_host.free_ports import find_free_ports
+from glasslog_host.keys.checkpoint_keys import NewTokenKeys
 from glasslog_host.keys.governance_key import Governance
 from glasslog_host.keys.key_files import Purpose, create_keys_folder, key_path
 from glasslog_node.operations.bootstrap import (
@@ -31,12 +32,16 @@ _MOVING = "moving"  # lists the new files while they are moved into an existing 
 
 @dataclass(frozen=True, slots=True)
 class NewLog:
-    """The choices for a new log. An address that is None gets a free port on loopback."""
+    """The choices for a new log. An address that is None gets a free port on loopback.
+
+    The checkpoint keys go into ``token``, if there is one.
+    """
 
     name: str
     jurisdiction: str
     bind: str | None = None
     public_bind: str | None = None
+    token: NewTokenKeys | None = None
 
 
 def create_log(folder: Path, governance: Governance, log: NewLog, created_ms: int) -> NetworkGenesis:
@@ -51,6 +56,8 @@ def create_log(folder: Path, governance: Governance, log: NewLog, created_ms: in
             refuse("INIT-01", f"{folder} is not empty")
         folder.parent.mkdir(parents=True, exist_ok=True)
         settings = choose_settings(log.bind, log.public_bind)
+        if log.token is not None:
+            settings = replace(settings, checkpoint_keys=str(log.token.token.uri))
         settings.check()
         parent = folder if folder.exists() else folder.parent
         with _note_attempt(governance, folder) as has_key, temporary_folder(parent) as staged:
@@ -128,7 +135,7 @@ def _bootstrap(
     folder: Path, governance: Governance, log: NewLog, settings: NodeSettings, created_ms: int, *, has_key: bool
 ) -> NetworkGenesis:
     details = MemberDetails(log.name, Role.VALIDATOR, log.jurisdiction, settings.listen, waives=True)
-    card, _ = create_member(folder, governance, details, created_ms, has_governance_key=has_key)
+    card, _ = create_member(folder, governance, details, created_ms, has_governance_key=has_key, token=log.token)
     cards = {log.name: card}
     genesis = make_genesis(log.name, [card])
     create_node(folder, genesis, cards, [sign_genesis(genesis, cards, governance)], settings)

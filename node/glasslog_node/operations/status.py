@@ -18,7 +18,7 @@ class State(StrEnum):
     RECOVERING = "recovering"  # lost state
     REFUSED = "refused"  # peers are connected to another process with the same keys
     HALTED = "halted"  # permanently, after evidence of more than f faulty validators
-    FAILED = "failed"  # cannot write to its store
+    FAILED = "failed"  # cannot write to its store, or sign with its token
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,7 +13,7 @@ from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.equivocation_evidence import decode_evidence, verify_evidence
 from glasslog.consensus.messages import BlockBody, Cosignature
 from glasslog.consensus.wire import encode_message
-from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.checkpoint import Checkpoint, CosignerKeys
 from glasslog.crypto.identity import Ed25519Key, verify_ed25519
 from glasslog.crypto.merkle import hash_leaf
 from glasslog.crypto.signed_note import Note
@@ -119,6 +119,7 @@ def lone_fork(scene: DemoResult) -> TamperAttempt:
     member, origin = genesis.member(node.name), genesis.genesis.origin
     keys = validator_keys(node.config, member, genesis)
     assert keys is not None, "a validator has signing keys"
+    assert isinstance(keys.cosigner, CosignerKeys), "a testnet has no token"
     size, root, now = scene.published.checkpoint, hash_leaf(b"another history"), int(time.time())
     signed = Cosignature(size, root, now, *keys.cosigner.sign(Checkpoint(origin, size, root), now), voter=0)
     note = Cosigners(origin, genesis.genesis.network, (member,)).make_note(size, root, [signed])

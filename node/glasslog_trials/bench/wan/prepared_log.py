@@ -17,6 +17,7 @@ from itertools import chain
 from pathlib import Path
 
 from glasslog.consensus.effects import HeldBlock
+from glasslog.crypto.checkpoint import CosignerKeys
 from glasslog.crypto.identity import Ed25519Key
 from glasslog.crypto.tiles import split_entries
 from glasslog_host.errors import OperatingError
@@ -149,4 +150,5 @@ def _read_keys(testnet: Testnet) -> LogKeys:
     found = [validator_keys(node.config, genesis.member(node.name), genesis) for node in testnet.validators]
     keys = [one for one in found if one is not None]
     author = Ed25519Key(read_key(testnet.labs[0].config.keys, Purpose.AUTHOR, AUTHOR).seed)
-    return LogKeys(genesis, [one.sign_vote for one in keys], [one.cosigner for one in keys], author.sign)
+    cosigners = [one.cosigner for one in keys if isinstance(one.cosigner, CosignerKeys)]  # a testnet has no token
+    return LogKeys(genesis, [one.sign_vote for one in keys], cosigners, author.sign)

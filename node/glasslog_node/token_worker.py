@@ -1,0 +1,88 @@
+"""The process in which a node uses its PKCS#11 token, so that a vendor's module cannot block or crash the node.
+
+Each line of standard input is a JSON request with a URI, and pairs of a public key and a message. Each line of
+standard output has their signatures or an error. The process ends with its input.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+from collections.abc import Sequence
+from contextlib import ExitStack
+from typing import TYPE_CHECKING
+
+from glasslog_host.errors import OperatingError
+from glasslog_host.keys.checkpoint_keys import parse_token_uri
+from glasslog_host.keys.governance_key import open_token
+from glasslog_host.keys.passphrases import find_pin
+
+if TYPE_CHECKING:
+    from glasslog_host.keys.pkcs11_keys import Token, TokenKey
+
+
+class _Signer:
+    """Signs in one session for as long as that works."""
+
+    def __init__(self) -> None:
+        self._opened = ExitStack()
+        self._uri = ""
+        self._token: Token | None = None
+        self._keys: dict[bytes, TokenKey] = {}
+        self._rejected: dict[tuple[str, str | None], OperatingError] = {}  # by URI and PIN
+
+    def sign(self, uri: str, requests: Sequence[tuple[bytes, bytes]]) -> list[bytes]:
+        """Return a signature for each public key and message. Raises OperatingError PKCS11-nn."""
+        if self._token is not None and uri == self._uri:
+            try:
+                return self._sign_with(self._token, requests)
+            except OperatingError:
+                pass  # a session does not outlast a restart of the token, and a new one shows the true cause
+        self.close()
+        parsed = parse_token_uri(uri)
+        login = uri, find_pin(parsed.path("pin-source"), "the token")
+        if login in self._rejected:
+            raise self._rejected[login]  # a few more attempts would lock the token
+        token = self._opened.enter_context(open_token(parsed))
+        try:
+            signatures = self._sign_with(token, requests)
+        except OperatingError as error:
+            if token.has_rejected_pin:
+                self._rejected[login] = error
+            raise
+        self._uri, self._token = uri, token
+        return signatures
+
+    def _sign_with(self, token: Token, requests: Sequence[tuple[bytes, bytes]]) -> list[bytes]:
+        for public, _ in requests:
+            if public not in self._keys:
+                self._keys[public] = token.require_key("this validator", public)
+        return [self._keys[public].sign(message) for public, message in requests]
+
+    def close(self) -> None:
+        """Log out."""
+        self._token = None
+        self._keys.clear()
+        self._opened.close()
+
+
+def main() -> None:
+    """Answer requests until standard input ends."""
+    answers = os.fdopen(os.dup(sys.stdout.fileno()), "w")
+    os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # some modules print
+    signer = _Signer()
+    for line in sys.stdin:
+        request = json.loads(line)
+        pairs = [(bytes.fromhex(public), bytes.fromhex(message)) for public, message in request["sign"]]
+        try:
+            answer = {"signatures": [signature.hex() for signature in signer.sign(request["uri"], pairs)]}
+        except OperatingError as error:
+            answer = {"error": [error.code, error.fact, error.next_step]}
+        answers.write(json.dumps(answer) + "\n")
+        answers.flush()
+    signer.close()
+
+
+if __name__ == "__main__":
+    main()
