@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import aclosing
 from math import inf
+from typing import TypeAlias
 
 import structlog
 import trio
@@ -16,6 +17,8 @@ from glasslog.crypto.checkpoint import Checkpoint
 from glasslog_host.errors import OperatingError
 from glasslog_node.operations.status import Cause, State
 from glasslog_node.token_keys import TokenKeys, TokenProcess, describe_silence
+
+Cross: TypeAlias = Callable[[CosignatureMade | None], None]
 
 STALL_SECONDS = 5.0  # a token that is silent for this long makes the node not ready
 RETRY_SECONDS = 1.0
@@ -34,8 +37,7 @@ class TokenCosigner:
         self._deliver = deliver
         self._process = TokenProcess()
         self._waiting: list[Cosign] = []  # in the order of their sizes
-        self._last: tuple[Cosign, Callable[[CosignatureMade | None], None]] | None = None
-        self._crosses_at = inf
+        self._last: tuple[Cosign, Cross] | None = None
         self._woken = trio.Event()
         self._failure: OperatingError | None = None
         self._is_checking = False
@@ -54,48 +56,52 @@ class TokenCosigner:
             del self._waiting[1]  # the first may open the epoch
         self._woken.set()
 
-    def put_last(self, intent: Cosign, cross: Callable[[CosignatureMade | None], None]) -> None:
+    def put_last(self, intent: Cosign, cross: Cross) -> None:
         """Sign the epoch's last checkpoint and nothing after it, then call ``cross``; with None if that fails (Y11)."""
         self._last = intent, cross
-        if len(self._replica.membership.validators) > 1:  # without a single operator's, no reader could follow
-            self._crosses_at = trio.current_time() + CROSSING_SECONDS
         self._woken.set()
 
     async def run(self) -> None:
         """Sign until cancelled, and keep trying while the token fails."""
         async with aclosing(self._process):
             if self.keys is not None:
-                await self._sign_until_last(self.keys)
+                intent, cross = await self._sign_until_last(self.keys)
+                cross(await self._sign_last(self.keys, intent))
             await trio.sleep_forever()
 
-    async def _sign_until_last(self, keys: TokenKeys) -> None:
-        is_checked = False
-        while True:
-            self._woken = trio.Event()
-            last = self._last
+    async def _sign_until_last(self, keys: TokenKeys) -> tuple[Cosign, Cross]:
+        is_working = False
+        while self._last is None:
+            if is_working and not self._waiting:
+                self._woken = trio.Event()
+                await self._woken.wait()
+                continue
             try:
-                if last is not None:
-                    line = await self._sign(keys, last[0])
-                    break
                 if self._waiting:
                     await self._sign_next(keys)
-                elif not is_checked:
-                    await self._process.check(keys)
                 else:
-                    await self._woken.wait()
-                    continue
+                    await self._process.check(keys)
             except OperatingError as error:
-                is_checked = False
+                is_working = False
                 self._note(error)
-                if last is not None and (error.code == _NO_SUCH_KEY or trio.current_time() > self._crosses_at):
-                    self._log.error("entering the next epoch without cosigning the end of this one")
-                    line = None
-                    break
                 await trio.sleep(RETRY_SECONDS)
             else:
-                is_checked = True
+                is_working = True
                 self._note(None)
-        last[1](line)
+        return self._last
+
+    async def _sign_last(self, keys: TokenKeys, intent: Cosign) -> CosignatureMade | None:
+        is_alone = len(self._replica.membership.validators) == 1  # then no reader can follow without this signature
+        deadline = inf if is_alone else trio.current_time() + CROSSING_SECONDS
+        while True:
+            try:
+                return await self._sign(keys, intent)
+            except OperatingError as error:
+                self._note(error)
+                if error.code == _NO_SUCH_KEY or trio.current_time() > deadline:
+                    self._log.error("entering the next epoch without cosigning the end of this one")
+                    return None
+            await trio.sleep(RETRY_SECONDS)
 
     async def _sign_next(self, keys: TokenKeys) -> None:
         intent = self._waiting[0]

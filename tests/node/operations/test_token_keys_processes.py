@@ -20,7 +20,7 @@ from support.command_line import run_cli
 from support.consortium import Consortium, SteadyLoad, succeed
 from support.published_models import save_model
 from support.single_operator import OPERATOR, init_log
-from support.waiting import wait_until
+from support.waiting import PATIENCE, wait_until
 
 MODULES = [
     os.environ.get("GLASSLOG_TEST_SOFTHSM"),
@@ -80,6 +80,38 @@ def test_a_single_operator_starts_in_a_token_and_rotates_within_it_and_out_of_it
     log.run("publish", "model", "--name", "model@1", "--license", "MIT")
     # The first policy leads here only if the token has cosigned the end of each epoch.
     log.run("verify", "model", "--publisher", OPERATOR, "--policy", first)
+
+
+def test_a_single_operator_ends_an_epoch_only_with_its_token(tmp_path, uri):
+    log = init_log(tmp_path, "--checkpoint-keys", uri)
+
+    def list_causes():
+        return [cause["code"] for cause in run_cli("node", "status", "--json", "--node", log.config).json["causes"]]
+
+    with log.start("node", "run", "--node", log.config) as node:
+        try:
+            log.run("node", "status", "--wait")
+            succeed("network", "change", "propose", "--self", "--close", "-o", "change", "--node", log.config)
+            fingerprint = succeed("network", "change", "show", "change", "--json").json["fingerprint"]
+            answers = "--fingerprint", fingerprint, "--validator", "closed", "--nothing-above"
+            succeed(
+                "network", "change", "approve", "change", *answers, "--governance", log.governance, "-o", "approval"
+            )
+
+            # The module crashes, and its next login is refused.
+            Path("pin").write_text("wrong\n")
+            (worker,) = psutil.Process(node.pid).children()
+            worker.kill()
+            with log.start("network", "change", "apply", "change", "approval", "--node", log.config) as applying:
+                wait_until(lambda: "PKCS11-04" in list_causes())
+                assert run_cli("node", "status", "--json", "--node", log.config).json["epoch"] == 1
+                Path("pin").write_text(f"{PIN}\n")
+                assert "is in epoch 2" in applying.communicate(timeout=PATIENCE)[0]
+            succeed("network", "change", "status", "--wait", "--node", log.config)
+            succeed("log", "policy", "update", "--policy", log.policy, "--log", log.folder / "data", "-o", "updated")
+        finally:
+            node.terminate()
+            node.communicate(timeout=PATIENCE)
 
 
 def test_a_founder_creates_its_keys_in_a_token_and_a_mistake_is_explained(uri):
