@@ -129,6 +129,7 @@ TokenHash = Annotated[str, AfterValidator(_check_hash)]
 Address = Annotated[str, AfterValidator(_check_address)]
 Bind = Annotated[str, AfterValidator(_check_bind)]
 PublicKey = Annotated[str, AfterValidator(_check_public)]
+Pkcs11Uri = Annotated[str, AfterValidator(_check_token_uri)]
 Millis = Annotated[int, Field(ge=1, le=600_000)]
 
 
@@ -272,7 +273,7 @@ class NodeConfig(Section):
     )
     genesis: Path = Field(default=Path("genesis"), description="the network's genesis file")
     keys: Path = Field(default=Path("keys"), description="the folder of this member's keys, mode 0700")
-    checkpoint_keys: Annotated[str, AfterValidator(_check_token_uri)] | None = Field(
+    checkpoint_keys: Pkcs11Uri | None = Field(
         default=None, description="the pkcs11: URI of the token with the log and cosigning keys that are not files"
     )
     newcomer: bool = Field(default=False, description="follow the log until a reconfiguration admits this member")

@@ -95,7 +95,7 @@ def test_missing_keys_are_each_named() -> None:
         ({"netwrok": {}}, "did you mean 'network'?"),
         ({"network": {"peer": {}}}, "did you mean 'peers'?"),
         ({"timers": {"delay": 3}}, "did you mean 'delay_ms'?"),
-        ({"zzz": 1}, "known here: data, explorer, genesis"),
+        ({"zzz": 1}, "known here: checkpoint_keys, data, explorer, genesis"),
     ],
 )
 def test_unknown_key_gets_the_nearest_known_name(change: Mapping[str, Any], suggestion: str) -> None:

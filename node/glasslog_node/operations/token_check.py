@@ -1,4 +1,4 @@
-"""What ``glasslog node check`` says about a validator's checkpoint keys in a PKCS#11 token."""
+"""Check a validator's checkpoint keys in a PKCS#11 token, for ``glasslog node check``."""
 
 from __future__ import annotations
 
