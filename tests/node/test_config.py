@@ -96,7 +96,7 @@ def test_missing_keys_are_each_named() -> None:
         ({"netwrok": {}}, "did you mean 'network'?"),
         ({"network": {"peer": {}}}, "did you mean 'peers'?"),
         ({"timers": {"delay": 3}}, "did you mean 'delay_ms'?"),
-        ({"zzz": 1}, "known here: data, explorer, genesis"),
+        ({"zzz": 1}, "known here: checkpoint_keys, data, explorer, genesis"),
     ],
 )
 def test_unknown_key_gets_the_nearest_known_name(change: Mapping[str, Any], suggestion: str) -> None:
@@ -140,6 +140,21 @@ def test_impossible_unix_path_is_refused(bind: str) -> None:
 def test_contradictions_are_refused(change: Mapping[str, Any], where: str) -> None:
     (line,) = problems(change)
     assert line.startswith(f"CONFIG-06 {where}:")
+
+
+@pytest.mark.parametrize("host", ["node.lab.svc.cluster.local.", "lab_node", "_node.example", "node_"])
+def test_a_host_name_may_be_absolute_or_have_an_underscore(host: str) -> None:
+    assert split_address(f"{host}:7001") == (host, 7001)
+
+
+@pytest.mark.parametrize("host", [".", "node..", "node-.", "-node"])
+def test_a_malformed_host_name_is_refused(host: str) -> None:
+    with pytest.raises(ValueError, match="nor a host name"):
+        split_address(f"{host}:7001")
+
+
+def test_the_absolute_name_of_this_machine_is_loopback() -> None:
+    assert is_loopback("localhost.:8001")
 
 
 @given(st.text())
