@@ -165,6 +165,6 @@ def test_a_release_shows_its_pinned_base_and_stays_its_labs(reader, tmp_path):
 
         reader.go(f"model/{root('org/lookalike').hex()}")
         assert reader.page.locator("h1").inner_text() == "original"
-        assert "Not flagged" in reader.told
+        assert "NOT FLAGGED" in reader.told
         assert "Pins of these weights" in reader.told
         assert reader.page.locator(".claims").count() == 0
