@@ -118,8 +118,7 @@ def _list_cited_entries(claims: Claims, by: Claim[Predicate], kind: type[P], ref
     identifier = digest_of(reference, STATEMENT)
     entries = claims.by(by.author).logged.entries_of(identifier)
     if not any(entry.index < by.index for entry in entries):
-        copies = claims.by(None, by.index).logged.entries_of(identifier)
-        earlier = [entry for entry in copies if entry.envelope in (None, identifier)]  # never by an inner ID (PB10)
+        earlier = claims.by(None, by.index).logged.entries_of(identifier)
         named = (reference.annotations or {}).get("author") if isinstance(reference, Resource) else None
         entries = [entry for entry in earlier if entry.author == named] or earlier or entries
     return [cast("Claim[P]", entry) for entry in entries if isinstance(entry.predicate, kind)]
