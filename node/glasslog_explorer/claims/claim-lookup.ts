@@ -199,6 +199,18 @@ export class Claims {
     this.#shared.files.set(key, largest ?? weightFiles[0] ?? claim.filesDigest);
   }
 
+  /**
+   * Remember the files behind a files digest that an author has withdrawn. No search finds such a digest of several
+   * files (VD1), so this reads the author's latest models, but only if a withdrawal names the digest.
+   */
+  async findWithdrawnFiles(author: string, digest: Uint8Array): Promise<void> {
+    const claims = this.apart();
+    const withdrawals = await claims.byAuthor("withdrawal:v1", author, digest, ["subject"]);
+    if (withdrawals.length === 0) return;
+    const latest = { most: RELIED_HITS_MAX, newestFirst: true };
+    for (const model of await claims.read("model:v1", { by: "author", author }, latest)) this.rememberFiles(model);
+  }
+
   /** Return the attestation at a log index; null if it is another kind of entry. */
   async at(index: number): Promise<Claim | null> {
     const entry = await this.#finder.entry(index);

@@ -313,7 +313,9 @@ function checkPinnedBases(claims: Claims, sources: readonly PinnedSource[], work
 }
 
 /** A base that nobody pinned is known by its cited attestation, or only by its content root. */
-function checkCitedBases(claims: Claims, links: readonly BaseLink[], work: Claim): Promise<Objection[]> {
+async function checkCitedBases(claims: Claims, links: readonly BaseLink[], work: Claim): Promise<Objection[]> {
+  const unresolved = links.flatMap(({ attestations, digest }) => (digest && !attestations.length ? [digest] : []));
+  await Promise.all(unresolved.map((digest) => claims.findWithdrawnFiles(work.author, digest)));
   const bases = links.flatMap(({ attestations, digest, isCited }) => {
     const models = filterKinds(attestations, "model:v1");
     // `checkSource` decides on the cited author's own withdrawals, which that author can end by a new release.
