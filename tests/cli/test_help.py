@@ -111,6 +111,7 @@ def test_help_topics() -> None:
         assert max(map(len, run_command(f"help {topic}")[1].splitlines())) <= 100
     source = "".join(path.read_text() for path in ROOT.glob("node/glasslog_*/**/*.py") if path.stem != "help_topics")
     internal = {"GLASSLOG_RECORD", "GLASSLOG_RECORD_NOTES", "GLASSLOG_RECORD_PATH"}  # from `record` to its child
+    internal.add("GLASSLOG_FATAL_SIGNAL")  # from a node to the process that replaces it
     used = set(re.findall(r'"(GLASSLOG_[A-Z_]+)"', source)) - internal
     assert used == {name for name in VARIABLES if name.startswith("GLASSLOG_")}
 

@@ -32,6 +32,7 @@ NOT_LOCATIONS = {
         "base_model_relation",
         "base_publisher",
         "model: watermark measure",
+        "scope: node token add",
     },
     "a date or a list of names": {"suspect_since", "reference_since", "suspects"},
     "declared facts": {"license", "description", "data_source", "data_license", "source", "kind", "publish", "version"},
