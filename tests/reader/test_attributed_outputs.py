@@ -124,7 +124,6 @@ def test_the_details_keep_warnings_and_attributions(weights: str, phrases: list[
         f"assess {PUBLIC} {LOG} --verbose",
         f"lineage {PUBLIC} {LOG}",
         f"find {PUBLIC} {LOG}",
-        f"{REPORT} --model {PUBLIC}",
     ],
 )
 def test_claims_stand_side_by_side_before_any_details(command: str) -> None:
@@ -137,6 +136,12 @@ def test_claims_stand_side_by_side_before_any_details(command: str) -> None:
     ]
     assert output.index(ORDER) < output.index("LicenseRef-Aurora")
     assert next(row[2] for row in rows if row[0] == "Withdrawal") == "none"
+
+
+def test_answer_of_a_report_names_the_other_claim() -> None:
+    output = run_command(f"{REPORT} --model {PUBLIC}")[1]
+    (rival,) = [line for line in output.splitlines() if line.startswith("  other claims")]
+    assert all(fact in rival for fact in (OTHER_LAB, "later", "gpt2"))
 
 
 def test_a_later_claim_is_called_a_contest_only_if_its_author_is_trusted() -> None:
@@ -235,20 +240,19 @@ def test_drawing_and_prov_have_each_claim() -> None:
 
 
 @pytest.mark.extended
-def test_first_page_has_the_claims_above_the_answers() -> None:
+def test_first_page_has_both_claims_and_says_that_they_are_contested() -> None:
     pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")
     run_command(f"{REPORT} --model {PUBLIC} --trust {OTHER_LAB} -o contested.pdf")
     page = " ".join(pdfium.PdfDocument("contested.pdf")[0].get_textpage().get_text_range().split())
-    parts = (ORDER, "Contested: ", "Aurora", "gpt2", "What follows is about", "Trained on")
-    places = [page.index(part, page.index(ORDER)) for part in parts]
-    assert places == sorted(places)
+    parts = ("WITHDRAWN: Aurora", say("answer.why.contested"), "gpt2", OTHER_LAB)
+    assert [part for part in parts if part not in page] == [], page
 
 
 def test_results_have_their_own_words_and_colours() -> None:
     for weights, colour, word in (("public", "flagged", "contested"), ("named", "missing", "incomplete")):
         run_command(f"{REPORT} --model {root(weights).hex()} --trust {OTHER_LAB} -o page.html")
         page = Path("page.html").read_text("utf-8")
-        assert f'>The attestations</p>\n<p class="strong {colour}">{word}</p>' in page
+        assert f'<p class="strong {colour}">The attestations: {word}</p>' in page
         assert (ORDER in page) == (weights == "public")
 
 

@@ -91,7 +91,7 @@ def test_list_has_findings_of_both_versions_with_outcome_and_grade(case: Story, 
 
 
 def test_assess_tells_findings_and_keeps_links_apart(case: Story, ask: Ask) -> None:
-    assert "FLAGGED" in ask("assess", STUDENT).splitlines()[0]
+    assert ask("assess", STUDENT).startswith("FLAGGED: ")
     text = ask("assess", STUDENT, "--verbose")
     assert LINK in text
     assert f"Tests of “student” by Institute for Examinations, attested by {EXAMINER}" in text

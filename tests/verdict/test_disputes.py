@@ -146,6 +146,10 @@ class Scene:
     def assess(self, *options):
         return run_cli("model", "assess", self.root_of(self.suspect).hex(), *self.read(), *options)
 
+    def read_state(self):
+        """Return the state that the answer about the suspect begins with."""
+        return self.assess().stdout.partition(":")[0]
+
 
 def honest_sibling(scene):
     replay = scene.begin("sibling", alpha_base=scene.base, base=scene.base, run={})
@@ -346,7 +350,7 @@ def test_match_excludes_a_common_base_by_a_fingerprint_that_was_logged_later(sce
     scene.fingerprint(BYSTANDER, "base", "base")
     findings, printed = scene.match()
     assert (findings, "--public" in printed) == ({"alpha": "inconclusive"}, False)
-    assert f"excluded what they share with “base” by {BYSTANDER}" in scene.assess().stdout
+    assert f"excluded what they share with “base” by {BYSTANDER}" in scene.assess("--verbose").stdout
 
 
 def test_a_lead_remains_if_the_measured_common_base_does_not_explain_it(scene):
@@ -362,10 +366,10 @@ def test_a_lead_ends_when_its_examiner_measures_that_a_public_model_explains_it(
     scene.begin("sibling")
     scene.match()
     scene.match(public="base", by=scene.log.validators[1])
-    assert "FLAGGED" in scene.assess().stdout
+    assert scene.read_state() == "FLAGGED"
     scene.match(public="base")
-    printed = scene.assess().stdout
-    assert ("FLAGGED" in printed, "later result replaces that lead" in printed) == (False, True)
+    assert scene.read_state() == "NOT FLAGGED"
+    assert "later result replaces that lead" in scene.assess().stdout
 
 
 def test_match_logs_a_result_for_an_earlier_lead_even_if_nothing_matches(scene):
@@ -373,7 +377,7 @@ def test_match_logs_a_result_for_an_earlier_lead_even_if_nothing_matches(scene):
     pair = (Reference(MODEL, scene.root_of(each)) for each in ("unrelated", "alpha"))
     scene.log.attest(scene.examiner, Finding(*pair, "linked", "lead", "lead"))
     assert scene.match()[0] == {"alpha": "not-linked"}
-    assert "FLAGGED" not in scene.assess().stdout
+    assert scene.read_state() == "NOT FLAGGED"
 
 
 @pytest.fixture

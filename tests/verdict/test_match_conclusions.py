@@ -44,7 +44,7 @@ def begin_with_hub_base(scene, weights="unrelated"):
 def match(scene, **options):
     """Return the printed text and whether the suspect is flagged, which that text must have predicted."""
     printed = scene.match(**options)[1]
-    is_flagged = "FLAGGED" in scene.assess().stdout
+    is_flagged = scene.read_state() == "FLAGGED"
     assert ("flags “beta”" in printed) == is_flagged, printed
     return printed, is_flagged
 
@@ -106,7 +106,7 @@ def test_a_rivals_sign_bits_under_an_old_root_give_no_lead(scene, models):
     scene.suspect = "near"
     findings, printed = scene.match()
     assert (findings, "get the weights of “forged”" in printed) == ({"forged": "inconclusive"}, True)
-    assert "FLAGGED" not in scene.assess().stdout
+    assert scene.read_state() == "NOT FLAGGED"
 
 
 def test_a_rivals_sign_bits_of_a_base_give_no_lead_against_its_later_fine_tune(scene, models):

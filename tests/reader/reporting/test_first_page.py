@@ -234,6 +234,7 @@ def test_the_appendices_begin_by_page_4_and_follow_the_family_and_the_reply(prin
     start = next(mark.get_dest().get_index() for mark in printed.get_toc() if mark.get_title().startswith("Appendix"))
     assert start <= 3
     text = " ".join(read_page(printed, number) for number in range(start))
+    assert "NOT FLAGGED" not in text
     places = [text.index(part) for part in (QUESTION, "FLAGGED", "1 in ", "THIS MODEL", "We contest this.")]
     assert places == sorted(places)
 
