@@ -55,6 +55,12 @@ def list_ambiguous_links(reader: Reader) -> list[str]:
     return [text for text, count in places.items() if count > 1]
 
 
+def list_repeated_links(reader: Reader) -> list[str]:
+    """Return the texts that several links have before any fold is opened."""
+    texts = Counter(reader.page.locator("main a[href]:visible").all_text_contents())
+    return [text for text, count in texts.items() if count > 1]
+
+
 def list_values(reader: Reader) -> list[str]:
     return reader.page.locator(".summary .value").all_inner_texts()
 
@@ -92,6 +98,7 @@ def test_the_answer_is_on_the_first_screen_and_no_two_links_have_the_same_text(
             needed = ".model-answer" if width > height else ".model-answer dl > :first-child"
             assert reader.page.locator(needed).evaluate("part => part.getBoundingClientRect().bottom") <= height, case
             assert list_ambiguous_links(reader) == [], case
+            assert list_repeated_links(reader) == [], case
 
 
 def test_the_answer_leads_to_its_entries_the_other_model_and_a_rivals_claim(

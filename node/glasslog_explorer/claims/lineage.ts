@@ -118,10 +118,15 @@ class LineageWalk {
   readonly #isProbe: boolean;
   /** Ambiguous digests of which one candidate has a complete lineage. */
   readonly #filled = new Set<string>();
+  /** The view in which the root's references resolve. Its author counts like a member (PB11). */
+  readonly #rootView: Claims;
+  /** The same for the other artifacts, where each publisher on the way from the root counts too. */
+  readonly #views = new Map<Artifact, Claims>();
 
   constructor(claims: Claims, root: Artifact, isProbe: boolean) {
     this.#claims = claims;
     this.#isProbe = isProbe;
+    this.#rootView = claims.weighing(authorOf(root) ?? "", Infinity);
     this.#lineage = {
       root,
       parts: [],
@@ -159,6 +164,7 @@ class LineageWalk {
           else if (!("source" in source)) lineage.named.push(source);
           else {
             lineage.edges.push(source);
+            this.#views.set(source.source, this.#findViewBehind(source));
             queue(source.source, source.binds && lineage.cited.has(source.target));
           }
         }
@@ -172,6 +178,18 @@ class LineageWalk {
     lineage.mayHideFlags = claims.mayHideFlags;
     await Promise.all([claims.isCut || this.#recordGaps(), this.#isProbe || this.#recordVersions()]);
     return lineage;
+  }
+
+  #findView(part: Artifact): Claims {
+    return this.#views.get(part) ?? this.#rootView;
+  }
+
+  /** Return the view of an edge's source. Of a publisher that cites another author, what was cited of it counts. */
+  #findViewBehind({ source, target, by }: Edge): Claims {
+    if (authorOf(source) === authorOf(this.#lineage.root)) return this.#rootView;
+    const view = this.#findView(target);
+    if (authorOf(source) === by.author) return view;
+    return view.weighing(by.author, target.before ?? Infinity);
   }
 
   async #recordVersions(): Promise<void> {
@@ -216,7 +234,7 @@ class LineageWalk {
   }
 
   async #findSources(target: Artifact): Promise<(Edge | Reference | CitedSentence)[]> {
-    const claims = this.#claims;
+    const claims = this.#findView(target);
     const listed = (target.stated ?? []).flatMap((by) => listReferences(by).map((found) => ({ ...found, by })));
     const references = flatMapAsync(claims.bound(listed, SOURCES_MAX), async ({ what, ...rest }) => {
       const { kind, by } = rest;

@@ -16,9 +16,8 @@ const STYLES = {
 
 export function showAnswer({ state, heading, rows, caveat }: ModelAnswer): HTMLElement {
   const { tone, sign } = STYLES[state];
-  const linked = new Set<string>();
   const lines = rows.map(({ key, label, items }) => {
-    const facts = items.map((item) => element("dd", {}, showItem(item, linked)));
+    const facts = items.map((item) => element("dd", {}, showItem(item)));
     return element("div", { "data-row": key }, element("dt", {}, label), facts);
   });
   return element(
@@ -40,27 +39,25 @@ function showHeading(heading: ModelAnswer["heading"]): Child {
   });
 }
 
-/** Render a fact with its entries. A work or an entry is a link unless its page is already among the `linked` ones. */
-function showItem({ text, indices }: AnswerItem, linked: Set<string>): Child {
+/** Render a fact with its entries. The name of a work is a link to its page. */
+function showItem({ text, indices }: AnswerItem): Child {
   const nodes: Node[] = [];
   let previous: object | undefined;
   let link: HTMLElement | null = null;
   for (const piece of language.pieces(text)) {
     if (piece.about !== previous) {
       previous = piece.about;
-      link = piece.about ? startLink(piece.about as ArtifactRef, linked) : null;
+      link = piece.about ? startLink(piece.about as ArtifactRef) : null;
       if (link) nodes.push(link);
     }
     if (link) link.append(renderPiece(piece));
     else nodes.push(renderPiece(piece));
   }
   // An untranslated sentence must keep its own direction in a right-to-left page.
-  return joined([element("span", { dir: "auto" }, nodes), sources(indices, linked)]);
+  return joined([element("span", { dir: "auto" }, nodes), sources(indices)]);
 }
 
-function startLink(work: ArtifactRef, linked: Set<string>): HTMLElement | null {
+function startLink(work: ArtifactRef): HTMLElement | null {
   const place = hrefOf(work);
-  if (place === null || linked.has(place)) return null;
-  linked.add(place);
-  return element("a", { href: place });
+  return place === null ? null : element("a", { href: place });
 }

@@ -236,12 +236,9 @@ export function code(text: string): HTMLElement {
 }
 
 /** Render links to the entries that support a sentence. */
-export function sources(indices: readonly number[], linked = new Set<string>()): HTMLElement | null {
+export function sources(indices: readonly number[]): HTMLElement | null {
   if (!indices.length) return null;
   const link = (index: number) => {
-    // An entry whose page is among the `linked` ones already has a link with this text.
-    if (linked.has(href("entry", index))) return textNode(String(index));
-    linked.add(href("entry", index));
     const label = plainText(say("site.entry.title", { index: String(index) }));
     return element("a", { href: href("entry", index), "aria-label": label }, textNode(String(index)));
   };

@@ -1,11 +1,11 @@
-/** Tell apart links that have the same text and lead to different places. Authors choose names, and often the same. */
+/** Give each link on a page its own text. Authors choose names, and often the same. */
 
 import { element, textNode } from "./dom.ts";
 
 const DIGEST_SHOWN = 16;
 const ROUTE = /^#\/[^/]+\/([^/]+)(?:\/(.+))?$/;
 
-/** Add to each such link what differs: the author of the work, or else its digest or the index of the entry. */
+/** Tell apart equal links to different places: add the author of the work, or else its digest or the entry's index. */
 export function distinguishLinks(container: Element): void {
   for (const added of container.querySelectorAll("a > .which")) added.remove();
   const links = [...container.querySelectorAll<HTMLAnchorElement>("a[href^='#/']")];
@@ -21,6 +21,19 @@ export function distinguishLinks(container: Element): void {
       else if (subjects.size === places.length) difference = subject;
       if (difference) link.append(element("span", { class: "which" }, textNode(" ("), difference, textNode(")")));
     }
+  }
+}
+
+/** Keep only the first of equal links. Those in a fold or a dialog stay, because a reader opens it to follow them. */
+export function unlinkRepeats(container: Element): void {
+  const seen = new Set<string>();
+  for (const link of container.querySelectorAll<HTMLAnchorElement>("a[href]")) {
+    if (link.closest("details:not([open]), dialog")) continue;
+    const key = `${link.href} ${link.textContent}`;
+    if (!seen.has(key)) seen.add(key);
+    else if (link.matches(".go, .button"))
+      link.remove(); // it looks like a button, and is no part of a sentence
+    else link.replaceWith(element("span", {}, ...link.childNodes));
   }
 }
 

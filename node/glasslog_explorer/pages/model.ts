@@ -52,7 +52,7 @@ import {
 import { type Child, element, joined, plainText, svg } from "./dom.ts";
 import { showUnweighed } from "./entries.ts";
 import { drawFamily } from "./family.ts";
-import { distinguishLinks } from "./link-texts.ts";
+import { distinguishLinks, unlinkRepeats } from "./link-texts.ts";
 import { showSearch } from "./look-up.ts";
 import { showPin } from "./pin.ts";
 import { showPinsOfWeights } from "./pin-rows.ts";
@@ -120,7 +120,9 @@ export const showModel: Page = async (screen, argument) => {
     ],
     side: [credit, panel(say("site.model.facts"), showFacts(content)), showTimeline(content, days)],
   });
-  if (screen.isLive) distinguishLinks(MAIN);
+  if (!screen.isLive) return;
+  distinguishLinks(MAIN);
+  unlinkRepeats(MAIN);
 };
 
 /** Render what the answer summarises: each flag, the headline and the cards. */
