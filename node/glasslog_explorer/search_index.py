@@ -37,6 +37,7 @@ from glasslog.search_index.name_lists import list_name_paths
 from glasslog.search_index.shards import LARGE, SMALL, TAIL_FOLDER, Range, cut_ranges, cut_tail, make_paths
 from glasslog_explorer.index_steps import REFERENCE_STEPS, IndexSteps, choose_steps
 from glasslog_host.errors import StoreError
+from glasslog_host.files.checked_folder import CHECKSUMS, CheckedFolder, compute_checksum, format_checksums
 from glasslog_host.files.file_io import describe_os_error, replace_file, sync_folder
 from glasslog_host.files.node_owner import find_node_owner, make_folder, open_or_create
 from glasslog_host.files.static_log_files import TEMPORARY, LogFolder
@@ -218,6 +219,7 @@ def update_index(
     *,
     with_tail: bool = False,
     is_validated: bool = False,
+    with_checksums: bool = False,
     restore: bool = False,
     read_hashes: ReadHashes = lambda _bundle: None,
 ) -> IndexState:
@@ -227,6 +229,7 @@ def update_index(
     An interrupted update leaves the index unchanged, and the next update reuses the completed ranges.
     ``with_tail`` also builds the newest tail range, for a validator that is about to attest it.
     ``is_validated`` says that the leaves come from a node's own store, which allows a faster decoder.
+    ``with_checksums`` is for a node's own folder, whose files it verifies when it serves them (storage.md, S27).
     ``restore`` looks for lost files in every range, which is too slow for a node that updates its index each second.
     ``read_hashes`` reads the Merkle tiles of the same log, so that the leaves need not be hashed again.
 
@@ -234,8 +237,9 @@ def update_index(
         StoreError: MIRROR-06 if the folder cannot be read or written.
     """
     steps = choose_steps(is_validated=is_validated)
+    files = CheckedFolder(folder) if with_checksums else LogFolder(folder)
     try:
-        writer = _Writer(LogFolder(folder), size, _cut_to(size, read_bundle), read_hashes, steps, restore=restore)
+        writer = _Writer(files, size, _cut_to(size, read_bundle), read_hashes, steps, restore=restore)
         return writer.update(progress, with_tail=with_tail)
     except OSError as error:
         raise StoreError("MIRROR-06", f"{error.filename or folder}: {describe_os_error(error)}") from error
@@ -360,6 +364,7 @@ class _Writer:
         with self._unfinished() as staging:
             changes_owner = find_node_owner(staging / _SUMMARY) is not None  # the same for all files of the folder
             leaves = sha256()  # as ``_hash_range`` computes it
+            checksums: dict[str, bytes] = {}
 
             def read(bundle: int) -> Sequence[bytes]:
                 found = self._read_bundle(bundle)
@@ -367,11 +372,15 @@ class _Writer:
                 return found
 
             def write(name: int | str, data: bytes) -> None:
-                _write_file(staging / str(name).rpartition("/")[2], data, changes_owner=changes_owner)
+                file_name = str(name).rpartition("/")[2]
+                checksums[file_name] = compute_checksum(data)
+                _write_file(staging / file_name, data, changes_owner=changes_owner)
 
             listed = _make_range(span, read, self._steps, write, write)
             summary = codec.encode([listed.root, listed.sealed, listed.signed, leaves.digest()])
             write(_SUMMARY, sha256(span.folder.encode() + summary).digest() + summary)
+            if isinstance(self._folder, CheckedFolder):
+                write(CHECKSUMS, format_checksums(checksums))
             with ThreadPoolExecutor(_SYNCING_THREADS) as threads:
                 list(threads.map(_sync_file, staging.iterdir()))
             sync_folder(staging)

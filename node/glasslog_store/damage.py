@@ -40,6 +40,15 @@ class DamageReports:
         if error not in list(self._errors):  # a read that calls another one raises the same error
             self._errors.append(error)
 
+    def add_derived(self, path: Path) -> StoreError:
+        """Note that a file which is derived from the log fails a checksum, and return the error for the read.
+
+        A scrub follows, which compares the file with the log before it reports damage.
+        """
+        error = UnreadableLogError("DISK-04", f"{path} does not match its checksum")
+        self.add(error)
+        return error
+
     def take(self) -> list[StoreError]:
         """Return the noted errors, oldest first, and forget them."""
         taken: list[StoreError] = []

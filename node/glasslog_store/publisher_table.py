@@ -1,10 +1,12 @@
 """Keep a sponsor's registry of publishers on disk (specs/protocol/publishers.md, PB14).
 
 Like the search index, the table is a separate LMDB environment that is derived only from the log and can be rebuilt.
+The sponsor signs what it relays, so each value begins with a checksum (specs/protocol/storage.md, S27).
 """
 
 from __future__ import annotations
 
+import zlib
 from collections.abc import Generator
 from contextlib import contextmanager
 from hashlib import sha256
@@ -14,11 +16,20 @@ import lmdb
 
 from glasslog_host.files.node_owner import make_folder
 from glasslog_store import schema
-from glasslog_store.finalized_log_reader import Ledger
 from glasslog_store.lmdb_environment import open_lmdb, store_errors
+from glasslog_store.verified_reader import VerifiedLedger
 
-_VERSION = b"1"
+_VERSION = b"2"
 _COVERED = b"\0"
+_CHECKSUM_BYTES = 4
+
+
+class _DamagedRowError(Exception):
+    """A row does not match its checksum."""
+
+
+def _add_checksum(key: bytes, value: bytes) -> bytes:
+    return zlib.crc32(key + value).to_bytes(_CHECKSUM_BYTES) + value
 
 
 class Rows:
@@ -33,7 +44,13 @@ class Rows:
         """Return a key's value; None if it has none."""
         if key in self.changes or self._txn is None:
             return self.changes.get(key)
-        return self._txn.get(key)
+        stored = self._txn.get(key)
+        if stored is None:
+            return None
+        value = stored[_CHECKSUM_BYTES:]
+        if stored != _add_checksum(key, value):
+            raise _DamagedRowError
+        return value
 
     def hash_stored(self) -> bytes:
         """Return a digest of the snapshot's rows, without the changes in memory."""
@@ -49,7 +66,7 @@ class Rows:
 class PublisherTable:
     """The table of the member ``sponsor``. One process writes it, and others may open it ``readonly``."""
 
-    def __init__(self, path: Path, log: Ledger, sponsor: str, *, readonly: bool = False) -> None:
+    def __init__(self, path: Path, log: VerifiedLedger, sponsor: str, *, readonly: bool = False) -> None:
         self._path, self._log, self._sponsor, self._readonly = path, log, sponsor, readonly
         self._env: lmdb.Environment | None = None
         self._last_tag = b""
@@ -72,7 +89,7 @@ class PublisherTable:
         """Yield a snapshot. It is empty if the table was built from another log, or a longer one.
 
         Raises:
-            StoreError: the table cannot be read.
+            StoreError: the table cannot be read; DISK-04, the caller has read a damaged row.
         """
         with store_errors("reading", self._path):
             txn = self._open().begin()
@@ -81,6 +98,8 @@ class PublisherTable:
                 tag = txn.get(_COVERED, b"")
                 size = int.from_bytes(tag[:8])
                 yield Rows(txn, size) if 0 < size <= self._log.size and tag == self._tag(size) else Rows(None, 0)
+        except _DamagedRowError:
+            raise self._log.damage.add_derived(self._path) from None
         except lmdb.Error:  # only these: ``store_errors`` would take the caller's own errors for damage
             with store_errors("reading", self._path):
                 raise
@@ -95,8 +114,9 @@ class PublisherTable:
         with store_errors("writing", self._path), self._open().begin(write=True) as txn:
             if not rows.size:
                 txn.drop(self._open().open_db(txn=txn), delete=False)
-            for key, value in (*sorted(rows.changes.items()), (_COVERED, tag)):
-                txn.put(key, value)
+            for key, value in sorted(rows.changes.items()):
+                txn.put(key, _add_checksum(key, value))
+            txn.put(_COVERED, tag)
 
     def _tag(self, size: int) -> bytes:
         """Identify the log at ``size`` by its Merkle root."""

@@ -21,6 +21,7 @@ from glasslog.ledger.membership import read_genesis
 from glasslog.search_index.attested_index_lists import IndexHead, read_attested_tail
 from glasslog_explorer.mirror_site_builder import attest_site
 from glasslog_explorer.search_index import IndexState, check_index
+from glasslog_host.errors import StoreError
 from glasslog_host.files.page_settings import find_network
 from glasslog_node.api.app import public_app
 from glasslog_node.config import NodeConfig, parse_config
@@ -266,7 +267,7 @@ def test_a_validator_attests_the_tail_that_grew_while_it_had_to_wait(tmp_path: P
 
 
 @pytest.mark.processes
-def test_no_index_is_attested_from_a_damaged_entry_and_a_scrub_finds_a_wrong_file(tmp_path: Path) -> None:
+def test_no_index_is_attested_from_a_damaged_entry_and_a_wrong_file_is_not_served(tmp_path: Path) -> None:
     validator = Validator(tmp_path)
     store, config = validator.office.store, configure(tmp_path)
 
@@ -284,6 +285,15 @@ def test_no_index_is_attested_from_a_damaged_entry_and_a_scrub_finds_a_wrong_fil
             await validator.rest()
         assert validator.list_stated() == [validator.make_statement(4096)]
         await check_site_files(config)
+        store.damage.take()
+        for path in ("index/4096/0/5", "index/4096/0/names-v1-0", "index/list/4096", "index/head"):
+            right = validator.site.read(path)
+            write_at(validator.site.folder / path, len(right) // 2, bytes([right[len(right) // 2] ^ 1]))
+            with pytest.raises(StoreError, match="DISK-04"):
+                validator.site.read(path)
+            assert len(store.damage.take()) == 1, "a scrub must follow"
+            write_at(validator.site.folder / path, 0, right)
+
         write_at(validator.site.folder / "index/4096/0/5", 300, b"wrong")
         with pytest.raises(DerivedDamageError, match="index/4096/0/5 is wrong"):
             await check_site_files(config)

@@ -17,6 +17,7 @@ from glasslog.errors import ProtocolError, UndecidedError
 from glasslog.trust.policy import Policy
 from glasslog.trust.witness_protocol import check_witnesses
 from glasslog_host.errors import OperatingError, StoreError, refuse
+from glasslog_host.files.checked_folder import CheckedFolder
 from glasslog_host.files.static_log_files import LogFolder
 from glasslog_host.node_address import ConfiguredNode
 from glasslog_node.config import load_config
@@ -43,7 +44,8 @@ def feed_witnesses(config: Path, policy: Policy) -> bool:
         ForkedError: WITNESS-05 the log does not extend a checkpoint that a witness cosigned.
     """
     settings, url = load_config(config), ConfiguredNode.read(config).url
-    folder, add = LogFolder(settings.witnessed), f'add them to {config} as [witnessing.witnesses."NAME"], {_AGAIN}'
+    folder = CheckedFolder(settings.witnessed)
+    add = f'add them to {config} as [witnessing.witnesses."NAME"], {_AGAIN}'
     log = Log(str(settings.data), lambda: closing(LogAddress(url)), slow=True)
     if (fed := _feed(log, settings.witnessing, folder)) is None:
         return False
@@ -70,7 +72,8 @@ def witness_export(config: Path, store: Upstream) -> str | None:
         settings = load_config(config)
         if not settings.witnessing.witnesses:
             return None
-        folder, log = LogFolder(settings.witnessed), Log(store.label, lambda: nullcontext(store), slow=False)
+        folder = CheckedFolder(settings.witnessed)
+        log = Log(store.label, lambda: nullcontext(store), slow=False)
         cause = _submit_once(log, settings.witnessing, folder)
     except (OperatingError, ProtocolError) as error:
         cause = f"{error.code} {error.fact}"

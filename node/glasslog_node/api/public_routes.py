@@ -5,8 +5,6 @@ on each request.
 
 C2SP tlog-tiles asks for entry bundles to be compressed by HTTP. Unauthenticated clients could make that expensive, so
 only one bundle is compressed at a time, results are cached, and concurrent requests get uncompressed data.
-
-
 """
 
 from __future__ import annotations
@@ -31,7 +29,7 @@ from glasslog.encoding.statement import decode_statement, to_json
 from glasslog.errors import DecodeError
 from glasslog.ledger.entry import SealedEntry, StatementEntry, decode_leaf
 from glasslog_host.errors import RequestError
-from glasslog_host.files.static_log_files import LogFolder
+from glasslog_host.files.checked_folder import CheckedFolder
 from glasslog_node.api.error_responses import PUBLIC
 from glasslog_node.api.request_validation import read_number
 from glasslog_node.store_io import read_without_blocking
@@ -69,7 +67,7 @@ def read_routes(reader: PublishedLog, witnessed: Path | None = None) -> list[Rou
         return file_response(request, note, CHANGING, "text/plain; charset=utf-8")
 
     async def witnessed_checkpoint(request: Request) -> Response:
-        note = None if witnessed is None else LogFolder(witnessed).note("checkpoint")
+        note = None if witnessed is None else CheckedFolder(witnessed).note("checkpoint")
         if note is None:
             fact = "no checkpoint has been cosigned by witnesses yet"
             raise RequestError(

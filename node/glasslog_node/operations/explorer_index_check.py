@@ -11,6 +11,7 @@ from pathlib import Path
 
 from glasslog.crypto.tiles import split_entries, tile_width
 from glasslog_explorer.search_index import check_index
+from glasslog_host.files.checked_folder import CheckedFolder
 from glasslog_node.repair.derived_files import SITE_SUFFIX, locate_derived
 from glasslog_node.repair.file_checks import report_checks
 from glasslog_store.store import Store
@@ -22,7 +23,7 @@ def _list_wrong_files(folder: Path, store: Store) -> set[str]:
     def read(bundle: int) -> list[bytes]:
         return split_entries(store.entry_bundle(bundle, tile_width(size, 0, bundle)) or b"")
 
-    checked = check_index(folder, size, read)
+    checked = check_index(CheckedFolder(folder).read, size, read)
     return {*checked.differing, *checked.missing}
 
 

@@ -37,7 +37,10 @@ def _update(store: Store, folder: Path, parent: int, *, with_tail: bool) -> Inde
             raise SystemExit("the node has stopped")
         return split_entries(store.entry_bundle(bundle, tile_width(size, 0, bundle)) or b"")
 
-    return update_index(folder, size, read, with_tail=with_tail, is_validated=True, read_hashes=partial(store.tile, 0))
+    read_hashes = partial(store.tile, 0)
+    return update_index(
+        folder, size, read, with_tail=with_tail, is_validated=True, with_checksums=True, read_hashes=read_hashes
+    )
 
 
 @contextmanager

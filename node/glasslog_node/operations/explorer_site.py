@@ -31,6 +31,7 @@ from glasslog_explorer.mirror_site_builder import PAGE, POLICY, SiteFiles, attes
 from glasslog_explorer.page import read_copies
 from glasslog_explorer.search_index import IndexState, classify_index_path
 from glasslog_host.errors import OperatingError, RequestError
+from glasslog_host.files.checked_folder import CheckedFolder
 from glasslog_host.files.file_io import cannot_read, describe_os_error
 from glasslog_host.files.page_settings import COPIES_MAX, Copy, normalize_address
 from glasslog_node.api.public_routes import CHANGING, IMMUTABLE, OCTETS, compress, file_response, prefers_gzip
@@ -39,6 +40,7 @@ from glasslog_node.repair.file_checks import run_check
 from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_node.submission.service import Author
 from glasslog_store.finalized_log_reader import Ledger
+from glasslog_store.verified_reader import VerifiedLedger
 
 # The indexer's reply. Python warnings may precede it.
 _ANSWER = re.compile(rb"^([0-9]+) ([0-9a-f]{64})(?: ([0-9]+) ([0-9a-f]{64}))?\n", re.MULTILINE)
@@ -57,7 +59,7 @@ _PAGE_HEADERS = {
 class Site:
     """The explorer's page and trust policy for the published log, and the ``folder`` of its search index."""
 
-    def __init__(self, log: Ledger, genesis: Genesis, copies: tuple[Copy, ...], folder: Path) -> None:
+    def __init__(self, log: VerifiedLedger, genesis: Genesis, copies: tuple[Copy, ...], folder: Path) -> None:
         self.folder = folder
         self._copies = copies
         self._log = log
@@ -79,21 +81,24 @@ class Site:
         """Return a file of the search index, or None if it does not exist.
 
         Raises:
-            OperatingError: FILE-01.
+            OperatingError: FILE-01 or MIRROR-06, it cannot be read; DISK-04, it is damaged.
         """
         try:
-            return (self.folder / path).read_bytes()
+            data = (self.folder / path).read_bytes()
         except FileNotFoundError:
             return None
         except OSError as error:
             raise cannot_read(self.folder / path, error) from error
+        if CheckedFolder(self.folder).is_damaged(path, data):
+            raise self._log.damage.add_derived(self.folder / path)
+        return data
 
     def _find_front(self, size: int, note: bytes) -> SiteFiles:
         epoch_history = tuple([EpochMembership(epoch.members, epoch.size) for epoch in self._log.epochs()])
         return self._front_of(choose_epoch(self._genesis, epoch_history, size, note))
 
 
-def open_site(config: NodeConfig, log: Ledger, genesis: Genesis) -> Site:
+def open_site(config: NodeConfig, log: VerifiedLedger, genesis: Genesis) -> Site:
     """Return a node's explorer site. An unreadable list of copies is only logged, so the node still starts."""
     copies: tuple[Copy, ...] = ()
     try:

@@ -28,7 +28,7 @@ from glasslog.trust.witness_protocol import (
     read_cosignatures,
     read_size,
 )
-from glasslog_host.errors import ForkedError, OperatingError, refuse
+from glasslog_host.errors import ForkedError, OperatingError, StoreError, refuse
 from glasslog_host.files.static_log_files import LogFolder
 from glasslog_host.http.http_client import ask
 from glasslog_host.http.http_messages import HttpResponse, NoResponseError
@@ -141,8 +141,18 @@ class Feeder:
             for name, witness in settings.witnesses.items()
         ]
         for state in self.standings:
-            note = folder.note(f"{state.name}.note")
+            note = self._read_stored(f"{state.name}.note")
             state.last = None if note is None else Checkpoint.parse(note.text)
+
+    def _read_stored(self, name: str) -> Note | None:
+        """Return a stored checkpoint. A damaged one counts as missing, so that the witnesses' next answers replace it."""
+        try:
+            return self._folder.note(name)
+        except StoreError as error:
+            if error.code != "WITNESS-06":
+                raise
+            self._logger.warning("ignoring a damaged checkpoint", code=error.code, fact=error.fact)
+            return None
 
     async def run(self) -> None:
         """Submit checkpoints until cancelled.
@@ -370,7 +380,7 @@ class Feeder:
         gathered[state.name] = lines
         if len(gathered) < self._settings.needed:
             return
-        served = self._folder.note("checkpoint")
+        served = self._read_stored("checkpoint")
         if served is not None and Checkpoint.parse(served.text).size > offered.checkpoint.size:
             return
         order = [lines for name in self._settings.witnesses for lines in gathered.get(name, ())]

@@ -16,7 +16,7 @@ from glasslog.light.epoch_transitions import EpochTransitionProof
 from glasslog.trust.policy import Policy
 from glasslog.trust.witness_protocol import Witnessed, check_witnesses, drop_witness_lines
 from glasslog_host.errors import ForkedError, OperatingError, refuse
-from glasslog_host.files.static_log_files import LogFolder
+from glasslog_host.files.checked_folder import CheckedFolder
 from glasslog_reader._checkpoint_files import read_checkpoint
 from glasslog_reader._sources import Upstream
 from glasslog_reader._sources.entry_reader import SourceReader, read_published
@@ -85,7 +85,8 @@ def read_witnessed(upstream: Upstream) -> bytes | None:
     """Return a source's witnessed checkpoint; for a node's store, from the folder next to it."""
     if isinstance(upstream, TlogSource):
         return upstream.read(WITNESSED, size_max=NOTE_BYTES_MAX)
-    return LogFolder(Path(locate_witnessed(upstream))).read("checkpoint", NOTE_BYTES_MAX)
+    note = CheckedFolder(Path(locate_witnessed(upstream))).note("checkpoint")
+    return None if note is None else note.format()
 
 
 def locate_witnessed(upstream: Upstream) -> str:

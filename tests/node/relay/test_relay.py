@@ -278,6 +278,18 @@ def test_the_rate_limit_is_per_client_and_trusts_only_a_configured_proxy(monkeyp
     trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
 
 
+def test_a_sponsor_logs_nothing_that_rests_on_a_damaged_row(office, tmp_path):
+    async def work(desk):
+        acme = await desk.admit("acme")
+        await desk.settle()
+        await desk.checks.state.follow()
+        flip_text(tmp_path / "data.publishers/data.mdb", b"active")
+        assert (await desk.ask_admission(acme)).status_code == 503
+
+    with_desk(office, work)
+    assert [error.code for error in office.store.damage.take()] == ["DISK-04"]
+
+
 def test_a_scrub_finds_a_wrong_row_in_the_table_of_publishers(office, tmp_path):
     async def work(desk):
         acme = await desk.admit("acme")

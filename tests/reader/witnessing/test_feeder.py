@@ -23,6 +23,7 @@ from glasslog.trust.witness_protocol import demand_witnesses
 from glasslog_api.fork_detection import run_comparison
 from glasslog_cli.investigate.log.compare_copies import choose_status
 from glasslog_host.errors import StoreError
+from glasslog_host.files.checked_folder import CheckedFolder
 from glasslog_host.files.static_log_files import LogFolder
 from glasslog_reader._witnessing import feeder as feeding
 from glasslog_reader._witnessing.feeder import Feeder
@@ -162,6 +163,24 @@ def test_served_checkpoint_has_a_quorum_and_never_gets_smaller(mirror: Mirror, t
         behind.publish(200)
         assert feed_once(behind, settings({"b": b}), out)[0]
     assert served(out).size == 300
+
+
+def test_a_damaged_cosignature_proves_no_fork_and_a_damaged_checkpoint_is_replaced(mirror, tmp_path):
+    folder = CheckedFolder(tmp_path / "data.witnessed")
+    with run_witness(tmp_path / "a", "a.example/w") as a:
+
+        def feed(size):
+            mirror.publish(size)
+            return trio.run(Feeder(of_source(str(mirror.path)), settings({"a": a}), folder).run_once)
+
+        assert feed(300)
+        for name, wrong_size in (("a.note", b"200"), ("checkpoint", b"700")):
+            path = folder.path / name
+            path.write_bytes(path.read_bytes().replace(b"\n300\n", b"\n%s\n" % wrong_size))
+        with pytest.raises(StoreError, match="WITNESS-06"):
+            folder.note("checkpoint")
+        assert feed(500)
+    assert served(folder.path) == mirror.log.checkpoint
 
 
 def test_witness_outlives_its_own_restart(mirror: Mirror, tmp_path: Path) -> None:

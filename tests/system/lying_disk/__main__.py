@@ -49,7 +49,7 @@ def main():
                 if arguments.resume:
                     with arguments.resume.open("a") as file:
                         file.write(line)
-    names = ("noticed", "signal", "rebuilt", "lost", "started_over", "violation")
+    names = ("noticed", "signal", "rebuilt", "lost", "started_over", "forgotten", "violation")
     totals = Counter(name for seed in seeds for name in names if outcomes[seed].get(name))
     sys.stdout.write(f"{len(seeds)} faults: {', '.join(f'{totals[name]} {name}' for name in names)}\n")
     return 1 if totals["violation"] else 0

@@ -45,7 +45,9 @@ def run_trial(network, seed):
         time.sleep(rng.random() * 0.2)
         if moment != "running":
             network.stop(victim, signal.SIGTERM if moment == "stopped" else signal.SIGKILL)
+        intact = None
         if path.exists():  # the indexer may have replaced it
+            intact = path.read_bytes()
             outcome["where"] = faults.damage(rng, path, kind, earlier)
         if rng.random() < 0.25:
             check_backup(network, victim)
@@ -53,6 +55,7 @@ def run_trial(network, seed):
             network.start(victim)
         network.wait(lambda: network.get(victim, "/health"), "the victim answers")
         check_served(network, victim, healthy, must_serve=False)
+        check_index_file(network, victim, path, intact)
         network.log_entries(healthy, f"during{seed}", 1)  # the victim writes to its damaged store
 
         wait_until_whole(network, victim)
@@ -66,7 +69,9 @@ def run_trial(network, seed):
             "signal": "after a fatal signal" in lines,
             "noticed": bool(re.search("found damage|repaired damage|rebuilding", lines)),
         }
-        check_acknowledged(network, victim, f"queued{seed}", log, may_be_lost=outcome["lost"])
+        # Only a store that has lost whole commits can have lost the record of a submission.
+        may_be_forgotten = outcome["lost"] and path.parent == network.data(victim)
+        outcome["forgotten"] = check_acknowledged(network, victim, f"queued{seed}", log, may_be_forgotten)
         audit(network, network.data(victim))
     except BrokenPromiseError as error:
         raise BrokenPromiseError(f"{outcome}: {error}") from None
@@ -112,15 +117,26 @@ def check_served(network, name, healthy, *, must_serve):
     return log
 
 
-def check_acknowledged(network, name, key, log, *, may_be_lost):
-    """Require each acknowledged entry once in the log, unless it is rejected, or the node has lost its state."""
+def check_index_file(network, name, path, intact):
+    """Require a damaged file of the explorer's index to be served as it was written, or not at all."""
+    site = network.settings[name].site
+    if path.is_relative_to(site) and path.name != "head":  # the head changes with the log
+        served = network.get(name, f"/{path.relative_to(site)}")
+        require(served in (intact, None), f"{name} served a wrong {path.name}")
+
+
+def check_acknowledged(network, name, key, log, may_be_forgotten):
+    """Require each acknowledged entry once in the log, unless it is rejected. Return whether the node forgot them."""
     counts = Counter(re.findall(rb"%s-(\d+) score 41" % key.encode(), log))
     require(set(counts.values()) <= {1}, f"entries of {key} are logged twice")
-    if len(counts) < QUEUED and not may_be_lost:
-        progress = network.get_json(name, f"/v1/submissions/{key}")
-        require(
-            progress.get("rejected"), f"{len(counts)} entries of {key} are logged, and none is rejected: {progress}"
-        )
+    if len(counts) == QUEUED:
+        return False
+    progress = network.request(name, f"/v1/submissions/{key}")
+    if may_be_forgotten and progress.status_code == 404:
+        return True
+    is_rejected = progress.json().get("rejected")
+    require(is_rejected, f"{len(counts)} entries of {key} are logged, and none is rejected: {progress.text}")
+    return False
 
 
 def audit(network, store):

@@ -53,6 +53,7 @@ def feed(
     """
     import trio
 
+    from glasslog_host.files.checked_folder import CheckedFolder
     from glasslog_host.files.genesis_file import load_genesis
     from glasslog_host.files.static_log_files import LogFolder
     from glasslog_node.config import load_config, load_witnessing
@@ -67,7 +68,8 @@ def feed(
         if source is None or output is None:
             settings = load_config(config)
             configure_logging(settings.log.level, settings.log.format)
-            witnessing, folder = settings.witnessing, LogFolder(settings.witnessed)
+            witnessing = settings.witnessing
+            folder: LogFolder = CheckedFolder(settings.witnessed)
             genesis = load_genesis(settings.genesis)
             store = stack.enter_context(closing(FollowedStore(settings.data, genesis.leaves, follows=not once)))
             log = of_store(store)

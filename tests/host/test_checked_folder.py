@@ -1,0 +1,50 @@
+"""A folder with checksums never calls a wrong file intact, nor an intact file damaged (storage.md, S27)."""
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from glasslog_host.files import static_log_files
+from glasslog_host.files.checked_folder import CHECKSUMS, CheckedFolder
+from glasslog_host.files.static_log_files import LogFolder
+
+MOST = 1_000
+NAMES = ("list/1", "list/11", "head")
+
+
+@given(writes=st.lists(st.tuples(st.sampled_from(NAMES), st.binary(min_size=1)), min_size=1, max_size=5), at=st.data())
+def test_a_flipped_bit_never_gives_other_content(tmp_path_factory, writes, at):
+    folder = CheckedFolder(tmp_path_factory.mktemp("folder"))
+    for name, data in writes:
+        folder.put(name, data)
+    latest = dict(writes)
+    assert {name: folder.read(name, MOST) for name in latest} == latest
+
+    path = at.draw(st.sampled_from(sorted(path for path in folder.path.rglob("*") if path.is_file())))
+    data = bytearray(path.read_bytes())
+    data[at.draw(st.integers(0, len(data) - 1))] ^= 1 << at.draw(st.integers(0, 7))
+    path.write_bytes(data)
+    for name in latest:
+        written = {data for each, data in writes if each == name}
+        assert folder.read(name, MOST) in {b"", *written}
+
+    for name, data in latest.items():
+        folder.put(name, data)
+    assert {name: folder.read(name, MOST) for name in latest} == latest
+
+
+def test_a_file_of_an_earlier_release_is_intact_also_after_interrupted_writes(tmp_path, monkeypatch):
+    LogFolder(tmp_path).put("head", b"old")
+    folder, replace_file = CheckedFolder(tmp_path), static_log_files.replace_file
+
+    def replace_only_checksums(source, target):
+        if target.name != CHECKSUMS:
+            raise KeyboardInterrupt
+        replace_file(source, target)
+
+    monkeypatch.setattr(static_log_files, "replace_file", replace_only_checksums)
+    for data in (b"new", b"newer"):
+        assert folder.read("head", MOST) == b"old"
+        with pytest.raises(KeyboardInterrupt):
+            folder.put("head", data)
+    assert folder.read("head", MOST) == b"old"
