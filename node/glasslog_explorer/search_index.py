@@ -212,14 +212,13 @@ def _list_tails(head: IndexHead, read_bundle: ReadBundle) -> set[Range]:
 
 
 def update_index(
-    folder: Path,
+    folder: Path | CheckedFolder,
     size: int,
     read_bundle: ReadBundle,
     progress: Progress | None = None,
     *,
     with_tail: bool = False,
     is_validated: bool = False,
-    with_checksums: bool = False,
     restore: bool = False,
     read_hashes: ReadHashes = lambda _bundle: None,
 ) -> IndexState:
@@ -229,7 +228,7 @@ def update_index(
     An interrupted update leaves the index unchanged, and the next update reuses the completed ranges.
     ``with_tail`` also builds the newest tail range, for a validator that is about to attest it.
     ``is_validated`` says that the leaves come from a node's own store, which allows a faster decoder.
-    ``with_checksums`` is for a node's own folder, whose files it verifies when it serves them (storage.md, S27).
+    A node passes a ``CheckedFolder``, so that it can verify the files when it serves them (storage.md, S27).
     ``restore`` looks for lost files in every range, which is too slow for a node that updates its index each second.
     ``read_hashes`` reads the Merkle tiles of the same log, so that the leaves need not be hashed again.
 
@@ -237,12 +236,12 @@ def update_index(
         StoreError: MIRROR-06 if the folder cannot be read or written.
     """
     steps = choose_steps(is_validated=is_validated)
-    files = CheckedFolder(folder) if with_checksums else LogFolder(folder)
+    files = LogFolder(folder) if isinstance(folder, Path) else folder
     try:
         writer = _Writer(files, size, _cut_to(size, read_bundle), read_hashes, steps, restore=restore)
         return writer.update(progress, with_tail=with_tail)
     except OSError as error:
-        raise StoreError("MIRROR-06", f"{error.filename or folder}: {describe_os_error(error)}") from error
+        raise StoreError("MIRROR-06", f"{error.filename or files.path}: {describe_os_error(error)}") from error
 
 
 class _Writer:

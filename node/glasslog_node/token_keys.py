@@ -132,7 +132,8 @@ class TokenProcess:
 
     async def aclose(self) -> None:
         """End the worker. It gets a moment to log out."""
-        process, self._process = self._process, None
+        process = self._process
+        self._process = None
         if process is None:
             return
         assert process.stdin is not None

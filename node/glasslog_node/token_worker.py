@@ -51,7 +51,8 @@ class _Signer:
             if token.has_rejected_pin:
                 self._rejected[login] = error
             raise
-        self._uri, self._token = uri, token
+        self._uri = uri
+        self._token = token
         return signatures
 
     def _sign_with(self, token: Token, requests: Sequence[tuple[bytes, bytes]]) -> list[bytes]:

@@ -53,7 +53,8 @@ class _CheckedIndex(SearchIndex):
             for kind, key in _rows_of(span, lambda _leaves: None):
                 candidates = [key]
                 if kind == _SUBJECTS:
-                    partition, rest = key[:_PARTITION_BYTES], key[_PARTITION_BYTES:]
+                    partition = key[:_PARTITION_BYTES]
+                    rest = key[_PARTITION_BYTES:]
                     candidates = [key] if partition in searched else []
                     candidates += [name + rest for name in merged]
                 if all(txn.get(candidate, db=self._rows[kind]) is None for candidate in candidates):

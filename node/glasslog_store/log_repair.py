@@ -135,7 +135,8 @@ class LogRepair:
             more = seek(cursor, schema.u64(leaves.start))
             while more and bytes(cursor.key()) < schema.u64(leaves.stop):
                 with suppress(struct.error, ValueError):  # `_rewrite_height` replaces such a row
-                    first, span = schema.read_u64(bytes(cursor.key())), schema.read_span(bytes(cursor.value()))
+                    first = schema.read_u64(bytes(cursor.key()))
+                    span = schema.read_span(bytes(cursor.value()))
                     if span.key is not None and first + span.leaves > leaves.start:
                         found.append((schema.read_block_key(span.key), first + span.leaves - 1))
                 more = cursor.next()
@@ -209,7 +210,8 @@ class LogRepair:
         blocks: list[_Block] = []
         end = proposal.size - 1
         for tip in reversed(proposal.advance):
-            ref, last_earlier = tip, _find_earlier_tip(log, proposal.height, tip)
+            ref = tip
+            last_earlier = _find_earlier_tip(log, proposal.height, tip)
             while ref.seq > last_earlier:
                 header = self._require_block(ref, end - 1)
                 end -= header.count + 1
@@ -323,13 +325,15 @@ class LogRepair:
 
     def _list_other_leaves(self, index: int) -> Iterator[list[bytes]]:
         """Yield what the leaves of a tile may be: by each mirror, and by the peers' blocks."""
-        start, end = index * TILE_WIDTH, (index + 1) * TILE_WIDTH
+        start = index * TILE_WIDTH
+        end = (index + 1) * TILE_WIDTH
         yield from self._others.find_leaves(start, end)
         with suppress(StoreError, ProtocolError):
             yield self._assemble_leaves(start, end)
 
     def _assemble_leaves(self, start: int, end: int) -> list[bytes]:
-        plain, leaves = Ledger(self._store.environment), list[bytes]()
+        plain = Ledger(self._store.environment)
+        leaves = list[bytes]()
         while start + len(leaves) < end:
             index = start + len(leaves)
             place = plain.locate(index)
@@ -382,7 +386,8 @@ def _derive_proposal(log: VerifiedLedger, height: int, first: int) -> Proposal:
         ending = decode_leaf(split_entries(span.bundle)[-1])
         if not isinstance(ending, HeightEnd) or ending.height != height or span.leaves != 1:
             break
-        parent_view, parent_digest = 0, log.epochs()[0].members.genesis_hash
+        parent_view = 0
+        parent_digest = log.epochs()[0].members.genesis_hash
         if height > 1:
             parent = log.read_height_row(height - 1).proposal
             parent_digest = parent.digest

@@ -134,7 +134,8 @@ def protect(txn: WriteTxn, db: Databases) -> None:
 
 def _find_damaged_copies(environment: Environment) -> _Faults:
     """Compare the rows of the log that have a copy among the own rows."""
-    db, faults = environment.db, _Faults()
+    db = environment.db
+    faults = _Faults()
     with environment.read() as txn:
         faults.starts = epoch_history.find_damaged_starts(txn, db)
         floor = txn.get(schema.META_FLOOR, db=db.meta)
@@ -144,7 +145,8 @@ def _find_damaged_copies(environment: Environment) -> _Faults:
 
 
 def _find_faults(environment: Environment) -> _Faults:
-    db, faults = environment.db, _find_damaged_copies(environment)
+    db = environment.db
+    faults = _find_damaged_copies(environment)
     if faults.describe():
         return faults
     with environment.read() as txn:
@@ -265,7 +267,8 @@ def _verify_unprotected(environment: Environment) -> None:
 
 
 def _list_conditions(environment: Environment) -> Iterator[tuple[str, Callable[[], bool]]]:
-    log, durable = VerifiedLedger(environment), load(environment)
+    log = VerifiedLedger(environment)
+    durable = load(environment)
     members = durable.epoch.members
     tally = Tally(members, verify_ed25519, 0)
 
@@ -317,7 +320,8 @@ def _is_tip(txn: ReadTxn, db: Databases, author: str, stored: bytes) -> bool:
         has_later = cursor.set_range(author.encode() + b"\1")
         if not (cursor.prev() if has_later else cursor.last()):
             return False
-        key, chain = bytes(cursor.key()), schema.ChainValue.decode(bytes(cursor.value()))
+        key = bytes(cursor.key())
+        chain = schema.ChainValue.decode(bytes(cursor.value()))
     tip = schema.read_tip(stored)
     is_same_block = (key[:-9], chain.seq, chain.hash) == (author.encode(), tip.seq, tip.hash)
     return is_same_block and schema.read_u64(key[-8:]) + chain.entries == tip.next_entry

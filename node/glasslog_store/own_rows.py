@@ -64,7 +64,8 @@ def select_checksums(commit: int, meta: _Lookup, copies: _Lookup) -> Checksums |
     """Return the checksums that this transaction wrote, from whichever of the two tables has them intact."""
     stored = meta(schema.META_CHECKSUMS), copies(schema.CHECKSUMS_COPY)
     # A backup numbers its transactions from 1, so an older release may reach the checksums' number a second time.
-    generation, copied = meta(schema.META_GENERATION), copies(_GENERATION_COPY)
+    generation = meta(schema.META_GENERATION)
+    copied = copies(_GENERATION_COPY)
     if generation is not None and copied is not None and bytes(generation) > bytes(copied) and stored[0] == stored[1]:
         return None
     for value in stored:
@@ -199,8 +200,10 @@ class _CheckedCursor:
     """A cursor that moves through an own table and its copy in step, so that it cannot miss a row."""
 
     def __init__(self, rows: lmdb.Cursor[Any], copies: lmdb.Cursor[Any], path: Path, name: str) -> None:
-        self._rows, self._copies = rows, copies
-        self._path, self._name = path, name
+        self._rows = rows
+        self._copies = copies
+        self._path = path
+        self._name = name
         self._tag = _TAGS[name]
 
     def __enter__(self) -> Self:

@@ -20,8 +20,12 @@ _TABLE = struct.Struct("=IHHQQQQQ")  # page size (of the free table), flags, dep
 _NUMBER = struct.Struct("=Q")
 
 _MAGIC = 0xBEEFC0DE
-_BRANCH, _LEAF, _OVERFLOW, _META_PAGE = 0x01, 0x02, 0x04, 0x08
-_BIG_VALUE, _NAMED_TABLE = 0x01, 0x02
+_BRANCH = 0x01
+_LEAF = 0x02
+_OVERFLOW = 0x04
+_META_PAGE = 0x08
+_BIG_VALUE = 0x01
+_NAMED_TABLE = 0x02
 _NO_PAGE = (1 << 64) - 1
 _DEPTH_MAX = 32  # LMDB's own limit
 _VALUE_BYTES_MAX = 64 << 20  # far above any row of a store

@@ -91,7 +91,8 @@ def _set_aside(data: Path) -> Path:
         if (folder / DATA_FILE).exists() and (folder / DATA_FILE).samefile(old):
             return folder  # an interrupted run got this far
     stamp = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
-    folder, number = data / f"damaged-{stamp}", 1
+    folder = data / f"damaged-{stamp}"
+    number = 1
     while folder.exists():
         number += 1
         folder = data / f"damaged-{stamp}-{number}"
@@ -167,7 +168,8 @@ def _are_complete(own: Mapping[str, Rows], tables: Mapping[str, tuple[int, int]]
 
 def _write_rows(new: Environment, name: str, rows: Iterable[tuple[bytes, bytes]]) -> None:
     """Write rows, a few megabytes in each transaction. Those whose keys cannot belong to the table are left out."""
-    table, remaining = getattr(new.db, name), iter(rows)
+    table = getattr(new.db, name)
+    remaining = iter(rows)
     taken = CHUNK_BYTES
     while taken >= CHUNK_BYTES:
         taken = 0

@@ -163,7 +163,8 @@ def list_height_leaves(log: VerifiedLedger, height: int) -> range:
 
 
 def _check_height(log: VerifiedLedger, height: int) -> int:
-    leaves, verified = list_height_leaves(log, height), 0
+    leaves = list_height_leaves(log, height)
+    verified = 0
     starts: list[int] = []
     index = leaves.start
     while index < leaves.stop:
@@ -187,7 +188,8 @@ def _check_height(log: VerifiedLedger, height: int) -> int:
 
 def _check_block_rows(log: VerifiedLedger, place: Location, leaves: range) -> None:
     """Check what the leaves of a block do not show: where its row ends its entries, and its row in ``chains``."""
-    ref, db = place.ref, log.environment.db
+    ref = place.ref
+    db = log.environment.db
     assert ref is not None
     leaf = log.entry(place.first_index + place.leaves - 1) or b""
     header, _, _ = decode_header_leaf(leaf)

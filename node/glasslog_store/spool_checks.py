@@ -81,8 +81,10 @@ def read_items(txn: ReadTxn | WriteTxn, db: Databases, key: bytes, value: bytes)
     item_count, rest = divmod(len(stored), _ITEM_CHECK_BYTES)
     if rest:
         return []
-    first, checks = schema.read_u64(key), struct.unpack(_make_layout(item_count), stored)
-    lengths, crcs = checks[:item_count], list(checks[item_count:])
+    first = schema.read_u64(key)
+    checks = struct.unpack(_make_layout(item_count), stored)
+    lengths = checks[:item_count]
+    crcs = list(checks[item_count:])
     with suppress(DecodeError):
         whole = split_entries(value[_COUNT_BYTES:])
         if _compute_crcs(first, whole) == crcs:
@@ -124,7 +126,8 @@ def read_submission_row(txn: ReadTxn | WriteTxn, db: Databases, key: bytes) -> b
 
 
 def _open_copy(key: bytes, copy: bytes) -> bytes | None:
-    crc, value = copy[: _CRC.size], copy[_CRC.size :]
+    crc = copy[: _CRC.size]
+    value = copy[_CRC.size :]
     return value if crc == _CRC.pack(zlib.crc32(key + value)) else None
 
 
@@ -153,7 +156,8 @@ def is_submission_damaged(txn: ReadTxn | WriteTxn, db: Databases, key: bytes) ->
     copy = None if db.checks is None else txn.get(_SUBMISSION + key, db=db.checks)
     if copy is None:
         return False
-    value, stored = _open_copy(key, bytes(copy)), txn.get(key, db=db.submissions)
+    value = _open_copy(key, bytes(copy))
+    stored = txn.get(key, db=db.submissions)
     return value is None or stored is None or value != bytes(stored)
 
 

@@ -34,10 +34,12 @@ def add_missing_checks(txn: WriteTxn, db: Databases) -> None:
 def is_damaged(txn: ReadTxn, db: Databases) -> bool:
     """Return whether a row of the queue is malformed or missing, or an item that waits for a block is damaged."""
     counters = spool.read_counters(txn, db)
-    position, keys = counters.final, list[bytes]()
+    position = counters.final
+    keys = list[bytes]()
     with txn.cursor(db.spool) as cursor:
         for stored_key, stored_value in cursor:
-            key, value = bytes(stored_key), bytes(stored_value)
+            key = bytes(stored_key)
+            value = bytes(stored_value)
             items = spool_checks.read_items(txn, db, key, value)
             if not items:
                 return True

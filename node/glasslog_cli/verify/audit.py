@@ -193,7 +193,8 @@ def describe(result: AuditResult, evidence_out: Path | None, *, verbose: bool) -
     from glasslog.audit.report import NO_TRUTH
     from glasslog_cli.verify.audit_diagnosis import diagnose
 
-    found, report = result.details, result.details.report
+    found = result.details
+    report = result.details.report
     diagnosis = diagnose(report, found.policy, evidence_out if result.evidence_files else None)
     limits = [*report.labels.cautions(), NO_TRUTH]
     next_step = [] if diagnosis.next_step is None else [f"Next: {diagnosis.next_step}"]

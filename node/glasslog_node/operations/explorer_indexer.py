@@ -19,6 +19,7 @@ from pathlib import Path
 from glasslog.crypto.tiles import split_entries, tile_width
 from glasslog_explorer.search_index import IndexState, update_index
 from glasslog_host.errors import OperatingError
+from glasslog_host.files.checked_folder import CheckedFolder
 from glasslog_host.files.node_owner import share_owner
 from glasslog_host.files.static_log_files import LogFolder
 from glasslog_node.repair.derived_files import discard
@@ -37,10 +38,8 @@ def _update(store: Store, folder: Path, parent: int, *, with_tail: bool) -> Inde
             raise SystemExit("the node has stopped")
         return split_entries(store.entry_bundle(bundle, tile_width(size, 0, bundle)) or b"")
 
-    read_hashes = partial(store.tile, 0)
-    return update_index(
-        folder, size, read, with_tail=with_tail, is_validated=True, with_checksums=True, read_hashes=read_hashes
-    )
+    files = CheckedFolder(folder)
+    return update_index(files, size, read, with_tail=with_tail, is_validated=True, read_hashes=partial(store.tile, 0))
 
 
 @contextmanager

@@ -230,7 +230,8 @@ def is_table_right(folder: Path, store: Store, sponsor: str) -> bool:
         StoreError: the log or the table cannot be read, or there is no room for a second table.
     """
     with closing(PublisherTable(folder, store, sponsor, readonly=True)) as table, table.read() as rows:
-        size, digest = rows.size, rows.hash_stored()
+        size = rows.size
+        digest = rows.hash_stored()
     if not size:
         return True  # the node begins such a table again by itself
     second = folder / ".check"

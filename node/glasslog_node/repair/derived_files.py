@@ -16,7 +16,8 @@ from glasslog_store.leaf_reader import LeafReader
 from glasslog_store.lmdb_environment import DATA_FILE, LOCK_FILE, store_errors
 from glasslog_store.search_index import INDEX_SUFFIX, Row, SearchIndex
 
-PUBLISHERS_SUFFIX, SITE_SUFFIX = ".publishers", ".site"
+PUBLISHERS_SUFFIX = ".publishers"
+SITE_SUFFIX = ".site"
 MAPPED_SUFFIXES = (INDEX_SUFFIX, PUBLISHERS_SUFFIX)  # the folders of LMDB files
 
 

@@ -34,7 +34,8 @@ from glasslog_store.page_validation import find_damage
 from glasslog_store.search_index import INDEX_SUFFIX
 from glasslog_store.store import Store
 
-_CHECKING, _DAMAGED = "checking ", "damaged "
+_CHECKING = "checking "
+_DAMAGED = "damaged "
 _MISMATCH = "its rows do not match the log"
 _NICENESS = 15
 

@@ -30,7 +30,8 @@ from glasslog_store.scrub import Place, check_place, scrub_step
 from glasslog_store.verified_reader import VerifiedLedger
 
 _STEP_SECONDS = 0.02  # of scrubbing without a pause; its thread competes with consensus for the interpreter
-_PAUSE, _URGENT_PAUSE = 19, 2  # multiples of a step's time, which leave a scrub 5% or a third of the time
+_PAUSE = 19  # times a step's duration, which leaves a scrub 5% of the time
+_URGENT_PAUSE = 2  # which leaves it a third
 _SAVE_SECONDS = 10.0
 _CONNECT_SECONDS = 5.0  # peers usually connect within a second of the start
 
@@ -152,7 +153,8 @@ class SelfRepair:
     # --- scrubbing --------------------------------------------------------------------------------
 
     async def _begin_scrub_if_due(self) -> None:
-        record, state = self._record, self._record.state
+        record = self._record
+        state = self._record.state
         request = trio.Path(locate_request(self._data))
         is_requested = await request.exists()
         is_idle = state.stage is None
@@ -285,7 +287,8 @@ class SelfRepair:
 
     async def _repair_place(self, place: Place) -> bool:
         """Repair a place or note it as unrepaired, and return whether it is intact now."""
-        state, name = self._record.state, name_place(place)
+        state = self._record.state
+        name = name_place(place)
         error = await self._try(lambda repair: repair.repair(place))
         if error is None:
             state.unrepaired.pop(name, None)

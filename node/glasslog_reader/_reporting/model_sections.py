@@ -77,7 +77,8 @@ def _quote_author(document: ReportDocument, kind: str, indices: Collection[int] 
     """Yield an author's own words of one kind, labelled as such. ``indices`` selects the entries that they are in."""
     for quotation in document.summary.quotations:
         if quotation.kind == kind and (indices is None or quotation.index in indices):
-            author, text = quote(quotation.author, 80), quote(quotation.text)
+            author = quote(quotation.author, 80)
+            text = quote(quotation.text)
             if kind == "organisation":
                 yield Text(say("page.organisation", author=author, name=text), "small")
             else:
@@ -94,7 +95,8 @@ def _lay_out_claims(claims: ShownClaims) -> Panel:
         if cells[-1] != say("model.claims.standing"):
             lines[-1] = replace(lines[-1], tone="flagged")
         cards.append(Panel([Text(quote(name), "strong"), *lines]))
-    tone, most = "flagged" if claims.is_contested else "plain", wording.ABREAST_MAX
+    tone = "flagged" if claims.is_contested else "plain"
+    most = wording.ABREAST_MAX
     blocks: list[Text | Row] = [
         Text(claims.heading, "strong", tone),
         Text(" ".join(claims.notes), "small"),

@@ -51,7 +51,8 @@ _SHRINK = 0.7  # the smallest scale at which a drawing stays on the current page
 _PADDING, _GAP = 2.4, 2.4  # inside and between panels
 _LABEL = 24  # the width of the labels beside facts
 _BETWEEN = 1.3  # between facts, and above and below the line between their rows
-_FACT_SIZE, _FACT_SIZE_MIN = 9.5, 5.5
+_FACT_SIZE = 9.5
+_FACT_SIZE_MIN = 5.5
 _ENTRY = 5.2  # the height of an entry of the contents
 _DASHES = {"dash": 1.3, "gap": 0.9}
 

@@ -145,7 +145,7 @@ class Feeder:
             state.last = None if note is None else Checkpoint.parse(note.text)
 
     def _read_stored(self, name: str) -> Note | None:
-        """Return a stored checkpoint. A damaged one counts as missing, so that the witnesses' next answers replace it."""
+        """Return a stored checkpoint. A damaged one counts as missing, so the next cosignatures replace it."""
         try:
             return self._folder.note(name)
         except StoreError as error:

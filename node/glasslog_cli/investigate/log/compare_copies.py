@@ -117,7 +117,9 @@ def describe_comparisons(comparisons: Sequence[Comparison], *, verbose: bool = T
 
 def _describe_comparison(comparison: Comparison, *, verbose: bool) -> list[str]:
     fact = comparison.undecided or comparison.fact
-    first, second, label = comparison.first.label, comparison.second.label, _label(comparison)
+    first = comparison.first.label
+    second = comparison.second.label
+    label = _label(comparison)
     lines = [f"  compared     the checkpoints of {first} and {second}: {label}: {fact}"]
     if label == Relation.SAME.value and not verbose:
         return [f"  compared     {first} and {second} have the same checkpoint"]

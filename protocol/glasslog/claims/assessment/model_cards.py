@@ -363,7 +363,8 @@ def _rank_check(claims: Claims, lineage: Lineage, claim: Claim[Predicate]) -> tu
         case AuditReport():
             rank, value = 5, say("site.claims.kind.audit-report")
         case Finding():
-            rank, value = 6, say("model.card.checked.ungraded")
+            rank = 6
+            value = say("model.card.checked.ungraded")
         case _:
             rank, value = 8, say("model.card.checked.undecided")
     return rank, _card("checked", value, [describe_check(claims, lineage, claim) or ""], at, "plain")

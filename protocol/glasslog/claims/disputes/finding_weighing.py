@@ -232,7 +232,8 @@ class WeighedFinding:
         """The URLs and files that both datasets of an overlap test declared, apart from those of a common dataset."""
         if self.test != "overlap" or self.earlier.digest == self.later.digest:
             return []
-        claims, common = self._claims, {base.digest for base in self._common_works}
+        claims = self._claims
+        common = {base.digest for base in self._common_works}
         of_earlier = list_public_sources(claims, self.earlier, self.deadline, common)
         of_later = list_public_sources(claims, self.later, self.deadline, common)
         shared = [source for digest, source in of_earlier.items() if digest in of_later]
@@ -277,7 +278,8 @@ class WeighedFinding:
             return True
         if base.url is not None:  # no other finding can name it
             return False
-        tests, compared = _index_tests(self._claims, base), (self.claim.author, self.earlier.digest)
+        tests = _index_tests(self._claims, base)
+        compared = (self.claim.author, self.earlier.digest)
         if self.key is not None:
             # The owner can prevent a test of its release, which may also have only another copy's watermark.
             return (*compared, None) in tests.negative or (*compared, self.key.index) in tests.negative

@@ -218,7 +218,8 @@ class PointList:
         """Say which test would decide a link that the owner's release or a common public source may explain."""
         if not finding.is_link or finding.weight not in (Weight.UNORDERED, Weight.COMMON_BASE):
             return
-        sources, author = finding.unexamined, finding.claim.author
+        sources = finding.unexamined
+        author = finding.claim.author
         values = {"base": name_works(sources), **name_pair(finding)}
         if sources and finding.key is not None:
             self._add("order", [say("headline.ask.release", owner=finding.owner, **values)], author=author)
