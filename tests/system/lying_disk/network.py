@@ -40,7 +40,7 @@ def make_statement(name):
 class Network(Consortium):
     def __init__(self, folder):
         super().__init__(folder)
-        self.settings = {name: load_config(self.config(name)) for name in self.validators}
+        self.settings = {name: load_config(self.config(name)) for name in (*self.validators, self.lab)}
         self.client = httpx.Client(verify=NO_TLS, timeout=20, trust_env=False)
         self._log_positions = dict.fromkeys(self.validators, 0)
 
