@@ -29,7 +29,8 @@ SEEDS = range(FIRST, FIRST + int(os.environ.get("GLASSLOG_VERDICT_LOGS", "30")))
 # The unit tests include the sample. Each group must reach every objection, so other seeds are not divided.
 IS_DEFAULT = not {"GLASSLOG_VERDICT_FIRST", "GLASSLOG_VERDICT_LOGS"} & os.environ.keys()
 # Seed 9 is the first with evidence that counts. In seed 34, a member cites a publisher's inner ID (PB10).
-GROUPS = {"sample": [*SEEDS[:8], 9], "rest": [*SEEDS[8:], 34]} if IS_DEFAULT else {"sample": SEEDS}
+# In seed 37, a watermark is found in the earlier work.
+GROUPS = {"sample": [*SEEDS[:8], 9], "rest": [*SEEDS[8:], 34, 37]} if IS_DEFAULT else {"sample": SEEDS}
 LEVELS = {**dict.fromkeys(REFUSALS, "refusal"), **dict.fromkeys(WARNINGS, "warning"), **dict.fromkeys(NOTES, "note")}
 NOT_FROM_OBJECTIONS = ("contested", "contaminated")
 LOGS_PER_PROCESS = 10

@@ -223,7 +223,7 @@ CASES = {
     "a replay of what came after a checkpoint": Case(
         of_story("half", lambda: train_once().replay("one", "one")),
         "NOT FLAGGED",
-        {"training": ["10 steps", "1 of the replayed segments did not lead to this model"]},
+        {"training": ["10 steps", "no part of this model's training, and say nothing about it: 1"]},
     ),
     "one of two datasets has a licence": Case(
         of_story("one", train_with_one_licence), "NOT FLAGGED", {"not-stated": ["the licence of some of its data"]}

@@ -184,8 +184,7 @@ class ResultRows:
             values["suspect"] = say("answer.link.source", name=values["suspect"], model=self._names.name(self._model))
         if link.test in (KEYLESS_TEST, WATERMARK_TEST, WEIGHT_WATERMARK_TEST) and link.suspect is not link.later:
             # These tests measure only their suspect, even if it is the earlier work.
-            values["suspect"] = values["reference"]
-            values["reference"] = values["suspect"]
+            values["suspect"], values["reference"] = values["reference"], values["suspect"]
         if isinstance(graded, WeightWatermarkFinding) and graded.copy is not None:
             values["reference"] = say("answer.link.copy", number=graded.copy.number, name=values["reference"])
 
