@@ -48,9 +48,11 @@ class Rules:
 
 FIRST = Rules(1, any_statement=False, header_epoch=False, algorithm=-8)  # EdDSA (RFC 9053)
 SECOND = Rules(2, any_statement=True, header_epoch=True, algorithm=-19)  # Ed25519 and nothing else (RFC 9864)
-NEWEST = replace(SECOND, version=3)
-KNOWN = (FIRST, SECOND, NEWEST)
+THIRD = replace(SECOND, version=3)
+NEWEST = replace(THIRD, version=4)
+KNOWN = (FIRST, SECOND, THIRD, NEWEST)
 ONLINE_CHANGES_FROM = 3  # the first version in which consensus can decide a reconfiguration (RC6)
+BUDGETS_FROM = 4  # the first version in which each author has a byte budget (L18)
 
 
 @dataclass(frozen=True, slots=True)

@@ -154,6 +154,7 @@ class World:
             plan.tips,
             plan.tiles,
             plan.state.edge,
+            paid_until=plan.paid_until,
         )
 
     def change(self, *, is_state_found: bool = False) -> EpochBegun:

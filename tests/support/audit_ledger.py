@@ -254,6 +254,7 @@ class World:
             plan.tips,
             plan.tiles,
             plan.state.edge,
+            paid_until=plan.paid_until,
         )
         self.records.append((*held, *[SavedCertificate(certificate) for certificate in certificates], final))
         for admitted in plan.blocks:
@@ -286,7 +287,7 @@ class World:
         for kind in (VoteKind.NOTARIZE, VoteKind.FINALIZE):
             self.keep(self.certify(ending.view, kind, proposal.digest))
         self.view = ending.view
-        state = LedgerState(height, ending.time, edge, self.state.frontier)
+        state = LedgerState(height, ending.time, edge, self.state.frontier, self.state.paid_until)
         self._take(state, proposal.digest, proposal, {(tile.level, tile.index): tile.hashes for tile in tiles})
         self.tips.update({ref.author: self.tip_at(ref) for ref in advance})
 

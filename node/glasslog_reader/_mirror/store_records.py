@@ -99,7 +99,16 @@ class _Replay:
         self._last = LastFinalized(*position, proposal.digest, place.time)
         refs, counts = tuple(block.ref for block in plan.blocks), tuple(block.count + 1 for block in plan.blocks)
         yield FinalHeight(
-            proposal, proposal.digest, first, refs, counts, plan.ending, plan.tips, plan.tiles, state.edge
+            proposal,
+            proposal.digest,
+            first,
+            refs,
+            counts,
+            plan.ending,
+            plan.tips,
+            plan.tiles,
+            state.edge,
+            paid_until=plan.paid_until,
         )
 
     def end_epoch(self, leaves: Sequence[bytes]) -> Iterator[Record]:

@@ -189,6 +189,7 @@ class ReplicaMaker:
             plan.tips,
             plan.tiles,
             plan.state.edge,
+            paid_until=plan.paid_until,
         )
         self.state, self._parent = plan.state, (view, digest)
         stored = [HeldBlock(block.ref, block.leaf, block.entries) for block in blocks]

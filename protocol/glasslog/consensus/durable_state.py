@@ -90,6 +90,7 @@ class DurableState:
     closing: ClosingStatement | None = None
     handover: dict[int, bytes] = field(default_factory=dict[int, bytes])
     earlier_handovers: dict[tuple[int, int], bytes] = field(default_factory=dict[tuple[int, int], bytes])
+    paid_until: dict[str, int] = field(default_factory=dict[str, int])  # the authors' budgets (L18)
 
     def __post_init__(self) -> None:
         """Default ``epochs`` to the first epoch, read from the genesis leaves."""
@@ -165,6 +166,7 @@ class DurableState:
         self.last_final = LastFinalized(proposal.epoch, view, proposal.height, record.digest, proposal.time)
         self.edge = record.edge
         self.frontier.update(dict(record.tips))
+        self.paid_until.update(dict(record.paid_until))
         self.votes = {key: vote for key, vote in self.votes.items() if key[0] > view}
         self.certificates = {key: certificate for key, certificate in self.certificates.items() if key[0] > view}
         self.proposals = {digest: signed for digest, signed in self.proposals.items() if signed.proposal.view > view}

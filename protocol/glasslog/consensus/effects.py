@@ -203,6 +203,7 @@ class FinalHeight:
     tips: tuple[tuple[str, Tip], ...]
     tiles: tuple[Tile, ...]
     edge: Edge
+    paid_until: tuple[tuple[str, int], ...] = ()  # the budgets that changed (L18)
 
 
 @dataclass(frozen=True, slots=True)

@@ -91,7 +91,7 @@ def build_transition_height(
     ending = encode_leaf(HeightEnd(height, view, present.epoch, time, following.membership_hash, 0))
     leaves = (change.leaf, *following.leaves(), ending)
     edge, tiles = state.edge.extend(hash_leaves(leaves))
-    after = LedgerState(height, time, edge, state.frontier)
+    after = LedgerState(height, time, edge, state.frontier, state.paid_until)
     proposal = Proposal(present.epoch, view, height, tip.view, tip.digest, time, (), after.size, after.root)
     last_final = LastFinalized(following.epoch, 0, height, proposal.digest, time)
     return TransitionHeight(proposal, leaves, after, tiles, last_final)

@@ -48,7 +48,8 @@ class ReplicaState(ABC):
         quorum, some = self.membership.quorum, self.membership.faults + 1
         self.block_pool = BlockPool(Support(quorum, some, config.timing.have_wait, config.timing.without_haves))
         self.validation = ValidationQueue(self.membership, config.screen_entries)
-        state = LedgerState(durable.last_final.height, durable.last_final.time, durable.edge, dict(durable.frontier))
+        last = durable.last_final
+        state = LedgerState(last.height, last.time, durable.edge, dict(durable.frontier), dict(durable.paid_until))
         self.branches = ProposalTree(self.membership, self.block_pool, durable.last_final, state)
         self.tally = Tally(self.membership, config.verify, durable.last_final.view)
         self.finalize_certificate: Certificate | None = durable.finalize_certificate
@@ -178,7 +179,16 @@ class ReplicaState(ABC):
         blocks = tuple(block.ref for block in plan.blocks)
         leaves = tuple(block.count + 1 for block in plan.blocks)
         record = FinalHeight(
-            proposal, digest, first, blocks, leaves, plan.ending, plan.tips, plan.tiles, plan.state.edge
+            proposal,
+            digest,
+            first,
+            blocks,
+            leaves,
+            plan.ending,
+            plan.tips,
+            plan.tiles,
+            plan.state.edge,
+            paid_until=plan.paid_until,
         )
         return record, plan
 

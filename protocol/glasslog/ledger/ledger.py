@@ -14,9 +14,10 @@ from itertools import pairwise
 from glasslog.crypto.merkle import hash_leaf
 from glasslog.crypto.tiles import Edge, Tile
 from glasslog.errors import AdmissionError
+from glasslog.ledger import budget
 from glasslog.ledger.block import Ref
 from glasslog.ledger.block_body import Block
-from glasslog.ledger.entry import HeightEnd, encode_leaf
+from glasslog.ledger.entry import HeightEnd, Member, encode_leaf
 from glasslog.ledger.membership import Membership
 from glasslog.limits import HEIGHT_BYTES_MAX, HEIGHT_ENTRIES_MAX
 
@@ -61,12 +62,16 @@ class BlockSummary:
 
 @dataclass(frozen=True, slots=True)
 class LedgerState:
-    """The ledger's state after a height: the Merkle tree and every author's tip. ``time`` is in milliseconds."""
+    """The ledger's state after a height: the Merkle tree and every author's tip. ``time`` is in milliseconds.
+
+    ``paid_until`` has the budget of each author that has ever been charged (L18). A reconfiguration keeps it.
+    """
 
     height: int
     time: int
     edge: Edge
     frontier: Mapping[str, Tip]
+    paid_until: Mapping[str, int] = field(default_factory=dict[str, int])
     root: bytes = field(init=False)
 
     def __post_init__(self) -> None:
@@ -91,6 +96,13 @@ class HeightPlan:
     ending: bytes
     tiles: tuple[Tile, ...]
     tips: tuple[tuple[str, Tip], ...]
+
+    @property
+    def paid_until(self) -> tuple[tuple[str, int], ...]:
+        """The budgets that the height changed; none before rules version 4."""
+        return tuple(
+            (author, self.state.paid_until[author]) for author, _ in self.tips if author in self.state.paid_until
+        )
 
 
 ChainOf = Callable[[Tip, Ref], Sequence[BlockSummary] | None]
@@ -120,23 +132,26 @@ def extend(
     ``chain_of(tip, ref)`` returns the stored blocks after ``tip`` up to ``ref``, oldest first, or None.
 
     Raises:
-        AdmissionError: The height is invalid (L8).
+        AdmissionError: The height is invalid (L8, L18).
     """
     if any(a.author >= b.author for a, b in pairwise(advance)):
         raise AdmissionError("HEIGHT-01", "authors are not in strictly ascending order")
     blocks: list[BlockSummary] = []
     tips: list[tuple[str, Tip]] = []
+    paid_until = dict(state.paid_until)
     for ref in advance:
         chain = _admit(state, membership, ref, chain_of)
         if chain is None:
             return None
+        if membership.has_budgets:
+            paid_until[ref.author] = _charge(state, membership.author(ref.author), chain, place.time)
         blocks += chain
         tips.append((ref.author, chain[-1].tip))
     if sum(block.count for block in blocks) > HEIGHT_ENTRIES_MAX:
         raise AdmissionError("HEIGHT-02", f"more than {HEIGHT_ENTRIES_MAX} entries in one height")
     if sum(block.body_bytes for block in blocks) > HEIGHT_BYTES_MAX:
         raise AdmissionError("HEIGHT-03", f"more than {HEIGHT_BYTES_MAX} bytes in one height")
-    return _append(state, membership, place, blocks, tips)
+    return _append(state, membership, place, blocks, tips, paid_until)
 
 
 def _admit(state: LedgerState, membership: Membership, ref: Ref, chain_of: ChainOf) -> Sequence[BlockSummary] | None:
@@ -167,12 +182,22 @@ def _admit(state: LedgerState, membership: Membership, ref: Ref, chain_of: Chain
     return chain
 
 
+def _charge(state: LedgerState, author: Member, chain: Sequence[BlockSummary], time: int) -> int:
+    """Return an author's ``paid_until`` after a height with these blocks, checked against its budget."""
+    cost = budget.compute_cost(author.quota_bytes, (block.body_bytes for block in chain))
+    paid_until = budget.charge(state.paid_until.get(author.name, 0), time, cost)
+    if not budget.is_within_budget(paid_until, time):
+        raise AdmissionError("HEIGHT-10", f"{author.name} exceeds its byte budget")
+    return paid_until
+
+
 def _append(
     state: LedgerState,
     membership: Membership,
     place: HeightPosition,
     blocks: list[BlockSummary],
     tips: list[tuple[str, Tip]],
+    paid_until: Mapping[str, int],
 ) -> HeightPlan:
     ending = encode_leaf(
         HeightEnd(place.height, place.view, place.epoch, place.time, membership.membership_hash, len(blocks))
@@ -180,4 +205,5 @@ def _append(
     hashes = b"".join([block.leaf_hashes for block in blocks] + [hash_leaf(ending)])
     edge, tiles = state.edge.extend(hashes)
     frontier = {**state.frontier, **dict(tips)} if tips else state.frontier
-    return HeightPlan(LedgerState(place.height, place.time, edge, frontier), tuple(blocks), ending, tiles, tuple(tips))
+    after = LedgerState(place.height, place.time, edge, frontier, paid_until)
+    return HeightPlan(after, tuple(blocks), ending, tiles, tuple(tips))

@@ -14,7 +14,7 @@ from glasslog.ledger.block import Header, verify_header
 from glasslog.ledger.entry import Genesis, LeafKind, Member, MembershipLeaf, Role, decode_leaf, encode_leaf, leaf_kind
 from glasslog.ledger.independence import Independence, faults_tolerated
 from glasslog.limits import MEMBERS_MAX, VALIDATORS_MAX, VALIDATORS_MIN
-from glasslog.rule_versions import EpochRules, Rules
+from glasslog.rule_versions import BUDGETS_FROM, EpochRules, Rules
 
 
 def quorum_size(validators: int) -> int:
@@ -86,6 +86,11 @@ class Membership:
     def is_waived(self) -> bool:
         """Whether the members waive the consortium's rules on the number of validators and their jurisdictions."""
         return bool(self.members) and self.members[0].waives
+
+    @property
+    def has_budgets(self) -> bool:
+        """Whether the epoch's rules give each author a byte budget (L18)."""
+        return self.version >= BUDGETS_FROM
 
     @property
     def independence(self) -> Independence:
