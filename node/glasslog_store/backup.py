@@ -21,13 +21,13 @@ from glasslog.consensus.effects import CosignIntent, Record, StateRecovered
 from glasslog.consensus.wire import decode_proposal
 from glasslog.crypto.tiles import join_entries, split_entries
 from glasslog.ledger.block import Ref
-from glasslog.rule_versions import ONLINE_CHANGES_FROM
 from glasslog_host.errors import StoreError
 from glasslog_host.files.file_io import sync_folder
 from glasslog_host.files.locks import hold_lock
 from glasslog_host.files.node_owner import give_to_node_owner, make_folder
 from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_store import opening_checks, own_rows, schema
+from glasslog_store.budget_rows import put_budgets, read_budgets
 from glasslog_store.consensus_records import apply_records
 from glasslog_store.damage import OwnRowsDamageError
 from glasslog_store.epoch_history import read_epochs
@@ -71,6 +71,7 @@ class _Snapshot:
 
     meta: dict[bytes, bytes]
     tips: dict[bytes, bytes]
+    paid_until: dict[str, int]
     size: int
     view: bytes  # of the last finalized height; later certificates are omitted
     ended: bytes  # the last epoch that had ended
@@ -194,6 +195,7 @@ def _copy(store: Ledger, copy: Environment) -> _Snapshot:
         txn.put(schema.META_LOST, b"restored from a backup", db=copy.db.meta)
         for key, value in snapshot.tips.items():
             txn.put(key, value, db=copy.db.tips)
+        put_budgets(txn, copy.db, snapshot.paid_until.items())
     before = schema.u64(snapshot.size)
     keep: dict[str, Callable[[bytes, memoryview], bool]] = {
         "spans": lambda key, _: key < before,
@@ -245,10 +247,10 @@ def _take_snapshot(txn: ReadTxn, source: Environment) -> _Snapshot:
         schema.SCHEMA_DAMAGED_ITEM,
     ):
         # The copy has neither an archive nor a spool, so older versions can read it.
-        version = schema.SCHEMA_CHANGED if ended else schema.SCHEMA_FIRST
-        is_online = epochs[-1].members.version >= ONLINE_CHANGES_FROM
-        meta[schema.META_SCHEMA] = schema.u64(schema.SCHEMA_ONLINE if is_online else version)
-    return _Snapshot(meta, tips, schema.read_u64(meta[schema.META_EDGE][:8]), view, schema.u64(ended))
+        version = schema.choose_schema(epochs[-1].members.version) if ended else schema.SCHEMA_FIRST
+        meta[schema.META_SCHEMA] = schema.u64(version)
+    size = schema.read_u64(meta[schema.META_EDGE][:8])
+    return _Snapshot(meta, tips, read_budgets(txn, source.db), size, view, schema.u64(ended))
 
 
 def _copy_chunk(

@@ -46,8 +46,8 @@ from glasslog.ledger.block import Ref
 from glasslog.ledger.ledger import Tip
 from glasslog.ledger.membership import read_genesis
 from glasslog.ledger.timestamps import day_of
-from glasslog.rule_versions import ONLINE_CHANGES_FROM
 from glasslog_store import epoch_history, schema, spool
+from glasslog_store.budget_rows import put_budgets, read_budgets
 from glasslog_store.lmdb_environment import Database, Databases, Environment, ReadTxn, WriteTxn
 from glasslog_store.own_rows import delete_current
 from glasslog_store.spool import AdoptTip, CloseBlock, SpoolRecord
@@ -163,6 +163,7 @@ def _finalize(txn: WriteTxn, db: Databases, record: FinalHeight) -> None:
     put_tiles(txn, db, record.tiles)
     for author, tip in record.tips:
         txn.put(author.encode(), schema.tip_value(tip), db=db.tips)
+    put_budgets(txn, db, record.paid_until)
     spool.on_final(txn, db, record.blocks, record.tips)
     _delete_up_to(txn, db.votes, schema.view_key(proposal.epoch, proposal.view))
     _delete_up_to(txn, db.proposals, schema.view_key(proposal.epoch, proposal.view))
@@ -176,12 +177,12 @@ def raise_schema(txn: WriteTxn, db: Databases, version: int) -> None:
 
 def _end_epoch(txn: WriteTxn, db: Databases, record: OwnClosing | EpochBegun | HandoverNote) -> None:
     """Write an end-of-epoch record, raising the schema version so older releases cannot vote in that epoch (S2)."""
-    is_online = isinstance(record, EpochBegun) and record.decision.change.version >= ONLINE_CHANGES_FROM
-    raise_schema(txn, db, schema.SCHEMA_ONLINE if is_online else schema.SCHEMA_CHANGED)
+    raise_schema(txn, db, schema.SCHEMA_CHANGED)
     match record:
         case OwnClosing(statement):
             txn.put(schema.META_CLOSING, statement.encode(), db=db.meta)
         case EpochBegun():
+            raise_schema(txn, db, schema.choose_schema(record.decision.change.version))
             _begin_epoch(txn, db, record)
         case HandoverNote():
             _keep_handover(txn, db, record)
@@ -327,6 +328,7 @@ def load(environment: Environment) -> DurableState:
                 for by, note in epoch_history.read_handover(txn, db, ended).items()
             },
             closing=None if statement is None else decode_closing(statement),
+            paid_until=read_budgets(txn, db),
         )
 
 

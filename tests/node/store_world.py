@@ -157,12 +157,13 @@ class World:
             paid_until=plan.paid_until,
         )
 
-    def change(self, *, is_state_found: bool = False) -> EpochBegun:
+    def change(self, *, is_state_found: bool = False, rules: int = 2) -> EpochBegun:
         """End the epoch with a change that leaves the members as they are; blocks that are not final are forgotten."""
         present, first = self.membership, self.state.size
-        self.membership = Membership(present.epoch + 1, self.genesis_hash, present.members, 2)
+        version = max(present.version, rules)
+        self.membership = Membership(present.epoch + 1, self.genesis_hash, present.members, version)
         hashes = present.membership_hash, self.membership.membership_hash
-        change = Change(self.genesis_hash, present.epoch, *hashes, 2, self.digest)
+        change = Change(self.genesis_hash, present.epoch, *hashes, version, self.digest)
         tip = LastFinalized(present.epoch, self.view, self.state.height, self.digest, self.state.time)
         crossing = build_transition_height(tip, self.state, change, present, self.membership)
         self.state, self.digest, self.view = crossing.state, crossing.proposal.digest, 0

@@ -58,11 +58,11 @@ def _judge(leaf: bytes, entries: bytes, term: EpochRules) -> str:
 
 def test_versions_are_known_by_number_and_have_one_algorithm_each() -> None:
     assert [Rules.of(rules.version) for rules in KNOWN] == list(KNOWN)
-    assert [(rules.algorithm, rules.header_epoch) for rules in KNOWN] == [(-8, False), (-19, True), (-19, True)]
+    assert [(rules.algorithm, rules.header_epoch) for rules in KNOWN] == [(-8, False), *[(-19, True)] * 3]
     with pytest.raises(
-        AdmissionError, match="RULES-01 version 4 of the rules is unknown: this software knows versions up to 3"
+        AdmissionError, match="RULES-01 version 5 of the rules is unknown: this software knows versions up to 4"
     ):
-        Rules.of(4)
+        Rules.of(5)
 
 
 @pytest.mark.parametrize(
