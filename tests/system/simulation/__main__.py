@@ -13,7 +13,7 @@ from system.simulation.persistent import command as persistent
 from system.simulation.planted_faults import FAULTS
 from system.simulation.replay import adapt, command_of, find_violation, run_to_end, tell_tail
 from system.simulation.shrink import shrink
-from system.simulation.swarm import DRAWS, Swarm
+from system.simulation.swarm import DRAWS, RULES, Swarm, under_rules
 from system.simulation.transcript import Transcript
 
 
@@ -31,6 +31,7 @@ def main() -> int:
     parser.add_argument(
         "--about", choices=[*DRAWS, persistent.ABOUT], default="any", help="what the seed is about, as in the campaign"
     )
+    parser.add_argument("--rules", type=int, choices=sorted(set(RULES)), default=1, help="as in the campaign")
     parser.add_argument("--plain", action="store_true", help="a configuration without faults, not what the seed draws")
     parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="one setting, as in Swarm")
     parser.add_argument("--fault", help="the name of a planted fault, with its own configuration")
@@ -48,7 +49,8 @@ def main() -> int:
     swarm = DRAWS[fault.about if fault else options.about](options.validators, options.seed)
     swarm = fault.adapt(swarm) if fault else swarm
     try:
-        swarm = adapt(Swarm(options.validators, options.seed) if options.plain else swarm, options.set)
+        swarm = Swarm(options.validators, options.seed) if options.plain else swarm
+        swarm = adapt(under_rules(swarm, options.rules), options.set)
     except ValueError as error:
         parser.error(str(error))
     make_replica = fault.make_replica if fault else Replica

@@ -10,6 +10,7 @@ from glasslog.consensus.effects import OwnBlock
 from glasslog.consensus.equivocation_evidence import decode_evidence
 from glasslog.consensus.messages import BlockBody, Have
 from glasslog.crypto.tiles import split_entries
+from glasslog.ledger import budget
 from glasslog.ledger.block_body import Block
 from glasslog.rule_versions import EpochRules
 from system.simulation.suite import make_block, make_statement_entry, seal_block
@@ -57,7 +58,24 @@ class Lab:
                 self.sealed[at] = self._cluster.blocks[block.hash] = block
         return term
 
+    def _find_wait(self) -> int:
+        """Return how long the author needs to earn its unfinalized blocks and one more small one (L18)."""
+        durable = self._cluster.nodes[self.name].disk.durable
+        member = durable.epoch.members.member(self.name)
+        if member is None or not durable.epoch.members.has_budgets:
+            return 0
+        tip = durable.frontier.get(self.name)
+        sizes = [block.body_bytes for block in self.sealed[0 if tip is None else tip.seq :]]
+        cost = budget.compute_cost(member.quota_bytes, [*sizes, 0])
+        earliest = budget.find_earliest_time(durable.paid_until.get(self.name, 0), cost)
+        return RESEND_EVERY if earliest is None else earliest - self._cluster.wall
+
     def _seal(self) -> None:
+        wait = self._find_wait()
+        if wait > 0:
+            self._cluster.reached.add("an honest author waits for its budget")
+            self._cluster.later(wait, self._seal)
+            return
         cluster, term = self._cluster, self._renew()
         self._sealing -= 1
         genesis_hash = cluster.network.membership.genesis_hash
@@ -141,6 +159,7 @@ class Forker:
             first + (3 if misnumbered and seq else 0),
             cluster.random.randint(1, 2),
             salt=salt,
+            term=cluster.network.membership.term,
         )
         cluster.blocks[block.hash] = block
         self._tips.append((seq + 1, block.hash, block.next_entry))

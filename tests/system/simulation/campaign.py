@@ -23,7 +23,7 @@ from system.simulation.persistent import command as persistent
 from system.simulation.replay import Tally, check, command_of, find_violation
 from system.simulation.shrink import shrink
 from system.simulation.sources import digest_sources
-from system.simulation.swarm import DRAWS
+from system.simulation.swarm import DRAWS, RULES, draw_rules, under_rules
 
 # Of all seeds, by validators and what they are about. Large networks cost more and find less.
 SHARES = {
@@ -78,17 +78,18 @@ class Chunk:
     failures: tuple[Failure, ...]
 
 
-def run_chunk(group: Group, span: Span) -> Chunk:
-    """Run these seeds, each to its end or its violation."""
+def run_chunk(group: Group, span: Span, only_rules: int | None = None) -> Chunk:
+    """Run these seeds, each to its end or its violation, under the given rules version or the one that it draws."""
     validators, about = group
     started, tally, failures = time.process_time(), Tally(), list[Failure]()
     for seed in range(*span):
+        rules = only_rules or draw_rules(seed)
         if about == persistent.ABOUT:
-            if (story := persistent.check(validators, seed, tally)) is not None:
-                replay = persistent.command_of(validators, seed) + " --shrink"
+            if (story := persistent.check(validators, seed, rules, tally)) is not None:
+                replay = persistent.command_of(validators, seed, rules) + " --shrink"
                 failures.append(Failure(validators, seed, story.split("\n", maxsplit=1)[0], replay, story))
             continue
-        swarm = DRAWS[about](validators, seed)
+        swarm = under_rules(DRAWS[about](validators, seed), rules)
         try:
             check(swarm, tally)
         except AssertionError as error:
@@ -268,6 +269,7 @@ class Campaign:
         self._plan = Plan(self.results, options.first_seed, about=options.about, seeds=options.seeds)
         self._path: Path = options.json
         self._workers: int = options.workers
+        self._rules: int | None = options.rules
         self._before = self.results.seconds
         self._started = time.monotonic()
         self._end = self._started + options.minutes * 60 if options.minutes else float("inf")
@@ -292,7 +294,7 @@ class Campaign:
         saved, running = 0.0, set[Future[Chunk]]()
         while True:
             while len(running) < 2 * self._workers and self._may_go_on() and (dealt := self._plan.deal()):
-                running.add(pool.submit(run_chunk, *dealt))
+                running.add(pool.submit(run_chunk, *dealt, self._rules))
             if not running:
                 break
             done, running = wait(running, timeout=1, return_when=FIRST_COMPLETED)
@@ -342,6 +344,7 @@ def main() -> int:
     parser.add_argument("--first-seed", type=int, default=0)
     parser.add_argument("--workers", type=int, default=os.cpu_count() or 1)
     parser.add_argument("--about", choices=[*DRAWS, persistent.ABOUT], help="only seeds about this")
+    parser.add_argument("--rules", type=int, choices=sorted(set(RULES)), help="otherwise each seed draws a version")
     parser.add_argument("--resume", type=Path, metavar="FILE", help="add to what this file holds")
     parser.add_argument("--json", type=Path, required=True, metavar="FILE")
     options = parser.parse_args()

@@ -422,7 +422,7 @@ class Institutes:
                 present.epoch,
                 present.membership_hash,
                 following.membership_hash,
-                2,
+                following.version,
                 digest,
                 tokens=tokens,
             )
@@ -443,7 +443,8 @@ class Institutes:
     def _try_forbidden(self, following: Membership, tip: bytes, run: tuple[Proposal, ...]) -> None:
         """L17: all institutes approve a loss of independence, and every node must refuse to apply it."""
         cluster, present = self._cluster, self._members
-        change = Change(present.genesis_hash, present.epoch, present.membership_hash, following.membership_hash, 2, tip)
+        hashes = present.membership_hash, following.membership_hash
+        change = Change(present.genesis_hash, present.epoch, *hashes, following.version, tip)
         signed = approval_bytes(change, Stopped.CLOSED)
         approvals = [
             Approval(member.name, Stopped.CLOSED, sign(public_key(member.name, "governance"), signed))
@@ -531,11 +532,11 @@ class Institutes:
             faulty += self._swarm.astray
             validators = sum(member.role is Role.VALIDATOR for member in following)
             if 4 <= validators <= 7 and faulty + bool(self._swarm.disks) <= (validators - 1) // 3:
-                return Membership(present.epoch + 1, present.genesis_hash, tuple(following), 2)
+                return Membership(present.epoch + 1, present.genesis_hash, tuple(following), max(present.version, 2))
 
     def keep_members(self) -> Membership:
         """The same members, for a test of something else."""
-        return replace(self._members, epoch=self._members.epoch + 1, version=2)
+        return replace(self._members, epoch=self._members.epoch + 1, version=max(self._members.version, 2))
 
     def _draw(self, present: Membership) -> list[Member]:
         following, uses = list[Member](), f"vote {present.epoch + 1}"

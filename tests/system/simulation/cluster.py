@@ -39,6 +39,7 @@ from glasslog.consensus.effects import (
 from glasslog.consensus.equivocation_evidence import Fault, decode_evidence
 from glasslog.consensus.messages import BlockRequest, ChainRequest, Cosignature, Message, RunRequest
 from glasslog.consensus.replica import Replica
+from glasslog.ledger import budget
 from glasslog.ledger.block_body import Block
 from system.simulation.authors import Desk, Forker, Lab
 from system.simulation.byzantine.behaviour import Byzantine
@@ -71,6 +72,11 @@ class Cluster:
         authors = ("forker", "lab") if swarm.forker else ("lab",)
         newcomers = tuple(f"n{number}" for number in range(swarm.newcomers))
         self.network = make_network(swarm.validators, authors, newcomers + ("watch",) * swarm.observer)
+        if not swarm.online:
+            self.network = self.network.under_rules(swarm.rules)
+        if swarm.spent:
+            spent = tuple([(name, WALL_AT_START + budget.BURST_MS) for name in self.network.names])
+            self.network = replace(self.network, paid_until=spent)
         self.notes = CheapNotes(self.network.validators)
         self.now = 0
         self.events = 0
@@ -128,6 +134,11 @@ class Cluster:
     @property
     def is_chaos(self) -> bool:
         return self.now < self.swarm.heal_at
+
+    @property
+    def wall(self) -> int:
+        """The true time."""
+        return WALL_AT_START + self.now
 
     def later(self, delay: float, action: Callable[[], None]) -> None:
         self._count += 1

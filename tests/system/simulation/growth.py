@@ -36,4 +36,4 @@ def list_forbidden(present: Membership) -> list[Membership]:
 
 def _follow(present: Membership, members: list[Member], *, waives: bool) -> Membership:
     following = tuple([replace(member, waives=waives) for member in members])
-    return Membership(present.epoch + 1, present.genesis_hash, following, 2)
+    return Membership(present.epoch + 1, present.genesis_hash, following, max(present.version, 2))

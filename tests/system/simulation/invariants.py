@@ -46,7 +46,7 @@ from glasslog.ledger.block_body import Block
 from system.simulation.oracles.certificates import Certificates
 from system.simulation.oracles.dates import Dates
 from system.simulation.oracles.evidence import convicts, read_accusations, read_members
-from system.simulation.oracles.heights import Heights, Start, Subtrees, Tip, root_of, tree_root
+from system.simulation.oracles.heights import Heights, Start, Tip, Worked, root_of, tree_root
 from system.simulation.oracles.publication import Publication, judge_intent
 from system.simulation.oracles.violation import Violation
 from system.simulation.oracles.witness import Ballot, Witness, digest_of
@@ -101,7 +101,7 @@ class Oracle:
         self.chain: list[Height] = []
         self.proposals: dict[bytes, Proposal] = {}
         self._genesis_hash = sha256(network.genesis[0]).digest()
-        self.start = start or Start.of_log(network.genesis)
+        self.start = start or Start.of_log(network)
         renewed = {member.name: member.vote_key for member in network.membership.validators if member.vote_key}
         self._ballot = Ballot(self._genesis_hash, self.start.epoch, renewed)
         self._members = read_members(self.start.worked.leaves)
@@ -131,12 +131,10 @@ class Oracle:
         return Place(proposal.height, proposal.view, proposal.time, self.chain[-1].digest)
 
     @property
-    def subtrees(self) -> Subtrees:
-        """The log's tree at the last final height."""
+    def worked(self) -> Worked:
+        """The log's tree and the authors' budgets at the last final height."""
         last = self.chain[-1] if self.chain else None
-        return (
-            self.start.worked.subtrees if last is None else self._heights.work_out(last.digest, last.proposal).subtrees
-        )
+        return self.start.worked if last is None else self._heights.work_out(last.digest, last.proposal)
 
     @property
     def height(self) -> int:
@@ -286,6 +284,8 @@ class Oracle:
         before = self.chain[proposal.height - below - 2].size if proposal.height > below + 1 else self.start.size
         if (record.first_index, record.edge.size, record.edge.root()) != (before, known.size, known.root):
             raise Violation(f"L8 {witness.name}: size or root of height {proposal.height} do not recompute")
+        if not set(record.paid_until) <= self._heights.work_out(record.digest, proposal).paid_until.items():
+            raise Violation(f"L18 {witness.name}: the budgets after height {proposal.height} do not recompute")
         for ref in record.blocks:
             if ref.hash not in witness.held:
                 raise Violation(f"A8 {witness.name} finalizes {ref.author} block {ref.seq} without holding it")

@@ -10,7 +10,7 @@ from functools import cache
 from hashlib import sha256
 
 from glasslog.consensus.config import ReplicaConfig, Timing
-from glasslog.consensus.durable_state import DurableState
+from glasslog.consensus.durable_state import DurableState, Epoch
 from glasslog.consensus.effects import (
     Effect,
     EpochBegun,
@@ -120,7 +120,10 @@ def _fresh(genesis: tuple[bytes, ...]) -> DurableState:
 
 def fresh_disk(network: Network) -> Disk:
     """The disk of a member that has seen nothing but the genesis leaves."""
-    return Disk(copy_durable(_fresh(network.genesis)))
+    durable = copy_durable(_fresh(network.genesis))
+    durable.epochs = (Epoch(network.membership, network.membership.version),)
+    durable.paid_until.update(network.paid_until)
+    return Disk(durable)
 
 
 def member_of(seat: str) -> str:
@@ -132,6 +135,7 @@ def copy_durable(durable: DurableState) -> DurableState:
     return replace(
         durable,
         frontier=dict(durable.frontier),
+        paid_until=dict(durable.paid_until),
         votes=dict(durable.votes),
         proposals=dict(durable.proposals),
         certificates=dict(durable.certificates),

@@ -46,7 +46,7 @@ class Tally:
         self.waited[cluster.healed_after or 0] += 1
         self.recovered_max = max(self.recovered_max, cluster.rest.recovered_max)
         self.faults.update(+cluster.faults)  # without what was counted as none
-        self.reached.update(cluster.reached)
+        self.reached.update({*cluster.reached, f"rules version {cluster.oracle.start.rules}"})
         self.deeds.update(cluster.deeds)
         self.evidence.update(cluster.evidence)
         self.behaviours.update({*swarm.behaviours, *([f"author: {swarm.forker}"] if swarm.forker else [])})

@@ -77,10 +77,15 @@ class Network:
     validators: tuple[str, ...]
     authors: tuple[str, ...]
     observers: tuple[str, ...]
+    paid_until: tuple[tuple[str, int], ...] = ()  # the budgets with which the log begins (L18)
 
     @property
     def names(self) -> tuple[str, ...]:
         return (*self.validators, *self.authors, *self.observers)
+
+    def under_rules(self, version: int) -> Network:
+        """Return this network with a first epoch of these rules, which saves a run the founding reconfiguration."""
+        return replace(self, membership=replace(self.membership, version=version))
 
 
 @cache

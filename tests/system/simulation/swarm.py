@@ -8,8 +8,11 @@ from functools import partial
 from random import Random
 
 from glasslog.consensus.config import Timing
+from glasslog.ledger import budget
+from glasslog.rule_versions import BUDGETS_FROM
 from system.simulation.byzantine import registry
 from system.simulation.links import DISTRIBUTIONS, SPLITS
+from system.simulation.suite import QUOTA_BYTES
 
 BEHAVIOURS = tuple(registry.BEHAVIOURS)
 FORKERS = ("forking", "one-copy", "misnumbering")
@@ -17,6 +20,9 @@ LOSSES = ("wiped", "rolled back", "without its mark")
 IMAGE = "rolled back with its mark"
 REST = 25_000  # ms without a height: a leader that dates back has all of it before it
 RESTFUL = ("silent", "withholding", "replaying", "flooding", "dating", "asking")  # leave no evidence to be entered
+RULES = (1, 3, 4, 4)  # what a campaign's seeds choose from
+BLOCK_COST_MS = budget.compute_cost(QUOTA_BYTES, [0])  # every simulated block is charged the minimum
+SPENT_BLOCKS_MAX = 8  # an author with more blocks keeps its savings, or its seed would take minutes
 
 CLOSING_LIARS = ("silent", "double-voting", "nullify-and-finalize", "withholding", "replaying")  # go on in any epoch
 
@@ -54,6 +60,8 @@ class Swarm:
     chance: int = 0  # which of many runs with this configuration
     heal_at: int = 6_000
     deadline: int = 45_000  # after healing, until all is final and published; see longest_way
+    rules: int = 1  # the version; a closing adopts at least 2, and an online reconfiguration needs at least 3
+    spent: bool = False  # the authors begin without savings, so that a few blocks reach their byte budgets (L18)
     # Links. Each directed one has these, or, where uneven, multiples of its own.
     uneven: bool = False
     loss: float = 0.0
@@ -98,7 +106,7 @@ class Swarm:
     repair: bool = False  # one of the changes mends a network of which more than f validators lost their disks
     hesitation: int = 10_000  # people take up to this to close or to apply
     aimed: float = 0.0  # of a fault right after a node closed, crossed or first voted in an epoch
-    online: str | None = None  # one of SCENARIOS: the changes happen under rules version 3 (online/cluster.py)
+    online: str | None = None  # one of SCENARIOS: consensus decides the changes (online/cluster.py)
     competing: int = 1  # reconfigurations that are approved at the same time
     obstructed: int = 0  # reconfiguration proposals whose votes the network drops
     victims: tuple[str, ...] = ()  # members that lose their disks, up to ``losses`` times each
@@ -357,6 +365,19 @@ def draw_online(validators: int, seed: int) -> Swarm:
             swarm, victims=("v1",), loss_stage=STAGES[-1], heal_at=14_000, obstructed=0, aimed=0.0, changes=1
         )
     return swarm
+
+
+def draw_rules(seed: int) -> int:
+    """Draw a rules version apart from all else, so that a seed has the same faults under each version."""
+    return Random(f"rules {seed}").choice(RULES)
+
+
+def under_rules(swarm: Swarm, rules: int) -> Swarm:
+    """Return a seed's configuration under this rules version. If that has budgets, they are spent in half the seeds."""
+    blocks = swarm.blocks + swarm.tail
+    if rules < BUDGETS_FROM or blocks > SPENT_BLOCKS_MAX or Random(f"spent {swarm.seed}").random() < 0.5:
+        return replace(swarm, rules=rules)
+    return replace(swarm, rules=rules, spent=True, deadline=swarm.deadline + blocks * BLOCK_COST_MS)
 
 
 DRAWS: dict[str, Callable[[int, int], Swarm]] = {  # what a seed may be about

@@ -25,6 +25,7 @@ class Byzantine:
         self.node = node
         self.genesis_hash = cluster.network.membership.genesis_hash
         self.others = [name for name in cluster.network.names if name not in (node.member, "forker")]
+        self.term = cluster.network.membership.term
         self._tip = (0, self.genesis_hash, 0)
 
     @property
@@ -97,7 +98,7 @@ class Byzantine:
     def close_block(self, entries: Sequence[bytes]) -> Block:
         """Seal a block of its own and give it to its own replica, which passes it on."""
         seq, prev, first = self._tip
-        block = seal_block(self.genesis_hash, self.node.member, seq + 1, prev, first, entries)
+        block = seal_block(self.genesis_hash, self.node.member, seq + 1, prev, first, entries, term=self.term)
         self._tip = (seq + 1, block.hash, block.next_entry)
         self.cluster.blocks[block.hash] = block
         if self.node.alive:

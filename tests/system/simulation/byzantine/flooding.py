@@ -83,5 +83,5 @@ class Flooding(Byzantine):
             self.close_block(make_entries(self.node.member, 0, QUOTA_ENTRIES))
         prev = sha256(b"%d" % self._blocks).digest()
         entries = make_entries(self.node.member, QUOTA_ENTRIES, QUOTA_ENTRIES + 1)
-        block = seal_block(self.genesis_hash, self.node.member, 2, prev, QUOTA_ENTRIES, entries)
+        block = seal_block(self.genesis_hash, self.node.member, 2, prev, QUOTA_ENTRIES, entries, term=self.term)
         return [BlockBody(block.leaf, block.entries)]

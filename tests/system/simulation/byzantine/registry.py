@@ -46,7 +46,7 @@ BEHAVIOURS: dict[str, type[Byzantine]] = {
     "dating": Dating,
 }
 PATIENT: dict[str, type[Byzantine]] = {"asking": Asking, "never-final": NeverFinal}  # they need longer than most seeds
-ONLINE: dict[str, type[Byzantine]] = {"reconfiguring": Reconfiguring}  # only under rules version 3
+ONLINE: dict[str, type[Byzantine]] = {"reconfiguring": Reconfiguring}  # only from rules version 3
 
 
 def make_byzantine(behaviour: str, cluster: Cluster, node: Node) -> Byzantine:

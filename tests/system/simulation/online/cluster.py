@@ -1,4 +1,4 @@
-"""A network that adopts rules version 3 by a closing, and then reconfigures online under faults (RC1 to RC8).
+"""A network that adopts rules version 3 or 4 by a closing, and then reconfigures online under faults (RC1 to RC8).
 
 ``reached`` collects the situations that occurred, so that tests can show that the seeds exercise the rules.
 """
@@ -44,7 +44,7 @@ from system.simulation.transcript import Transcript
 
 
 class OnlineCluster(Changing):
-    """The faults begin once every node is under rules version 3, and last for at most ``heal_at`` ms."""
+    """The faults begin once every node has left the first epoch, and last for at most ``heal_at`` ms."""
 
     epochs: OnlineEpochs
     institutes: Operators
@@ -78,7 +78,7 @@ class OnlineCluster(Changing):
     def _run(self) -> None:
         for name in self.nodes:
             self.boot(name)
-        self.institutes.adopt_version_3()
+        self.institutes.close_first_epoch()
         while any(node.replica.membership.epoch == 1 for node in self.nodes.values()):
             self._run_for(50)
         if self.swarm.online == "old tip":
@@ -237,6 +237,7 @@ class OnlineCluster(Changing):
             "crossed while lost": node.disk.durable.lost,
             "crossed as lost after a recovery": is_recovered,
             "crossed, voted, recovered in the old epoch and crossed again": is_recovered and has_voted,
+            "later rules adopted online": finality is not None and after.start.rules > before.start.rules,
             "loaded log": has_entries,
             "idle log": not has_entries,
             "validator added": bool(new - old),

@@ -13,6 +13,7 @@ from glasslog.consensus.messages import ApprovedChange
 from glasslog.consensus.reconfiguration_file import AdoptedProposal, ChangeFile
 from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.approvals import Approval, ChangeTerms, Decision, Stopped, approval_bytes
+from glasslog.rule_versions import ONLINE_CHANGES_FROM
 from system.simulation.changes import ROUND, Institutes, Motion, Round
 from system.simulation.cluster import WALL_AT_START
 from system.simulation.oracles.violation import Violation
@@ -35,7 +36,7 @@ def approve(present: Membership, following: Membership, expires: int) -> Approve
 
 
 class Operators(Institutes):
-    """The operators of all members. They reconfigure ``changes`` times after adopting rules version 3."""
+    """The operators of all members. They reconfigure ``changes`` times after a closing that allows it."""
 
     _cluster: OnlineCluster
 
@@ -48,8 +49,14 @@ class Operators(Institutes):
     def time(self) -> int:
         return WALL_AT_START + self._cluster.now
 
-    def adopt_version_3(self) -> None:
+    def close_first_epoch(self) -> None:
         self._close(1)
+
+    def _rules_after(self, epoch: int) -> int:
+        """Return the next epoch's rules version. Half the seeds adopt a version after 3 online, and not at once."""
+        if epoch == 1 and self._swarm.seed % 2 == 1:
+            return ONLINE_CHANGES_FROM
+        return max(self._swarm.rules, ONLINE_CHANGES_FROM)
 
     def start(self) -> None:
         self._cluster.later(self.random.randrange(300), partial(self._reconfigure, 2))
@@ -110,7 +117,9 @@ class Operators(Institutes):
                 continue
             leads_first_view = self._swarm.online != "second crossing" or names[1] in victims
             if present.epoch > 2 or (leads_first_view and set(victims) <= set(names)):
-                return Membership(present.epoch + 1, present.genesis_hash, tuple(members), 3)
+                return Membership(
+                    present.epoch + 1, present.genesis_hash, tuple(members), self._rules_after(present.epoch)
+                )
 
     # --- closings (RC7) -----------------------------------------------------------------------------
 
@@ -140,7 +149,8 @@ class Operators(Institutes):
         kept = [one for one in closings if one.kept]
         if len(kept) >= present.quorum:
             chosen = self.random.sample(kept, present.quorum) + [one for one in closings if not one.kept]
-            self._conclude(round_, ChangeFile(cluster.network.genesis[0], present, 3, closings=tuple(chosen)))
+            rules = self._rules_after(epoch)
+            self._conclude(round_, ChangeFile(cluster.network.genesis[0], present, rules, closings=tuple(chosen)))
         if round_.motion is None:
             cluster.later(ROUND, partial(self._meet, round_))
 

@@ -103,7 +103,7 @@ class Epochs:
             hashes = append_leaf(hashes, leaf)
         seal = codec.encode([2, height, view, epoch, time, root_of(hashes), 0])
         leaves = (codec.encode([6, record.decision.change.encode()]), *members, seal)
-        subtrees = oracle.subtrees
+        subtrees = oracle.worked.subtrees
         for leaf in leaves:
             subtrees = append_leaf(subtrees, leaf)
         made = record.proposal
@@ -115,8 +115,8 @@ class Epochs:
             raise Violation(f"Y8 {name}: the height that ends epoch {epoch} is not what it must be")
         if digest_of(made) != record.digest or record.decision.change.tip != tip.digest:
             raise Violation(f"Y8 {name}: the height that ends epoch {epoch} has another digest, or another tip")
-        worked = Worked(0, height, time, oracle.tips, subtrees, (), (*oracle.leaves, *leaves))
-        return Start(record.members.epoch, record.digest, worked, root_of(hashes))
+        worked = Worked(0, height, time, oracle.tips, subtrees, (), (*oracle.leaves, *leaves), oracle.worked.paid_until)
+        return Start(record.members.epoch, record.digest, worked, root_of(hashes), record.decision.change.version)
 
     def _enter(self, following: Oracle, before: Witness, *, is_lost: bool) -> None:
         """A member goes on in the next epoch. What it holds and has cosigned stays; what it voted is of an epoch."""

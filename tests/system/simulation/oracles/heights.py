@@ -1,4 +1,4 @@
-"""Every proposal that an honest validator notarized, worked out again on its parent's (A2, A17; L6 to L8).
+"""Every proposal that an honest validator notarized, worked out again on its parent's (A2, A17; L6 to L8, L18).
 
 The tree is kept as its full subtrees, largest first: appending a leaf merges equal neighbours, and the root folds them
 from the right (RFC 9162 2.1.1, read from the bottom up).
@@ -6,7 +6,7 @@ from the right (RFC 9162 2.1.1, read from the bottom up).
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
 from itertools import pairwise
@@ -14,8 +14,9 @@ from itertools import pairwise
 from glasslog.consensus.messages import Proposal
 from glasslog.encoding import codec
 from glasslog.ledger.block_body import Block
+from system.simulation.oracles.budgets import BURST_PERIODS, FIRST_RULES, PERIOD_MS, charge_for
 from system.simulation.oracles.violation import Violation
-from system.simulation.suite import GENESIS_TIME, QUOTA_BYTES, QUOTA_ENTRIES
+from system.simulation.suite import GENESIS_TIME, QUOTA_BYTES, QUOTA_ENTRIES, Network
 
 Tip = tuple[int, bytes, int]  # number and hash of an author's last block, number of its next entry
 Subtrees = tuple[tuple[int, bytes], ...]
@@ -69,6 +70,7 @@ class Worked:
     subtrees: Subtrees
     blocks: tuple[Block, ...]
     leaves: tuple[bytes, ...]
+    paid_until: Mapping[str, int]
 
 
 @dataclass(frozen=True)
@@ -79,16 +81,18 @@ class Start:
     digest: bytes
     worked: Worked
     membership_hash: bytes
+    rules: int
 
     @classmethod
-    def of_log(cls, genesis: tuple[bytes, ...]) -> Start:
+    def of_log(cls, network: Network) -> Start:
         """The first epoch begins with the log."""
+        genesis = network.genesis
         subtrees = members = Subtrees()
         for number, leaf in enumerate(genesis):
             subtrees = append_leaf(subtrees, leaf)
             members = append_leaf(members, leaf) if number else members
-        worked = Worked(0, 0, GENESIS_TIME, {}, subtrees, (), genesis)
-        return cls(1, sha256(genesis[0]).digest(), worked, root_of(members))
+        worked = Worked(0, 0, GENESIS_TIME, {}, subtrees, (), genesis, dict(network.paid_until))
+        return cls(1, sha256(genesis[0]).digest(), worked, root_of(members), network.membership.version)
 
     @property
     def size(self) -> int:
@@ -138,7 +142,21 @@ class Heights:
             subtrees = append_leaf(subtrees, leaf)
         if (proposal.size, proposal.root) != (sum(size for size, _ in subtrees), root_of(subtrees)):
             raise Violation(f"A2 size or root of the proposal of view {view} do not recompute")
-        return Worked(view, height, proposal.time, tips, subtrees, tuple(blocks), tuple(leaves))
+        paid_until = self._charge(parent, proposal, blocks)
+        return Worked(view, height, proposal.time, tips, subtrees, tuple(blocks), tuple(leaves), paid_until)
+
+    def _charge(self, parent: Worked, proposal: Proposal, blocks: Sequence[Block]) -> Mapping[str, int]:
+        """Return the authors' budgets after a proposal with these blocks."""
+        if self._start.rules < FIRST_RULES:
+            return parent.paid_until
+        paid_until = dict(parent.paid_until)
+        for ref in proposal.advance:
+            charged = sum(charge_for(block) for block in blocks if block.header.author == ref.author)
+            cost = (charged * PERIOD_MS + QUOTA_BYTES - 1) // QUOTA_BYTES
+            paid_until[ref.author] = max(paid_until.get(ref.author, 0), proposal.time) + cost
+            if paid_until[ref.author] - proposal.time > BURST_PERIODS * PERIOD_MS:
+                raise Violation(f"L18 {ref.author} exceeds its budget in the proposal of view {proposal.view}")
+        return paid_until
 
     def _path(self, tip: Tip, author: str, seq: int, block_hash: bytes) -> list[Block]:
         """The blocks from just above an author's tip to the one named, each by its author, linked and numbered on."""

@@ -35,7 +35,7 @@ def encode_terms(terms: ChangeTerms) -> bytes:
 
 
 class OnlineOracle(Oracle):
-    """The oracle of an epoch under rules version 3. It checks ordinary heights like any other oracle."""
+    """The oracle of an epoch from rules version 3 on. It checks ordinary heights like any other oracle."""
 
     @cached_property
     def _checked(self) -> set[SignedProposal]:
@@ -172,7 +172,7 @@ class OnlineEpochs(Epochs):
 
     @cached_property
     def outcomes(self) -> dict[int, Change]:
-        """The reconfiguration that ended each epoch under rules version 3."""
+        """The reconfiguration that ended each epoch from rules version 3 on."""
         return {}
 
     def online(self, epoch: int) -> OnlineOracle:

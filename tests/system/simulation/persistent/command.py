@@ -16,17 +16,18 @@ from system.simulation.replay import Tally
 ABOUT = "persistent"
 
 
-def command_of(validators: int, seed: int) -> str:
-    return f"PYTHONPATH=tests python -m system.simulation --about {ABOUT} --validators {validators} --seed {seed}"
+def command_of(validators: int, seed: int, rules: int) -> str:
+    options = f"--about {ABOUT} --validators {validators} --seed {seed} --rules {rules}"
+    return f"PYTHONPATH=tests python -m system.simulation {options}"
 
 
-def check(validators: int, seed: int, tally: Tally) -> str | None:
+def check(validators: int, seed: int, rules: int, tally: Tally) -> str | None:
     """Run a seed and count it. If it fails, return the violation and the account of the run instead."""
-    plan = draw_plan(validators, seed)
+    plan = draw_plan(validators, seed, rules)
     run = Run(plan)
     violation = run.find_violation()
     if violation is not None:
-        return f"{violation}\n{describe_run(run)}\nreplay: {command_of(validators, seed)}"
+        return f"{violation}\n{describe_run(run)}\nreplay: {command_of(validators, seed, rules)}"
     tally.seeds += 1
     tally.events += run.network.events
     tally.simulated_ms += run.network.now
@@ -36,6 +37,7 @@ def check(validators: int, seed: int, tally: Tally) -> str | None:
         tally.deeds.update({f"altered or generated {kind}": count for kind, count in member.sent.items()})
     situations = {
         f"a node catches up over {plan.missed_epochs} epoch transitions": plan.absent,
+        f"rules version {plan.rules}": True,
         "a removed member is faulty": plan.missed_epochs and plan.removed,
         "the rate limiter drops messages": run.network.rate_limited,
     }
@@ -85,7 +87,7 @@ def describe_value(value: object) -> str:
 
 def replay(options: argparse.Namespace) -> int:
     """Print the account of one seed, and return 1 if it fails."""
-    plan = draw_plan(options.validators, options.seed)
+    plan = draw_plan(options.validators, options.seed, options.rules)
     run = Run(shrink(plan) if options.shrink else plan)
 
     def note_message(sender: str, receiver: str, message: Message) -> None:

@@ -20,7 +20,7 @@ from glasslog.reconfiguration.messages import Change
 from system.simulation import suite
 from system.simulation.online.operators import DAY, approve
 from system.simulation.persistent.mutation import draw_distance
-from system.simulation.persistent.network import RULES_VERSION, SimulatedNetwork
+from system.simulation.persistent.network import SimulatedNetwork
 
 PIECE_CHOICES = 6  # a run ends at one of the next few certificates, so that a long log comes in pieces
 RECORDED_MAX = 64  # messages of each type
@@ -191,7 +191,8 @@ class Generator:
             tip, record = self.random.choice(list(self.disk.endings.items()))
             return m.EndingRun(tuple(self.disk.heights[:tip][-1:]), record.decision)
         members, heights = self.replica.membership.membership_hash, self.heights()
-        change = Change(self.network.genesis_hash, self.epoch, members, members, RULES_VERSION, digest_of(heights[-1]))
+        rules = self.replica.membership.version
+        change = Change(self.network.genesis_hash, self.epoch, members, members, rules, digest_of(heights[-1]))
         return m.EndingRun(heights, Decision(change, ()))
 
     def next_members(self) -> m.NextMembers:

@@ -21,7 +21,6 @@ from itertools import count
 
 from glasslog.consensus import effects as fx
 from glasslog.consensus.config import ReplicaConfig, Timing
-from glasslog.consensus.durable_state import Epoch
 from glasslog.consensus.equivocation_evidence import decode_evidence
 from glasslog.consensus.messages import BlockRequest, ChainRequest, Cosignature, Message, Proposal, RunRequest
 from glasslog.consensus.replica import Replica
@@ -30,6 +29,7 @@ from glasslog.errors import ProtocolError
 from glasslog.ledger.block_body import Block
 from glasslog.ledger.ledger import Tip
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, MESSAGE_BYTES_MAX, RUN_HEIGHTS_MAX
+from glasslog.rule_versions import NEWEST
 from glasslog_node.network.rate_limit import PeerRateLimiter
 from system.simulation import suite
 from system.simulation.cluster import WALL_AT_START, MakeReplica
@@ -38,7 +38,6 @@ from system.simulation.online.operators import DAY, approve
 from system.simulation.oracles.violation import Violation
 
 NODE_TIMING = Timing(delay=300, fetch=1_000, timeout_max=30_000, pace=125)
-RULES_VERSION = 3  # the first with online reconfiguration
 RECONFIGURATION_MS_MAX = 120_000
 
 Filter = Callable[[str, Message], bool]  # given the peer, whether the message passes
@@ -82,8 +81,11 @@ class SimulatedNetwork:
         delay: int = 20,
         timing: Timing = NODE_TIMING,
         make_replica: MakeReplica = Replica,
+        rules: int = NEWEST.version,
+        quota_bytes: int = BLOCK_BYTES_MAX,
     ) -> None:
-        self.genesis = suite.make_network(validators, labs, observers, (BLOCK_ENTRIES_MAX, BLOCK_BYTES_MAX))
+        quota = BLOCK_ENTRIES_MAX, quota_bytes
+        self.genesis = suite.make_network(validators, labs, observers, quota).under_rules(rules)
         self.genesis_hash = self.genesis.membership.genesis_hash
         self.validators = self.genesis.validators
         self.faulty = set(faulty)
@@ -148,9 +150,7 @@ class SimulatedNetwork:
     # --- nodes ------------------------------------------------------------------------------------
 
     def empty_disk(self) -> Disk:
-        disk = fresh_disk(self.genesis)
-        disk.durable.epochs = (Epoch(replace(self.genesis.membership, version=RULES_VERSION), RULES_VERSION),)
-        return disk
+        return fresh_disk(self.genesis)
 
     def height(self, name: str) -> int:
         return self.disks[name].durable.last_final.height

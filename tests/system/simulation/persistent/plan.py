@@ -14,6 +14,7 @@ from random import Random
 
 from glasslog.consensus.messages import BlockBody, RunRequest, SignedProposal, VoteKind
 from glasslog.limits import PENDING_BLOCKS_PER_AUTHOR_MAX
+from glasslog.rule_versions import ONLINE_CHANGES_FROM
 from system.simulation.persistent.generator import BUILDERS, RESPONSES
 from system.simulation.persistent.network import NODE_TIMING
 
@@ -139,6 +140,7 @@ class Plan:
 
     validators: int
     seed: int
+    rules: int = ONLINE_CHANGES_FROM
     faulty: tuple[str, ...] = ()  # validators and labs
     faults: tuple[Fault, ...] = ()
     authors: tuple[str, ...] = ("lab",)  # the honest members that submit blocks
@@ -176,14 +178,15 @@ class Plan:
     def __str__(self) -> str:
         rate = "unlimited bandwidth" if self.bandwidth is None else f"{self.bandwidth} kB/s"
         lines = [
-            f"seed {self.seed}: honest are {', '.join(self.honest)}; faulty are {', '.join(self.faulty)}",
+            f"seed {self.seed} under rules version {self.rules}",
+            f"honest are {', '.join(self.honest)}; faulty are {', '.join(self.faulty)}",
             f"links take up to {self.delay} ms, and {self.faulty_delay} ms for faulty members, with {rate}",
             f"a node is far behind after {self.far_behind} heights",
         ]
         return "\n".join([*lines, *(f"  {fault}" for fault in self.faults)])
 
 
-def draw_plan(validators: int, seed: int) -> Plan:
+def draw_plan(validators: int, seed: int, rules: int = ONLINE_CHANGES_FROM) -> Plan:
     """Draw a run in which the honest validators that are running form a quorum whenever faults are active."""
     random = Random(f"persistent {validators} {seed}")
     names, tolerated = [f"v{number}" for number in range(validators)], (validators - 1) // 3
@@ -195,6 +198,7 @@ def draw_plan(validators: int, seed: int) -> Plan:
     plan = Plan(
         validators,
         seed,
+        rules=max(rules, ONLINE_CHANGES_FROM),
         faulty=(*byzantine, *labs),
         authors=("lab", names[-1]) if random.random() < 0.2 else ("lab",),
         delay=delay,

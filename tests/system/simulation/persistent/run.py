@@ -59,6 +59,7 @@ class Run:
             down=plan.names,
             timing=replace(NODE_TIMING, far_behind=plan.far_behind),
             make_replica=self._make_replica,
+            rules=plan.rules,
         )
         random, honest = Random(f"links {plan.seed}"), plan.honest
         delays = {(one, other): random.randint(plan.delay // 2, plan.delay) for one in honest for other in honest}
