@@ -29,9 +29,9 @@ def main() -> int:
     parser.add_argument("--validators", type=int, required=True)
     parser.add_argument("--seed", type=int, required=True)
     parser.add_argument(
-        "--about", choices=[*DRAWS, persistent.ABOUT], default="any", help="what the seed is about, as in the campaign"
+        "--about", choices=[*DRAWS, *persistent.MODES], default="any", help="what the seed is about, as in the campaign"
     )
-    parser.add_argument("--rules", type=int, choices=sorted(set(RULES)), default=1, help="as in the campaign")
+    parser.add_argument("--rules", type=int, choices=sorted(set(RULES)), help="the rules version, as in the campaign")
     parser.add_argument("--plain", action="store_true", help="a configuration without faults, not what the seed draws")
     parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="one setting, as in Swarm")
     parser.add_argument("--fault", help="the name of a planted fault, with its own configuration")
@@ -39,9 +39,9 @@ def main() -> int:
     parser.add_argument("--shrink", action="store_true", help="cut a failing configuration down first")
     parser.add_argument("--messages", action="store_true", help="with persistent faults: list every message too")
     options = parser.parse_args()
-    if options.about == persistent.ABOUT:
+    if options.about in persistent.MODES:
         if options.plain or options.set or options.fault:
-            parser.error(f"--plain, --set and --fault do not apply to --about {persistent.ABOUT}")
+            parser.error(f"--plain, --set and --fault do not apply to --about {options.about}")
         return persistent.replay(options)
     fault = next((fault for fault in FAULTS if fault.name == options.fault), None)
     if options.fault and fault is None:
@@ -50,7 +50,7 @@ def main() -> int:
     swarm = fault.adapt(swarm) if fault else swarm
     try:
         swarm = Swarm(options.validators, options.seed) if options.plain else swarm
-        swarm = adapt(under_rules(swarm, options.rules), options.set)
+        swarm = adapt(under_rules(swarm, options.rules or swarm.rules), options.set)
     except ValueError as error:
         parser.error(str(error))
     make_replica = fault.make_replica if fault else Replica

@@ -83,10 +83,10 @@ def run_chunk(group: Group, span: Span, only_rules: int | None = None) -> Chunk:
     validators, about = group
     started, tally, failures = time.process_time(), Tally(), list[Failure]()
     for seed in range(*span):
-        rules = only_rules or draw_rules(seed)
-        if about == persistent.ABOUT:
-            if (story := persistent.check(validators, seed, rules, tally)) is not None:
-                replay = persistent.command_of(validators, seed, rules) + " --shrink"
+        rules = only_rules or draw_rules(about, seed)
+        if about in persistent.MODES:
+            if (story := persistent.check(about, validators, seed, rules, tally)) is not None:
+                replay = persistent.command_of(about, validators, seed, rules) + " --shrink"
                 failures.append(Failure(validators, seed, story.split("\n", maxsplit=1)[0], replay, story))
             continue
         swarm = under_rules(DRAWS[about](validators, seed), rules)
@@ -233,7 +233,7 @@ class Plan:
             "changes": SHARES_CHANGING,
             "online": SHARES_ONLINE,
             "growth": {1: 1.0},
-            persistent.ABOUT: SHARES_PERSISTENT,
+            **dict.fromkeys(persistent.MODES, SHARES_PERSISTENT),
         }
         sizes = special.get(about or "", SHARES_ABOUT)
         self._shares = SHARES if about is None else {(n, about): share for n, share in sizes.items()}
@@ -343,7 +343,7 @@ def main() -> int:
     parser.add_argument("--seeds", type=int, help="this many more seeds")
     parser.add_argument("--first-seed", type=int, default=0)
     parser.add_argument("--workers", type=int, default=os.cpu_count() or 1)
-    parser.add_argument("--about", choices=[*DRAWS, persistent.ABOUT], help="only seeds about this")
+    parser.add_argument("--about", choices=[*DRAWS, *persistent.MODES], help="only seeds about this")
     parser.add_argument("--rules", type=int, choices=sorted(set(RULES)), help="otherwise each seed draws a version")
     parser.add_argument("--resume", type=Path, metavar="FILE", help="add to what this file holds")
     parser.add_argument("--json", type=Path, required=True, metavar="FILE")

@@ -367,8 +367,10 @@ def draw_online(validators: int, seed: int) -> Swarm:
     return swarm
 
 
-def draw_rules(seed: int) -> int:
+def draw_rules(about: str, seed: int) -> int:
     """Draw a rules version apart from all else, so that a seed has the same faults under each version."""
+    if about == "magnitudes":
+        return max(RULES)  # without budgets, a flood halts the log
     return Random(f"rules {seed}").choice(RULES)
 
 

@@ -6,10 +6,8 @@ The oracle does not compute ``paid_until``. It checks the promise that follows f
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable
 from dataclasses import dataclass
 
-from glasslog.ledger.block_body import Block
 from system.simulation.oracles.violation import Violation
 
 FIRST_RULES = 4
@@ -19,9 +17,9 @@ BLOCK_BYTES_MIN = 4_096
 DATING_GAIN_MS = 35_000  # a leader may date one height 25 s back, and another 10 s ahead (O1)
 
 
-def charge_for(block: Block) -> int:
+def charge_for(header: bytes, entries: bytes) -> int:
     """Return the bytes that a block counts for."""
-    return max(len(block.entries) + 2 + len(block.leaf), BLOCK_BYTES_MIN)
+    return max(len(entries) + 2 + len(header), BLOCK_BYTES_MIN)
 
 
 @dataclass(frozen=True)
@@ -41,10 +39,10 @@ class Budgets:
         """Return the bytes that an author has been charged for."""
         return sum(addition.charged_bytes for addition in self._additions[author])
 
-    def add(self, author: str, blocks: Iterable[Block], quota_bytes: int, notarized_at: int) -> None:
+    def add(self, author: str, charged_bytes: int, quota_bytes: int, notarized_at: int) -> None:
         """Count an author's blocks of one height, which a validator with a right clock notarized at this real time."""
         additions = self._additions[author]
-        additions.append(_Addition(notarized_at, sum(map(charge_for, blocks)), quota_bytes))
+        additions.append(_Addition(notarized_at, charged_bytes, quota_bytes))
         added = 0
         largest_quota = 0
         for first in reversed(additions):

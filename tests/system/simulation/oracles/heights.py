@@ -151,7 +151,9 @@ class Heights:
             return parent.paid_until
         paid_until = dict(parent.paid_until)
         for ref in proposal.advance:
-            charged = sum(charge_for(block) for block in blocks if block.header.author == ref.author)
+            charged = sum(
+                charge_for(block.leaf, block.entries) for block in blocks if block.header.author == ref.author
+            )
             cost = (charged * PERIOD_MS + QUOTA_BYTES - 1) // QUOTA_BYTES
             paid_until[ref.author] = max(paid_until.get(ref.author, 0), proposal.time) + cost
             if paid_until[ref.author] - proposal.time > BURST_PERIODS * PERIOD_MS:

@@ -1,33 +1,42 @@
-"""The campaign's and the replay command's entry points for ``--about persistent``."""
+"""The campaign's and the replay command's entry points for ``--about persistent`` and ``--about magnitudes``."""
 
 from __future__ import annotations
 
 import argparse
 import sys
+from collections.abc import Callable
 from dataclasses import fields, is_dataclass, replace
 from enum import Enum
 from hashlib import sha256
 
 from glasslog.consensus.messages import BlockBody, Message
+from system.simulation.oracles.budgets import BURST_PERIODS
+from system.simulation.persistent.magnitude_plan import draw_magnitudes
+from system.simulation.persistent.magnitude_run import MagnitudeRun
 from system.simulation.persistent.plan import Plan, draw_plan
 from system.simulation.persistent.run import Run
 from system.simulation.replay import Tally
+from system.simulation.swarm import draw_rules
 
-ABOUT = "persistent"
+MODES: dict[str, tuple[Callable[[int, int, int], Plan], type[Run]]] = {
+    "persistent": (draw_plan, Run),
+    "magnitudes": (draw_magnitudes, MagnitudeRun),
+}
 
 
-def command_of(validators: int, seed: int, rules: int) -> str:
-    options = f"--about {ABOUT} --validators {validators} --seed {seed} --rules {rules}"
+def command_of(about: str, validators: int, seed: int, rules: int) -> str:
+    options = f"--about {about} --validators {validators} --seed {seed} --rules {rules}"
     return f"PYTHONPATH=tests python -m system.simulation {options}"
 
 
-def check(validators: int, seed: int, rules: int, tally: Tally) -> str | None:
+def check(about: str, validators: int, seed: int, rules: int, tally: Tally) -> str | None:
     """Run a seed and count it. If it fails, return the violation and the account of the run instead."""
-    plan = draw_plan(validators, seed, rules)
-    run = Run(plan)
+    draw, make_run = MODES[about]
+    plan = draw(validators, seed, rules)
+    run = make_run(plan)
     violation = run.find_violation()
     if violation is not None:
-        return f"{violation}\n{describe_run(run)}\nreplay: {command_of(validators, seed, rules)}"
+        return f"{violation}\n{describe_run(run)}\nreplay: {command_of(about, validators, seed, rules)}"
     tally.seeds += 1
     tally.events += run.network.events
     tally.simulated_ms += run.network.now
@@ -35,9 +44,14 @@ def check(validators: int, seed: int, rules: int, tally: Tally) -> str | None:
     tally.faults.update(type(fault).__name__ for fault in plan.faults)
     for member in run.members:
         tally.deeds.update({f"altered or generated {kind}": count for kind, count in member.sent.items()})
+    burst_bytes = (BURST_PERIODS - 1) * plan.quota_bytes
     situations = {
         f"a node catches up over {plan.missed_epochs} epoch transitions": plan.absent,
         f"rules version {plan.rules}": True,
+        "a node catches up over a long gap": plan.gap,
+        "a validator is ten times slower": plan.slow,
+        "an author logs a whole burst": max(map(run.network.budgets.total, plan.names)) > burst_bytes,
+        "the epoch changes during a flood": plan.flood and run.network.epoch("lab") > 1 + plan.missed_epochs,
         "a removed member is faulty": plan.missed_epochs and plan.removed,
         "the rate limiter drops messages": run.network.rate_limited,
     }
@@ -45,15 +59,15 @@ def check(validators: int, seed: int, rules: int, tally: Tally) -> str | None:
     return None
 
 
-def shrink(plan: Plan) -> Plan:
+def shrink(plan: Plan, make_run: type[Run]) -> Plan:
     """Remove each fault without which the same oracle still fails."""
-    violation = Run(plan).find_violation()
+    violation = make_run(plan).find_violation()
     if violation is None:
         return plan
     oracle = violation.split()[0]
     for fault in reversed(plan.faults):
         smaller = replace(plan, faults=tuple(other for other in plan.faults if other is not fault))
-        if (Run(smaller).find_violation() or "").startswith(oracle):
+        if (make_run(smaller).find_violation() or "").startswith(oracle):
             plan = smaller
     return plan
 
@@ -87,8 +101,9 @@ def describe_value(value: object) -> str:
 
 def replay(options: argparse.Namespace) -> int:
     """Print the account of one seed, and return 1 if it fails."""
-    plan = draw_plan(options.validators, options.seed, options.rules)
-    run = Run(shrink(plan) if options.shrink else plan)
+    draw, make_run = MODES[options.about]
+    plan = draw(options.validators, options.seed, options.rules or draw_rules(options.about, options.seed))
+    run = make_run(shrink(plan, make_run) if options.shrink else plan)
 
     def note_message(sender: str, receiver: str, message: Message) -> None:
         text = describe_value(message)

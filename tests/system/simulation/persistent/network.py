@@ -7,7 +7,7 @@ this network. All times are in milliseconds. A script changes these attributes::
     network.bandwidth = lambda sender, receiver: 125  # bytes per millisecond: 1 Mbit/s
     network.send_filters["v3"] = lambda peer, message: isinstance(message, Status)
 
-A fork, a halt or an accusation of a member that is not in ``faulty`` raises ``Violation`` at once.
+A fork, a halt, an accusation of a member that is not in ``faulty`` or a broken budget raises ``Violation`` at once.
 """
 
 from __future__ import annotations
@@ -22,11 +22,12 @@ from itertools import count
 from glasslog.consensus import effects as fx
 from glasslog.consensus.config import ReplicaConfig, Timing
 from glasslog.consensus.equivocation_evidence import decode_evidence
-from glasslog.consensus.messages import BlockRequest, ChainRequest, Cosignature, Message, Proposal, RunRequest
+from glasslog.consensus.messages import BlockRequest, ChainRequest, Cosignature, Message, Proposal, RunRequest, VoteKind
 from glasslog.consensus.replica import Replica
 from glasslog.consensus.wire import decode_message, encode_message
 from glasslog.errors import ProtocolError
 from glasslog.ledger.block_body import Block
+from glasslog.ledger.entry import Member
 from glasslog.ledger.ledger import Tip
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, MESSAGE_BYTES_MAX, RUN_HEIGHTS_MAX
 from glasslog.rule_versions import NEWEST
@@ -35,7 +36,9 @@ from system.simulation import suite
 from system.simulation.cluster import WALL_AT_START, MakeReplica
 from system.simulation.node import Disk, copy_durable, fresh_disk
 from system.simulation.online.operators import DAY, approve
+from system.simulation.oracles.budgets import FIRST_RULES, Budgets, charge_for
 from system.simulation.oracles.violation import Violation
+from system.simulation.persistent.work import WorkMeter
 
 NODE_TIMING = Timing(delay=300, fetch=1_000, timeout_max=30_000, pace=125)
 RECONFIGURATION_MS_MAX = 120_000
@@ -95,6 +98,11 @@ class SimulatedNetwork:
         self.send_filters: dict[str, Filter] = {}  # by sender; ``send`` bypasses them
         self.receive_filters: dict[str, Filter] = {}  # by receiver
         self.on_arrival: Callable[[str, str, Message], None] | None = None
+        self.muted: set[str] = set()  # members that stay connected, and whose messages are all lost
+        self.clock_offsets: dict[str, int] = {}  # of wall clocks
+        self.wrong_clocks: set[str] = set()  # honest validators whose votes say nothing about a height's time (O3)
+        self.meters: dict[str, WorkMeter] = {}  # of the nodes whose steps are bounded, which is slow
+        self.budgets = Budgets()
         self.now = 0
         self.events = 0
         self.replicas: dict[str, Replica] = {}  # of the nodes that are running
@@ -113,6 +121,8 @@ class SimulatedNetwork:
         self._transition_cosignatures: dict[str, Cosignature] = {}
         self._unpublished: dict[str, list[Submission]] = {name: [] for name in self.disks}
         self._final_proposals: dict[int, Proposal] = {}
+        self._final_budgets: dict[int, tuple[tuple[str, int], ...]] = {}
+        self._notarized_at: dict[bytes, int] = {}  # by digest
         for name in self.genesis.names:
             if name not in down:
                 self.start(name)
@@ -123,15 +133,19 @@ class SimulatedNetwork:
     def clock(self) -> fx.Now:
         return fx.Now(self.now, WALL_AT_START + self.now)
 
+    def clock_of(self, name: str) -> fx.Now:
+        return fx.Now(self.now, WALL_AT_START + self.now + self.clock_offsets.get(name, 0))
+
     def later(self, delay: int, action: Callable[[], object]) -> None:
         heapq.heappush(self._queue, (self.now + delay, next(self._order), action))
 
-    def every(self, period: int, action: Callable[[], object]) -> None:
-        """Repeat an action until the end of the run."""
+    def every(self, period: int, action: Callable[[], object], until: int | None = None) -> None:
+        """Repeat an action until this time, or the end of the run."""
 
         def repeat() -> None:
-            action()
-            self.later(period, repeat)
+            if until is None or self.now < until:
+                action()
+                self.later(period, repeat)
 
         self.later(period, repeat)
 
@@ -181,6 +195,7 @@ class SimulatedNetwork:
     def stop(self, name: str) -> None:
         if self.replicas.pop(name, None) is not None:
             del self._processes[name]
+            self._links = {link: times for link, times in self._links.items() if link[1] != name}
             for peer in self.peers(name):
                 self._lose_peer(peer, name)
 
@@ -219,7 +234,7 @@ class SimulatedNetwork:
             detects_rollback=name not in self.faulty,  # a faulty member also signs votes without its replica
         )
         replica = self.replicas[name] = self._make_replica(config, copy_durable(disk.durable))
-        self._execute(name, replica.start(self.clock))
+        self._execute(name, replica.start(self.clock_of(name)))
         cosignature = self._transition_cosignatures.get(name)
         if cosignature is not None and cosignature.epoch == members.epoch - 1:
             self.step(name, fx.CosignatureMade(cosignature))
@@ -231,9 +246,12 @@ class SimulatedNetwork:
     def step(self, name: str, event: fx.Event) -> None:
         """Give an event to a node, if it is running, and carry out the effects."""
         replica = self.replicas.get(name)
-        if replica is not None:
-            self.events += 1
-            self._execute(name, replica.step(self.clock, event))
+        if replica is None:
+            return
+        self.events += 1
+        now = self.clock_of(name)
+        meter = self.meters.get(name)
+        self._execute(name, replica.step(now, event) if meter is None else meter.step(replica, now, event))
 
     def _step_soon(self, name: str, event: fx.Event) -> None:
         replica = self.replicas[name]
@@ -287,7 +305,7 @@ class SimulatedNetwork:
 
     def _transmit(self, sender: str, receiver: str, message: Message, data: bytes) -> None:
         link = sender, receiver
-        if receiver == sender or receiver not in self.replicas or link in self._cut:
+        if receiver == sender or receiver not in self.replicas or link in self._cut or sender in self.muted:
             return
         left_at, arrives_at = self._links.get(link, (0.0, 0))
         rate = self.bandwidth(sender, receiver)
@@ -404,6 +422,9 @@ class SimulatedNetwork:
                 for height in record.made_final:
                     self._record_height(name, height)
                 self._check_agreement(name, record.proposal)
+            case fx.OwnVote(vote) if vote.kind is VoteKind.NOTARIZE:
+                if name not in self.faulty and name not in self.wrong_clocks:
+                    self._notarized_at.setdefault(vote.digest, self.now)
             case fx.DroppedBlocks(refs):
                 for ref in refs:
                     disk.bodies.pop(ref.hash, None)
@@ -416,6 +437,8 @@ class SimulatedNetwork:
 
     def _record_height(self, name: str, height: fx.FinalHeight) -> None:
         self._check_agreement(name, height.proposal)
+        if name not in self.faulty:
+            self._check_budgets(name, height)
         for ref in height.blocks:
             self.final_blocks.add(ref.hash)
             submission = self.submissions.get(ref.hash)
@@ -425,6 +448,24 @@ class SimulatedNetwork:
     def _check_agreement(self, name: str, proposal: Proposal) -> None:
         if name not in self.faulty and self._final_proposals.setdefault(proposal.height, proposal) != proposal:
             raise Violation(f"FORK {name} finalizes another proposal at height {proposal.height}")
+
+    def _check_budgets(self, name: str, height: fx.FinalHeight) -> None:
+        """Charge a height's authors when the first node finalizes it, and require all other nodes to agree."""
+        proposal = height.proposal
+        if proposal.height in self._final_budgets:
+            if self._final_budgets[proposal.height] != height.paid_until:
+                raise Violation(f"BUDGET {name} has other budgets than its peers after height {proposal.height}")
+            return
+        self._final_budgets[proposal.height] = height.paid_until
+        disk = self.disks[name]
+        members = disk.durable.epochs[proposal.epoch - 1].members
+        notarized_at = self._notarized_at.get(height.digest)
+        if members.version < FIRST_RULES or notarized_at is None:  # a constructed history has no votes
+            return
+        for tip in proposal.advance:
+            blocks = [disk.bodies[ref.hash] for ref in height.blocks if ref.author == tip.author]
+            charged = sum(charge_for(block.header, block.entries) for block in blocks)
+            self.budgets.add(tip.author, charged, members.author(tip.author).quota_bytes, notarized_at)
 
     # --- authors and operators --------------------------------------------------------------------
 
@@ -477,10 +518,15 @@ class SimulatedNetwork:
         own = [each for each in self.submissions.values() if each.block.header.author == author]
         return sorted(each.final_at - each.submitted_at for each in own if each.final_at is not None)
 
+    def offer_reconfiguration(self, members: Iterable[Member], via: str) -> int:
+        """Give one node an approved reconfiguration to these members, and return the next epoch's number."""
+        present = self.replicas[via].membership
+        following = replace(present, epoch=present.epoch + 1, members=tuple(members))
+        self.step(via, fx.PeerMessage(via, approve(present, following, self.clock.wall + DAY)))
+        return following.epoch
+
     def reconfigure(self, remove: Sequence[str] = (), via: str = "v1") -> bool:
         """Give one node an approved reconfiguration, and return whether that node entered the next epoch."""
-        present = self.replicas[via].membership
-        members = tuple(member for member in present.members if member.name not in remove)
-        following = replace(present, epoch=present.epoch + 1, members=members)
-        self.step(via, fx.PeerMessage(via, approve(present, following, self.clock.wall + DAY)))
-        return self.run(RECONFIGURATION_MS_MAX, lambda: self.epoch(via) == following.epoch)
+        members = [member for member in self.replicas[via].membership.members if member.name not in remove]
+        epoch = self.offer_reconfiguration(members, via)
+        return self.run(RECONFIGURATION_MS_MAX, lambda: self.epoch(via) == epoch)

@@ -13,13 +13,15 @@ from enum import Enum
 from random import Random
 
 from glasslog.consensus.messages import BlockBody, RunRequest, SignedProposal, VoteKind
-from glasslog.limits import PENDING_BLOCKS_PER_AUTHOR_MAX
+from glasslog.limits import BLOCK_BYTES_MAX, PENDING_BLOCKS_PER_AUTHOR_MAX
 from glasslog.rule_versions import ONLINE_CHANGES_FROM
 from system.simulation.persistent.generator import BUILDERS, RESPONSES
 from system.simulation.persistent.network import NODE_TIMING
 
 PERIODS = (150, 400, 400, 600, 900, 2_500)  # ms, on both sides of a node's timers
 WEIGHTS: dict[type, int] = {BlockBody: 6, SignedProposal: 2}  # replicas wait for these types, and store them
+SLOW_FACTOR = 10
+BULK_AUTHOR = "bulk"
 
 
 class Content(Enum):
@@ -41,6 +43,16 @@ class Delivery(Enum):
     LATE = "after {} ms"
     DRIPPED = "one every {} ms"
     REPEATED = "again every {} ms"
+
+
+class Replay(Enum):
+    """What a faulty member makes of the views that a node has missed."""
+
+    NULLIFIED = "nullify certificates"
+    NOTARIZED = "notarize certificates"
+    FINALIZED = "finalize certificates"
+    RUNS = "runs of one height"
+    OLD_PARENT = "proposals on that node's last height"
 
 
 @dataclass(frozen=True)
@@ -131,7 +143,66 @@ class Abstention:
         return f"{self.member} stops voting ({kinds}) {self.after} ms after the faults begin"
 
 
-Fault = Tampering | WrongResponse | Unsolicited | Authoring | Abstention
+@dataclass(frozen=True)
+class Replaying:
+    """Sends the absent node messages about the gap when it returns."""
+
+    member: str
+    what: Replay
+    count: int
+    delay: int = 0
+
+    def __str__(self) -> str:
+        return f"{self.member} sends the returning node {self.count} {self.what.value} after {self.delay} ms"
+
+
+@dataclass(frozen=True)
+class Flooding:
+    """Signs valid blocks as fast as the log takes them, while the flood lasts."""
+
+    member: str
+    peers: tuple[str, ...]
+    ahead: int = 4  # blocks that are not final
+    blocks_per_quota: int = 1
+
+    def __str__(self) -> str:
+        blocks = f"{self.ahead} blocks of 1/{self.blocks_per_quota} of its quota"
+        return f"{self.member} keeps {blocks} waiting at {', '.join(self.peers)}"
+
+
+@dataclass(frozen=True)
+class Dating:
+    """Dates its heights as early or as late as the voters allow, or later, while the flood lasts."""
+
+    member: str
+    period: int
+
+    def __str__(self) -> str:
+        return f"{self.member} chooses another time for its heights every {self.period} ms"
+
+
+Fault = Tampering | WrongResponse | Unsolicited | Authoring | Abstention | Replaying | Flooding | Dating
+
+
+@dataclass(frozen=True)
+class Gap:
+    """The history that the absent node has missed before a run begins."""
+
+    views: int
+    heights: int
+
+
+@dataclass(frozen=True)
+class Flood:
+    """A period in which authors use their full quota. At its end, all faulty members fall silent."""
+
+    duration: int
+    has_honest_bulk: bool = False  # an honest author also logs all that it can pay for
+    restarts: int = 0
+    reconfigurations: int = 0
+    clock_steps: int = 0
+    wrong_clocks: tuple[str, ...] = ()  # honest validators whose clocks may step by up to an hour
+    disconnects: bool = True  # otherwise the faulty members keep their connections
 
 
 @dataclass(frozen=True)
@@ -158,10 +229,16 @@ class Plan:
     burst: int = 1  # blocks of each honest author in a round
     pause: int = 300  # before each round
     follows_growth: bool = True  # the run continues while a node's memory or disk grows, which can take long
+    # Magnitudes (magnitude_plan.py).
+    quota_bytes: int = BLOCK_BYTES_MAX
+    slow: str | None = None  # an honest validator whose links have ten times the delay and a tenth of the bandwidth
+    gap: Gap | None = None
+    flood: Flood | None = None
 
     @property
     def labs(self) -> tuple[str, ...]:
-        return ("lab", *(name for name in self.faulty if name.endswith("-lab")))
+        bulk = (BULK_AUTHOR,) if self.flood is not None and self.flood.has_honest_bulk else ()
+        return ("lab", *bulk, *(name for name in self.faulty if name.endswith("-lab")))
 
     @property
     def observers(self) -> tuple[str, ...]:
@@ -183,6 +260,12 @@ class Plan:
             f"links take up to {self.delay} ms, and {self.faulty_delay} ms for faulty members, with {rate}",
             f"a node is far behind after {self.far_behind} heights",
         ]
+        if self.slow is not None:
+            lines.append(f"the links of {self.slow} are {SLOW_FACTOR} times slower")
+        if self.gap is not None:
+            lines.append(f"{self.absent} has missed {self.gap.heights} heights in {self.gap.views} views")
+        if self.flood is not None:
+            lines.append(f"the quota is {self.quota_bytes} bytes; {self.flood}")
         return "\n".join([*lines, *(f"  {fault}" for fault in self.faults)])
 
 
@@ -225,10 +308,11 @@ def draw_plan(validators: int, seed: int, rules: int = ONLINE_CHANGES_FROM) -> P
             far_behind=random.choice((1, 2, plan.far_behind)),
             rounds=2,
         )
-    return replace(plan, faults=tuple(fault for member in plan.faulty for fault in _draw_faults(plan, member)))
+    return replace(plan, faults=tuple(fault for member in plan.faulty for fault in draw_faults(plan, member)))
 
 
-def _draw_faults(plan: Plan, member: str) -> Iterator[Fault]:
+def draw_faults(plan: Plan, member: str) -> Iterator[Fault]:
+    """Draw a member's faults in single messages and in authoring."""
     stream = f"persistent {plan.validators} {plan.seed} {member}"
     random = Random(stream)
     victim = plan.absent or random.choice([name for name in plan.honest if name != "lab"])

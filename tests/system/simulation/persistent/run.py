@@ -22,7 +22,7 @@ from system.simulation.persistent.faulty_member import FaultyMember
 from system.simulation.persistent.footprint import Footprint
 from system.simulation.persistent.generator import RESPONSES
 from system.simulation.persistent.network import NODE_TIMING, SimulatedNetwork, Submission
-from system.simulation.persistent.plan import Plan
+from system.simulation.persistent.plan import SLOW_FACTOR, Plan
 
 PUBLICATION_MS_MAX = 20_000  # four consecutive views can time out in 15.5 s
 CATCH_UP_FACTOR = 10
@@ -60,11 +60,16 @@ class Run:
             timing=replace(NODE_TIMING, far_behind=plan.far_behind),
             make_replica=self._make_replica,
             rules=plan.rules,
+            quota_bytes=plan.quota_bytes,
         )
         random, honest = Random(f"links {plan.seed}"), plan.honest
         delays = {(one, other): random.randint(plan.delay // 2, plan.delay) for one in honest for other in honest}
-        network.delay = lambda sender, receiver: delays.get((sender, receiver), plan.faulty_delay)
-        network.bandwidth = lambda sender, receiver: plan.bandwidth
+
+        def slowness(*ends: str) -> int:
+            return SLOW_FACTOR if plan.slow in ends else 1
+
+        network.delay = lambda *ends: delays.get(ends, plan.faulty_delay) * slowness(*ends)
+        network.bandwidth = lambda *ends: None if plan.bandwidth is None else plan.bandwidth / slowness(*ends)
         return network
 
     def note(self, text: str) -> None:
@@ -94,10 +99,16 @@ class Run:
         if not plan.faults_begin_early:
             self._begin_faults()
         if plan.absent is not None:
-            self.note(f"{plan.absent} starts, {network.height('lab')} heights behind")
-            network.start(plan.absent)
-            self._await_honest_nodes()
-        for _ in range(plan.rounds - 1):
+            self._bring_back(plan.absent)
+        self._run_rounds()
+
+    def _bring_back(self, absent: str) -> None:
+        self.note(f"{absent} starts, {self.network.height('lab')} heights behind")
+        self.network.start(absent)
+        self._await_honest_nodes()
+
+    def _run_rounds(self) -> None:
+        for _ in range(self.plan.rounds - 1):
             self._run_round()
         self._check_growth()
         self._run_round()  # the faults have now lasted for a while

@@ -15,5 +15,5 @@ SAMPLE = {4: (*range(1, 13), *FAILED_BEFORE), 5: (1, 2), 6: (1,), 7: (1, 2)}
 @pytest.mark.parametrize("rules", divide_seeds([3, 4], at_landing=[4]))
 @pytest.mark.parametrize(("validators", "seed"), [(size, seed) for size, seeds in SAMPLE.items() for seed in seeds])
 def test_honest_members_publish_catch_up_and_stay_small(validators: int, seed: int, rules: int) -> None:
-    failure = check(validators, seed, rules, Tally())
+    failure = check("persistent", validators, seed, rules, Tally())
     assert failure is None, failure
