@@ -5,8 +5,8 @@
 // message may reach any validator at any later time, or never. Byzantine validators are maximally strong: all their
 // possible votes exist from the start, and they propose on any parent.
 //
-// Not modelled: time and liveness (a timer may expire at any moment); the content of a height (A9, A17: a proposal is
-// only its view and parent); the next epoch (A13); evidence (A14); cosignatures; forwarding and catch-up (A7, A18).
+// Not modelled: time and liveness (a timer may expire at any moment); the content of a height (A9, A17, A26: a proposal
+// is only its view and parent); the next epoch (A13); evidence (A14); cosignatures; forwarding and catch-up (A7, A18).
 // The simulator samples bounded behaviours, so this is not a proof.
 module consensus {
   const N: int // validators, numbered from 0; the leader of view v is number v mod N (A15)

@@ -1,10 +1,11 @@
-"""Receive, store, announce and serve unfinalized blocks (specs/protocol/consensus.md, A9)."""
+"""Receive, store, announce and serve unfinalized blocks (specs/protocol/consensus.md, A9, A26)."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import replace
 
+from glasslog.consensus.block_budget import BlockBudget
 from glasslog.consensus.block_download import BLOCKS
 from glasslog.consensus.block_fetcher import BlockFetcher
 from glasslog.consensus.block_validation import Validated, check_quota
@@ -54,12 +55,14 @@ class SentBlocks:
 class BlockExchange:
     """The replica component that handles blocks, Haves, announcements and requests for blocks."""
 
-    def __init__(self, replica: ReplicaState, fetcher: BlockFetcher, sync: SyncClient) -> None:
+    def __init__(self, replica: ReplicaState, fetcher: BlockFetcher, sync: SyncClient, budget: BlockBudget) -> None:
         self._r = replica
+        self._budget = budget
         self._fetcher = fetcher
         self._sync = sync
         self._announced: dict[str, Ref] = {}  # by author: the last Have that was broadcast
         self._refused: dict[str, dict[bytes, bytes]] = {}  # by peer and block hash: the previous block's hash
+        self._over_credit: set[str] = set()  # authors whose stored blocks may exceed their credit (A26)
         self.has_new_blocks = False
         self.sent = SentBlocks(replica.config.timing)
 
@@ -83,8 +86,15 @@ class BlockExchange:
                 self._remember_link(peer, ref, header.prev)
             return is_accused
         block, leaves = authenticate_body(header, body.header, body.entries)
+        is_final = bool(self._sync.download.list_targets(ref))  # a finalized height has paid for this number
+        if not (is_final or self._budget.has_room(ref.author, ref.seq, block.body_bytes) or self._is_named(ref)):
+            if asked:
+                self._remember_link(peer, ref, header.prev)
+            return is_accused
         self._record_arrival(peer, block, asked)
         self._finish(r.validation.add(block, leaves, r.now.mono))
+        if not is_final and ref.author != r.config.name and self._budget.is_exceeded(ref.author):
+            self._over_credit.add(ref.author)
         return True
 
     def validate_slice(self) -> None:
@@ -153,7 +163,7 @@ class BlockExchange:
         return next((links[block_hash] for links in self._refused.values() if block_hash in links), None)
 
     def _remember_link(self, peer: str, ref: Ref, prev: bytes) -> None:
-        """Keep the hash link of a requested block that was refused as a third fork.
+        """Keep the hash link of a requested block that was refused, as a third fork or for its author's budget.
 
         Peers send the oldest block first, so only the end of a response shows which of its blocks were needed. With
         the links, one more request gets them all.
@@ -187,7 +197,8 @@ class BlockExchange:
 
     def _store(self, block: Block) -> None:
         r, ref, body = self._r, block.ref, BlockBody(block.leaf, block.entries)
-        if ref.author == r.config.name and not self._sync.download.list_targets(ref):
+        is_new_own = ref.author == r.config.name and not self._sync.download.list_targets(ref)
+        if is_new_own and self._budget.has_room(ref.author, ref.seq, block.body_bytes):
             self._broadcast(ref, body)  # durable since it was built (storage.md, S11)
         r.persist(HeldBlock(ref, body.header, body.entries))
         r.block_pool.store(BlockSummary.of(block))
@@ -199,14 +210,20 @@ class BlockExchange:
         others = r.block_pool.conflicting_headers(ref)
         return bool(others) and r.accuse(of_headers(r.membership.epoch, ref.author, others[0], header))
 
-    def drop_unneeded_forks(self) -> None:
-        """Drop the blocks beyond two per author and number once no proposal needs them (A24)."""
+    def drop_unneeded(self) -> None:
+        """Drop third forks, and the blocks beyond an author's credit, once no proposal needs them (A24, A26)."""
         r = self._r
-        if not self._sync.download.is_active and r.block_pool.has_extra_forks:
-            proposals = [proposal for proposal in r.branches.proposals.values() if not self._is_abandoned(proposal)]
-            needed = self._trace(ref for proposal in proposals for ref in proposal.advance)
-            if dropped := r.block_pool.drop_extra_forks(needed, spared=r.config.name):
-                r.persist(DroppedBlocks(dropped))
+        self._over_credit = set(filter(self._budget.is_exceeded, self._over_credit))
+        if self._sync.download.is_active or not (r.block_pool.has_extra_forks or self._over_credit):
+            return
+        proposals = [proposal for proposal in r.branches.proposals.values() if not self._is_abandoned(proposal)]
+        needed = self._trace(ref for proposal in proposals for ref in proposal.advance)
+        dropped = r.block_pool.drop_extra_forks(needed, spared=r.config.name)
+        for author in sorted(self._over_credit):
+            excess = self._budget.list_excess(author)
+            dropped += r.block_pool.drop([block for block in excess if block.ref.hash not in needed])
+        if dropped:
+            r.persist(DroppedBlocks(dropped))
 
     def _is_abandoned(self, proposal: Proposal) -> bool:
         """Return whether only its leader's signature speaks for a proposal of another view than the current one."""
@@ -255,7 +272,7 @@ class BlockExchange:
             return
         grown: list[Ref] = []
         for author in sorted({*r.block_pool.authors(), *self._announced}):
-            chain = r.block_pool.forward(author, r.branches.tip(author))
+            chain = self._budget.list_offered(author)
             if not chain:
                 self._announced.pop(author, None)  # finalized, or lost to a conflicting block
             elif self._announced.get(author) != chain[-1].ref:
@@ -270,6 +287,8 @@ class BlockExchange:
 
     def repeat_haves(self) -> None:
         """Send the local Haves again, and drop the other validators' Haves that were not repeated."""
+        if self._r.membership.has_budgets:
+            self.announce()  # the authors' credit has grown with time
         if self._announced:
             self._send_haves(list(self.list_haves()))
         self._r.block_pool.forget_unrepeated(self._r.now.mono - HAVES_KEPT)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from glasslog.consensus.block_budget import BlockBudget
 from glasslog.consensus.block_download import BLOCKS
 from glasslog.consensus.epoch_transition import EpochTransition
 from glasslog.consensus.messages import BlockRequest, Proposal, VoteKind
@@ -29,8 +30,9 @@ class _Arrival(NamedTuple):
 class BlockFetcher:
     """The replica component that declares the missing blocks of current views to the request scheduler."""
 
-    def __init__(self, replica: ReplicaState, transition: EpochTransition) -> None:
+    def __init__(self, replica: ReplicaState, transition: EpochTransition, budget: BlockBudget) -> None:
         self._r = replica
+        self._budget = budget
         self._transition = transition
         self._announced: dict[str, Ref] = {}  # by author: the last block that the author itself offered
         self._arrivals: dict[str, _Arrival] = {}  # by author
@@ -151,7 +153,9 @@ class BlockFetcher:
         requests: dict[str, BlockRequest] = {}
         for peer, ref in self._list_offers(author).items():
             request = None if ref.hash in stored or ref in named else self._missing(ref)
-            if request is not None and not r.needs_name(Ref(author, request.last_seq, request.last_hash)):
+            if request is None or r.needs_name(Ref(author, request.last_seq, request.last_hash)):
+                continue
+            if self._budget.has_room(author, request.first_seq, r.block_bytes_max(author)):  # its size is unknown
                 requests[peer] = request
         is_overdue = len(requests) > r.membership.faults or author in requests or author not in r.connected
         grace = timing.have_wait if is_overdue else timing.fetch  # one validator may merely be nearer to the author

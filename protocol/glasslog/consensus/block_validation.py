@@ -88,6 +88,10 @@ class ValidationQueue:
         """Return an author's queued blocks, by number."""
         return [job.block.ref for job in self._authors[author].jobs] if author in self._authors else []
 
+    def list_sizes(self, author: str) -> list[int]:
+        """Return the sizes of an author's queued blocks."""
+        return [job.block.body_bytes for job in self._authors[author].jobs] if author in self._authors else []
+
     def find(self, author: str, block_hash: bytes) -> Block | None:
         """Return an author's queued block by its hash."""
         jobs = self._authors[author].jobs if author in self._authors else []

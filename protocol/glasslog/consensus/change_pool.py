@@ -46,19 +46,15 @@ class ChangePool:
     def __bool__(self) -> bool:
         return bool(self._pending)
 
-    @property
-    def _time(self) -> int:
-        """The time that a height would have if it were proposed now."""
-        r = self._r
-        return max(r.clocks.common(r.now), r.branches.last_final.time + 1)
-
     def list_unexpired(self) -> list[PendingChange]:
         """Return the reconfigurations that can still be proposed, in the order of their arrival."""
-        return [pending for pending in self._pending.values() if self._time < pending.approved.terms.expires]
+        return [pending for pending in self._pending.values() if self._r.height_time < pending.approved.terms.expires]
 
     def list_statements(self, pending: PendingChange) -> tuple[Readiness, ...]:
         """Return the readiness statements that would count for a proposal made now, sorted by name."""
-        height, time, since = self._r.branches.last_final.height + 1, self._time, self._r.now.mono - READINESS_KEPT
+        height = self._r.branches.last_final.height + 1
+        time = self._r.height_time
+        since = self._r.now.mono - READINESS_KEPT
         fresh = [statement for _, (statement, arrival) in sorted(pending.ready.items()) if arrival > since]
         return tuple([statement for statement in fresh if is_recent(statement, height, time)])
 
@@ -78,7 +74,7 @@ class ChangePool:
         expiries = [(pending.approved.terms.expires, key) for key, pending in self._pending.items()]
         # All nodes drop the same one, so they do not send it back and forth.
         dropped = min(*expiries, (approved.terms.expires, digest))[1] if len(expiries) >= CHANGES_MAX else None
-        if peer != r.config.name and (dropped == digest or approved.terms.expires <= self._time):
+        if peer != r.config.name and (dropped == digest or approved.terms.expires <= r.height_time):
             return False
         following = check_approved(approved, r.membership, r.config.verify)
         self._pending[digest] = PendingChange(approved, following, holders={peer})
@@ -128,7 +124,7 @@ class ChangePool:
         if r.now.mono >= pending.sign_at:
             pending.sign_at = r.now.mono + r.config.timing.status
             statement = Readiness(
-                pending.approved.terms.digest, r.config.name, r.branches.last_final.height, self._time
+                pending.approved.terms.digest, r.config.name, r.branches.last_final.height, r.height_time
             )
             r.emit(SignReadiness(following.validators[index], statement))
         r.wake_at(pending.sign_at)

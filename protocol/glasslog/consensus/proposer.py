@@ -12,7 +12,7 @@ from typing import NamedTuple
 from glasslog.consensus.change_proposals import ChangeProposals
 from glasslog.consensus.epoch_transition import EpochTransition
 from glasslog.consensus.messages import ChangeSupport, Proposal, SignedProposal
-from glasslog.consensus.proposal_builder import NOTHING, parent_of, select
+from glasslog.consensus.proposal_builder import NOTHING, choose_time, parent_of, select
 from glasslog.consensus.replica_state import ReplicaState
 from glasslog.errors import AdmissionError
 from glasslog.ledger.ledger import HeightPosition, extend
@@ -79,9 +79,10 @@ class Proposer:
             return None
         if parent is None:
             return None
+        clock = r.clocks.common(r.now)
         selection = NOTHING
         if self._transition.appends:
-            selection = select(r.block_pool, r.membership, parent.state, r.view, r.now.mono)
+            selection = select(r.block_pool, r.membership, parent.state, r.view, r.now.mono, clock)
         earliest = r.entered_at + (timing.pace_light if selection.entries < timing.light else timing.pace)
         if not selection.advance:
             r.wake_at(selection.wake)
@@ -90,7 +91,7 @@ class Proposer:
             earliest = r.entered_at + 2 * timing.delay  # the parent's finalize votes are usually in flight (A12)
         if self._waits_until(earliest):
             return None
-        time = max(parent.time + 1, r.clocks.common(r.now))
+        time = choose_time(parent.state, clock)
         place = HeightPosition(parent.height + 1, r.view, r.membership.epoch, time)
         plan = extend(parent.state, r.membership, place, selection.advance, r.block_pool.chain_of)
         assert plan is not None, "a leader proposes only blocks that it stores (A9)"

@@ -1,6 +1,6 @@
 """A consensus replica as a pure state machine: ``step(now, event) -> effects``.
 
-The protocol is Simplex (Chan & Pass 2023) by the rules A1 to A25 of consensus.md. In each view one leader
+The protocol is Simplex (Chan & Pass 2023) by the rules A1 to A26 of consensus.md. In each view one leader
 proposes the next height on top of a notarized parent. Upon the proposal, validators that hold its blocks and can
 recompute its root sign *notarize*. Upon q notarize votes, everybody enters the next view and signs *finalize*. Upon q
 finalize votes the height and all its ancestors are final. A validator whose timer ends first signs *nullify*; upon q of
@@ -34,6 +34,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import takewhile
 
+from glasslog.consensus.block_budget import BlockBudget
 from glasslog.consensus.block_exchange import BlockExchange
 from glasslog.consensus.block_fetcher import BlockFetcher
 from glasslog.consensus.catch_up_sync import SyncClient
@@ -149,8 +150,9 @@ class Replica(ReplicaState):
         self.checkpoints = CheckpointPublisher(self, self.handover)
         self.transition = EpochTransition(self, self.checkpoints, durable.closing)
         self.recovery_protocol = Recovery(self, self.checkpoints, self.transition)
-        self.block_fetcher = BlockFetcher(self, self.transition)
-        self.blocks = BlockExchange(self, self.block_fetcher, self.sync)
+        self.budget = BlockBudget(self)
+        self.block_fetcher = BlockFetcher(self, self.transition, self.budget)
+        self.blocks = BlockExchange(self, self.block_fetcher, self.sync, self.budget)
         self.change_pool = ChangePool(self, self.sync, self.handover)
         self.change_proposals = ChangeProposals(self, self.change_pool, self.sync, self.transition)
         self.proposer = Proposer(self, self.transition, self.change_proposals)
@@ -563,6 +565,7 @@ class Replica(ReplicaState):
                 self.broadcast(self.recovery_protocol.question())
         self.wake_at(self._status_at)
         self.wake_at(self.block_pool.next_pardon(now))
+        self.wake_at(self.budget.next_due())
         self.change_pool.send_due()
         self.transition_sync.announce()
         self.checkpoints.cosign_heartbeat()
@@ -649,7 +652,7 @@ class Replica(ReplicaState):
         if self.halted is None:
             self._resend()
             self._send_periodic()
-            self.blocks.drop_unneeded_forks()
+            self.blocks.drop_unneeded()
             self._request_missing()
 
     def _request_missing(self) -> None:
@@ -829,7 +832,7 @@ class Replica(ReplicaState):
         if self.change_proposals.is_height_due:
             return True
         return (
-            self.block_pool.has_work(self.branches.tip, self.now.mono)
+            self.block_pool.has_work(self.branches.tip, self.now.mono, self.budget.is_due)
             if self.transition.appends
             else self.transition.is_height_due
         )

@@ -84,6 +84,11 @@ class ReplicaState(ABC):
         is_alone = len(self.duplicate_reporters) <= self.membership.faults  # f Byzantine peers cannot silence it
         return self.index is not None and self.halted is None and self.recovery is None and is_alone
 
+    @property
+    def height_time(self) -> int:
+        """The time that a height would have if it were proposed now, on the last finalized one."""
+        return max(self.clocks.common(self.now), self.branches.last_final.time + 1)
+
     def emit(self, effect: Effect) -> None:
         """Append an effect to the current step's output."""
         self._out.append(effect)

@@ -16,6 +16,10 @@ GENESIS_HASH = make_network(4).membership.genesis_hash
 ROOT = Tip(0, GENESIS_HASH, 0)
 
 
+def is_due(_author: str) -> bool:
+    return True
+
+
 def make_chain(length: int, *, salt: int = 0, after: Block | None = None) -> list[Block]:
     chain = [] if after is None else [after]
     while len(chain) < length + (after is not None):
@@ -111,12 +115,12 @@ def test_single_have_or_haves_of_another_fork_name_nothing() -> None:
 def test_work_needs_f_plus_one_haves_above_the_frontier() -> None:
     shelf = shelf_of()
     shelf.have(0, CHAIN[1].ref, 0)
-    assert not shelf.has_work(lambda _: ROOT, 0)
+    assert not shelf.has_work(lambda _: ROOT, 0, is_due)
     shelf.have(1, CHAIN[1].ref, 0)
-    assert shelf.has_work(lambda _: ROOT, 0)
-    assert not shelf.has_work(lambda _: BlockSummary.of(CHAIN[1]).tip, 0)
+    assert shelf.has_work(lambda _: ROOT, 0, is_due)
+    assert not shelf.has_work(lambda _: BlockSummary.of(CHAIN[1]).tip, 0, is_due)
     shelf.forget_haves(1)
-    assert not shelf.has_work(lambda _: ROOT, 0)
+    assert not shelf.has_work(lambda _: ROOT, 0, is_due)
 
 
 def test_penalised_author_needs_q_haves_until_the_penalty_expires():
@@ -124,11 +128,11 @@ def test_penalised_author_needs_q_haves_until_the_penalty_expires():
     shelf.penalise("lab", 0)
     for voter in (0, 1):
         shelf.have(voter, CHAIN[0].ref, 0)
-    assert not shelf.has_work(lambda _: ROOT, PENALTY_MS - 1)
+    assert not shelf.has_work(lambda _: ROOT, PENALTY_MS - 1, is_due)
     assert shelf.proposable("lab", ROOT, PENALTY_MS - 1) == ([], None)
-    assert shelf.has_work(lambda _: ROOT, PENALTY_MS)
+    assert shelf.has_work(lambda _: ROOT, PENALTY_MS, is_due)
     shelf.have(2, CHAIN[0].ref, 0)
-    assert shelf.has_work(lambda _: ROOT, 1)
+    assert shelf.has_work(lambda _: ROOT, 1, is_due)
     assert refs(shelf.proposable("lab", ROOT, 1)[0]) == [CHAIN[0].ref]
 
 
@@ -136,6 +140,6 @@ def test_haves_of_longer_chains_do_not_count_for_an_author_that_forked():
     shelf = shelf_of(CHAIN[0])
     for voter in range(3):
         shelf.have(voter, FORK[-1].ref, 0)
-    assert shelf.has_work(lambda _: ROOT, 0)
+    assert shelf.has_work(lambda _: ROOT, 0, is_due)
     shelf.forked.add("lab")
-    assert not shelf.has_work(lambda _: ROOT, 100 * PENALTY_MS)
+    assert not shelf.has_work(lambda _: ROOT, 100 * PENALTY_MS, is_due)

@@ -66,20 +66,20 @@ def test_every_author_with_nameable_blocks_is_named_once_in_order() -> None:
     more = make_block(MEMBERSHIP.genesis_hash, "ann", 2, ann.hash, 1, 1)
     bob = first_block("bob")
     shelf = shelf_with(bob, ann, more)
-    chosen = select(shelf, MEMBERSHIP, STATE, 1, 0)
+    chosen = select(shelf, MEMBERSHIP, STATE, 1, 0, STATE.time)
     assert chosen.advance == (more.ref, bob.ref)
 
 
 def test_author_is_advanced_to_its_quota_and_no_further() -> None:
     ann = first_block("ann", QUOTA_ENTRIES)
     more = make_block(MEMBERSHIP.genesis_hash, "ann", 2, ann.hash, QUOTA_ENTRIES, 1)
-    assert select(shelf_with(ann, more), MEMBERSHIP, STATE, 1, 0).advance == (ann.ref,)
+    assert select(shelf_with(ann, more), MEMBERSHIP, STATE, 1, 0, STATE.time).advance == (ann.ref,)
 
 
 def test_block_of_nobody_admitted_is_never_named() -> None:
     shelf = shelf_with(first_block("ann"))
     stranger = make_network(4, ("bob", "cy")).membership
-    assert select(shelf, stranger, STATE, 1, 0).advance == ()
+    assert select(shelf, stranger, STATE, 1, 0, STATE.time).advance == ()
 
 
 def test_small_block_of_a_penalised_author_needs_haves() -> None:
@@ -87,7 +87,7 @@ def test_small_block_of_a_penalised_author_needs_haves() -> None:
     for block in (ann, bob):
         pool.store(BlockSummary.of(block))
     pool.penalise("ann", 0)
-    assert select(pool, MEMBERSHIP, STATE, 0, 0).advance == (bob.ref,)
+    assert select(pool, MEMBERSHIP, STATE, 0, 0, STATE.time).advance == (bob.ref,)
 
 
 def select_without_haves(exempt_bytes: int, *blocks: Block) -> tuple:
@@ -95,7 +95,7 @@ def select_without_haves(exempt_bytes: int, *blocks: Block) -> tuple:
     for block in blocks:
         pool.store(BlockSummary.of(block))
         pool.have(0, block.ref, 0)  # only the leader's own
-    return select(pool, MEMBERSHIP, STATE, 0, 0).advance
+    return select(pool, MEMBERSHIP, STATE, 0, 0, STATE.time).advance
 
 
 def test_limit_without_haves_is_for_all_authors_together() -> None:

@@ -166,7 +166,7 @@ MUTANTS = (
     Mutant(
         "sees no work in blocks that f+1 hold",
         "A12",
-        (Edit(REPLICA, "self.block_pool.has_work(self.branches.tip, self.now.mono)", "False"),),
+        (Edit(REPLICA, "self.block_pool.has_work(self.branches.tip, self.now.mono, self.budget.is_due)", "False"),),
         ("LIVENESS",),
         SILENT,
     ),

@@ -80,7 +80,7 @@ MUTANTS = (
         "keeps the forks that abandoned proposals named",
         "A24",
         EXCHANGE + "forks_that_a_faulty_leader_named_do_not_accumulate",
-        Edit("consensus/replica.py", "            self.blocks.drop_unneeded_forks()\n", ""),
+        Edit("consensus/replica.py", "            self.blocks.drop_unneeded()\n", ""),
     ),
     _mutant(
         "drops a fork that it voted for",
