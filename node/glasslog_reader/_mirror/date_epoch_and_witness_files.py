@@ -28,7 +28,6 @@ from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog.reconfiguration.approvals import decode_decision
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership, list_signing
 from glasslog.trust.policy import Policy, make_policy
-from glasslog_host.files.last_checkpoint import find_signing_time
 from glasslog_host.files.static_log_files import LogFolder
 from glasslog_reader._checkpoint_files import read_checkpoint
 from glasslog_reader._mirror.tile_files import MirrorTiles, list_partial_tiles
@@ -197,9 +196,21 @@ def _find_rule_declarations(folder: LogFolder, start: int, size: int) -> list[in
     return found
 
 
-def _measure_recency(note: Note) -> tuple[int, int]:
-    """Return a sort key. Readers measure age from the cosignatures, so an idle log's renewed ones must be copied."""
-    return Checkpoint.parse(note.text).size, find_signing_time(note)
+def _measure_recency(note: Note) -> tuple[int, int, list[int]]:
+    """Return a sort key: the size, the validators' time, and the witnesses' times.
+
+    Readers measure age from the cosignatures, so an idle log's renewed ones must be copied.
+    """
+    checkpoint = Checkpoint.parse(note.text)
+    times = {line.name: line.time for line in note.lines if line.name != checkpoint.origin}
+    if not times:
+        return checkpoint.size, 0, []
+    network = next(iter(times)).partition("/")[2]  # the validators' lines come first (N4)
+    validators = [time for name, time in times.items() if name.partition("/")[2] == network]
+    witnesses = [time for name, time in times.items() if name.partition("/")[2] != network]
+    # A quorum has at least 2f + 1 validators. Faulty ones cannot put its (f + 1)-th latest time in the future.
+    faults_max = (len(validators) - 1) // 2
+    return checkpoint.size, sorted(validators, reverse=True)[faults_max], sorted(witnesses, reverse=True)
 
 
 def copy_witnessed(

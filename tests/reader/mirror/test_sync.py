@@ -36,6 +36,7 @@ from support.command_line import COMMAND, run_cli
 from support.forked_ledger import make_branches
 from support.waiting import PATIENCE
 from support.web_server import run_server
+from support.witnessed_log import cosign
 
 
 class Handler(SimpleHTTPRequestHandler):
@@ -358,6 +359,31 @@ def test_witnessed_checkpoint_is_taken_over_and_keeps_its_partial_tiles(tmp_path
         bundle = folder.read(entries_path(index, width), size_max=BUNDLE_BYTES_MAX)
         assert bundle is not None
         assert merkle.hash_leaves(split_entries(bundle)) == exact.tile(0, index)
+
+
+@pytest.mark.parametrize("renewed", ["validators", "witnesses"])
+@pytest.mark.parametrize("signers", [3, 4])
+def test_one_validators_future_time_does_not_freeze_the_witnessed_checkpoint(
+    tmp_path: Path, renewed: str, signers: int
+) -> None:
+    world, served, mirror = grow(World(), 3), tmp_path / "served", tmp_path / "mirror"
+    (served / "witnessed").mkdir(parents=True)
+    write_tiles_folder(world, served)
+    checkpoint = Checkpoint(world.founded.origin, world.state.size, world.state.root)
+    now = world.state.time // 1_000
+
+    def witness(validators_age: int, witnesses_age: int) -> bytes:
+        faulty = Note.parse(world.sign_note(checkpoint, [0], earlier=-10 * 365 * 86_400))
+        honest = Note.parse(world.sign_note(checkpoint, range(1, signers), earlier=validators_age))
+        signed = Note(checkpoint.text, (*faulty.lines, *honest.lines)).format()
+        return cosign(signed, a=now - witnesses_age, b=now - witnesses_age).format()
+
+    old = witness(3_600, 3_600)
+    new = witness(0, 3_600) if renewed == "validators" else witness(3_600, 0)
+    for offered, kept in ((old, old), (new, new), (old, new)):
+        (served / "witnessed/checkpoint").write_bytes(offered)
+        sync(served, mirror)
+        assert (mirror / "witnessed/checkpoint").read_bytes() == kept
 
 
 def test_witnessed_checkpoint_of_another_history_is_refused(tmp_path: Path) -> None:
