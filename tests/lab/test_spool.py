@@ -366,7 +366,7 @@ def test_statement_that_only_later_rules_have_a_form_for_goes_where_they_hold(tm
         assert [one.code for one in client.send_spool().problems] == ["SPOOL-04"]
     with later.client(spool) as client:
         assert client.send_spool().receipts == (receipt,)
-    with FakeNode(4).client(None) as client, pytest.raises(OperatingError, match="RULES-01"):
+    with FakeNode(99).client(None) as client, pytest.raises(OperatingError, match="RULES-01"):
         client.submit([unnamed])
 
 

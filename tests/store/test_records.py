@@ -112,7 +112,12 @@ class History:
                 return [OwnClosing(ClosingStatement("v0", epoch, number > 1, None, view, key(number), key(length=64)))]
             case "change":
                 self.open, self.siblings = [], []
-                return [replace(self.world.change(is_state_found=number > 1, rules=min(number + 2, 4)), is_state_lost=number == 1)]
+                return [
+                    replace(
+                        self.world.change(is_state_found=number > 1, rules=min(number + 2, 4)),
+                        is_state_lost=number == 1,
+                    )
+                ]
             case "handover":
                 return [HandoverNote(epoch - number % 2, b"note %d" % view)] if epoch > 1 else []
             case "intent":

@@ -65,7 +65,7 @@ def test_second_process_is_refused_and_told_while_the_first_one_answers() -> Non
                     state = a.peers()["b"]
                     assert (state.connected, state.last_error) == (True, None)
                     assert begun <= (state.twin_refused_at or 0) <= time.time()
-                    assert (state.software, state.rules) == (f"glasslog {read_version()}", (1, 3))
+                    assert (state.software, state.rules) == (f"glasslog {read_version()}", (1, 4))
                     first.send(["a"], b"still here")
                     assert (await next_event(a, MessageReceived)).data == b"still here"
             async with running(third := second_process(town, "b")):  # the first one is gone: nothing is in the way

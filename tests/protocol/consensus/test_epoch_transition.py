@@ -476,11 +476,11 @@ def test_a_certificate_above_the_end_of_the_epoch_halts(is_late: bool) -> None:
 def test_a_version_of_the_rules_that_is_unknown_here_is_not_entered() -> None:
     """A person hears it at once, and a node that learns of it from others stays at the tip."""
     bench = closed(Bench())
-    decision = decide(bench.durable.last_final.digest, version=4)
+    decision = decide(bench.durable.last_final.digest, version=99)
     assert codes(bench.step(ApplyChange(decision, FOLLOWING.leaves()))) == ["RULES-01"]
     behind = Bench()
     tip = behind.proposal(1)
-    behind.hear("v1", EndingRun((tip.proposal,), decide(tip.proposal.digest, version=4)))
+    behind.hear("v1", EndingRun((tip.proposal,), decide(tip.proposal.digest, version=99)))
     assert codes(behind.hear("v1", NextMembers(2, FOLLOWING.leaves()))) == ["RULES-01"]
     assert behind.durable.epoch.members == PRESENT
 

@@ -1,7 +1,7 @@
 """Runs every runbook of ``specs/guides/runbooks/`` as it stands, on the machines of a real network under load.
 
 What has to hold after each: the node votes, every validator's own entries are published, every acknowledged entry is
-on every replica once, and no key is convicted. Under rules version 3, two key rotations precede each runbook.
+on every replica once, and no key is convicted. From rules version 3 on, two key rotations precede each runbook.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from pathlib import Path
 
 import trio
 
-from glasslog.rule_versions import FIRST, NEWEST
+from glasslog.rule_versions import FIRST, NEWEST, THIRD
 from glasslog_store.store import Store
 from glasslog_trials.testnet import Testnet, load_testnet, new_testnet
 from support.paths import ROOT
@@ -78,6 +78,8 @@ async def run_drill(drill: Path, folder: Path, releases: dict[str, Path], rules:
     Raises:
         AssertionError: a command failed, or afterwards something does not hold.
     """
+    if drill.stem == "upgrade":
+        rules = min(rules, THIRD.version)  # the old release knows no later rules
     testnet = prepare(folder, DAYS_AWAY if drill.stem == "away" else 0, rules)
     fleet, load, node = MixedFleet(testnet, releases[NEW]), Load(testnet.labs[0], batch=10), testnet.validators[0]
     stage = Stage(folder, fleet, load, releases, OLD if drill.stem == "upgrade" else NEW)
@@ -168,8 +170,8 @@ def main() -> int:
     parser.add_argument(
         "--rules",
         type=int,
-        choices=(FIRST.version, NEWEST.version),
-        default=NEWEST.version,
+        choices=(FIRST.version, THIRD.version, NEWEST.version),
+        default=THIRD.version,
         help="the rules version with which each network begins",
     )
     parser.add_argument("--keep", action="store_true", help="keep each drill's transcript and folders, also if it held")
