@@ -122,6 +122,9 @@ def backup_full(store: Ledger, target: Path, *, is_audited: bool = False) -> int
                 writing.put(schema.META_LOST, b"restored from a backup", db=copy.db.meta)
                 if is_protected:
                     own_rows.protect(writing, copy.db)
+                else:
+                    # The copy numbers its commits anew, so checksums that nobody has compared could come to count.
+                    own_rows.unprotect(writing, copy.db)
             if not is_audited:
                 _verify_copy(copy, store)
             return Ledger(copy).size

@@ -20,6 +20,7 @@ from glasslog.crypto.signed_note import Note
 from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.errors import ProtocolError
 from glasslog.ledger.block import Ref
+from glasslog.ledger.budget import is_within_budget
 from glasslog_host.errors import StoreError
 from glasslog_store import epoch_history, own_rows, schema, spool, spool_repair
 from glasslog_store.consensus_records import load, raise_schema
@@ -292,6 +293,11 @@ def _list_conditions(environment: Environment) -> Iterator[tuple[str, Callable[[
                 _is_tip(txn, environment.db, author, schema.tip_value(tip)) for author, tip in durable.frontier.items()
             )
 
+    def has_budgets() -> bool:
+        # Only an audit can recompute them, because that reads the whole log. A restore runs one.
+        is_possible = all(is_within_budget(time, durable.last_final.time) for time in durable.paid_until.values())
+        return is_possible and durable.paid_until.keys() <= durable.frontier.keys()
+
     def has_signatures() -> bool:
         for vote in durable.votes.values():
             tally.verify_vote(vote)
@@ -309,6 +315,7 @@ def _list_conditions(environment: Environment) -> Iterator[tuple[str, Callable[[
     yield "the last height", has_last_height
     yield "the members of an epoch", has_members
     yield "the tip of an author's chain", has_tips
+    yield "an author's budget", has_budgets
     yield "a vote", has_signatures
     yield "the published checkpoint", has_checkpoint
     yield "the last cosignature", lambda: intent is None or durable.lost or has_root(intent.size, intent.root)

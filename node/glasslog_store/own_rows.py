@@ -367,6 +367,13 @@ def protect(txn: WriteTxn, db: Databases) -> None:
     _put_checksums(txn, db, sums)
 
 
+def unprotect(txn: WriteTxn, db: Databases) -> None:
+    """Delete the copies and checksums, so that nothing can be repaired from them."""
+    assert db.copies is not None, "a writable store has all tables"
+    txn.drop(db.copies, delete=False)
+    txn.delete(schema.META_CHECKSUMS, db=db.meta)
+
+
 def _put_checksums(txn: WriteTxn, db: Databases, sums: Mapping[str, int]) -> None:
     value = Checksums(txn.id(), sums).encode()
     txn.put(schema.META_CHECKSUMS, value, db=db.meta)

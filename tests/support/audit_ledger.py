@@ -299,6 +299,7 @@ class World:
         drop: Sequence[str] = (),
         renew: Sequence[str] = (),
         alter: Callable[[Change], Change] = lambda change: change,
+        rules: int = 2,
     ) -> None:
         """End the epoch by an approved change: these come, or are altered; these leave; these get new keys.
 
@@ -309,9 +310,9 @@ class World:
         ring = self.ring | {name: make_keys(name, before.epoch, self.founded.network) for name in renew}
         asking = {member.name: member for member in [*[self._renew(name, ring[name]) for name in renew], *come]}
         candidates = [self._ask(member, ring.get(name, make_keys(name))) for name, member in sorted(asking.items())]
-        following = decide_members(before, candidates, sorted(drop))
+        following = decide_members(before, candidates, sorted(drop), rules)
         hashes = before.membership_hash, following.membership_hash
-        change = alter(Change(before.genesis_hash, before.epoch, *hashes, 2, floor.digest))
+        change = alter(Change(before.genesis_hash, before.epoch, *hashes, following.version, floor.digest))
         crossing = build_transition_height(floor, self.state, change, before, following)
         decision = Decision(change, self.approve(change))
         self.approved[before.epoch] = decision.encode()
@@ -433,6 +434,7 @@ class World:
                 tiles[level, edge.size >> 8 * (level + 1)] = partial
         spans = self.spans if runs == "spans" else [256] * (len(self.leaves) // 256 + 1)
         archive = MemoryArchive(dict(self.proposals), deepcopy(self.certificates), dict(self.tips))
+        archive.budgets = dict(self.state.paid_until)
         return MemorySource(list(self.leaves), tiles, self.note, list(spans), archive, dict(self.approved))
 
     def reader(self) -> WorldReader:
@@ -502,6 +504,7 @@ class MemoryArchive:
     by_view: dict[int, list[bytes]]
     chain_tips: dict[str, Tip]
     found: list[bytes] = field(default_factory=list[bytes])
+    budgets: dict[str, int] = field(default_factory=dict[str, int])
 
     def proposal(self, height: int) -> tuple[bytes, bytes] | None:
         return self.proposals.get(height)
@@ -513,6 +516,9 @@ class MemoryArchive:
 
     def tips(self) -> Mapping[str, Tip]:
         return self.chain_tips
+
+    def paid_until(self) -> Mapping[str, int]:
+        return self.budgets
 
     def evidence(self) -> Sequence[bytes]:
         return self.found

@@ -178,7 +178,7 @@ class Follower(LightClient):
             start = scan.current_state(None)
             if isinstance(saved := self._index.get("scan"), bytes):
                 done = decode_range(saved)
-                scan.skip(done.end, done.epoch_history, done.tips, done.blocks, done.entries)
+                scan.skip(done.end, done.epoch_history, done.tips, done.budgets, done.blocks, done.entries)
                 writer.epoch_history = scan.epoch_history
             _feed(scan, log)
         except ScanAbortedError:

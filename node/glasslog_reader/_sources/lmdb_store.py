@@ -24,6 +24,7 @@ from glasslog_host.node_address import ConfiguredNode
 from glasslog_host.on_demand_node import find_own_node
 from glasslog_host.shell_commands import format_command
 from glasslog_store import schema
+from glasslog_store.budget_rows import read_budgets
 from glasslog_store.leaf_reader import LeafReader, seek
 from glasslog_store.lmdb_environment import OWNER_FILE, open_environment, store_exists
 from glasslog_store.search_index import INDEX_SUFFIX, SearchIndex
@@ -59,6 +60,7 @@ class ReplicaFolder:
                 last = (bytes(cursor.key()), bytes(cursor.value())) if cursor.last() else None
             with txn.cursor(self._db.tips) as cursor:
                 self._tips = {bytes(key).decode(): schema.read_tip(bytes(value)) for key, value in cursor}
+            self._paid_until = read_budgets(txn, self._db)
             self.size = 0 if last is None else schema.read_u64(last[0]) + schema.read_span(last[1]).leaves
         published = meta.get(schema.META_PUBLISHED)
         self._note = None if published is None else published[8:]
@@ -243,6 +245,10 @@ class ReplicaFolder:
     def tips(self) -> Mapping[str, Tip]:
         """Return the stored tip (latest finalized block) of each author's chain."""
         return self._tips
+
+    def paid_until(self) -> Mapping[str, int]:
+        """Return the stored budget of each author that has been charged."""
+        return self._paid_until
 
     def evidence(self) -> Sequence[bytes]:
         """Return the archived evidence of members' misbehaviour."""

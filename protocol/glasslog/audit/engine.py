@@ -132,7 +132,7 @@ class _AuditRun:
         for last, result in ranges:
             if last <= self.walk.index:
                 continue  # the previous height already reached that far
-            if result is not None and self._continues(result):
+            if result is not None and self._continues(result) and self.walk.budgets.can_pay(result.budgets):
                 self._adopt(result)
             else:
                 self.feed(runs_until(self.source, self.walk.index, last, membership_hashes))
@@ -155,7 +155,7 @@ class _AuditRun:
 
     def _adopt(self, result: RangeResult) -> None:
         """Advance to the end of a pre-audited range, and pass its results to the listeners."""
-        self.walk.skip(result.end, result.epoch_history, result.tips, result.blocks, result.entries)
+        self.walk.skip(result.end, result.epoch_history, result.tips, result.budgets, result.blocks, result.entries)
         self.walk.keep_evidence(result.evidence)
         self.walk.evidence_left += result.evidence_left
         self.report.certificates += result.certificates
@@ -188,6 +188,7 @@ class _AuditRun:
         """Complete and return the report."""
         if self.archive is not None and self.walk.membership is not None and not self.walk.is_unread:
             _compare_tips(self.archive, self.walk, self.report)
+            _compare_budgets(self.archive, self.walk, self.report)
         check_epochs(self.report, self.source, self.walk.epoch_history)
         downgrade_after_gap(self.report, self.source, self.published.checkpoint, self.walk.ended)
         _fill(self.report, self.walk, self.tree)
@@ -267,6 +268,18 @@ def _compare_tips(archive: Archive, walk: LeafScan, report: Report) -> None:
             report.findings.add("AUDIT-21", f"tip of {author}", "it is missing", shows=FindingKind.MISSING)
         elif stated[author] != walk.frontier.get(author):
             report.findings.add("AUDIT-21", f"tip of {author}", "the stored tip is not where the author's chain ends")
+
+
+def _compare_budgets(archive: Archive, walk: LeafScan, report: Report) -> None:
+    """Check the stored budgets, by which a node that is restored from this copy would judge the next heights."""
+    stated = archive.paid_until()
+    computed = {author: use.paid_until for author, use in walk.budgets.uses.items()}
+    for author in sorted(stated.keys() | computed.keys()):
+        where = f"budget of {author}"
+        if author not in stated:
+            report.findings.add("AUDIT-21", where, "it is missing", shows=FindingKind.MISSING)
+        elif stated[author] != computed.get(author):
+            report.findings.add("AUDIT-21", where, "the stored budget does not follow from the author's blocks")
 
 
 def _list_unchecked(

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from hashlib import sha256
 
+from glasslog.audit.budget_use import Budgets, BudgetUse
 from glasslog.audit.listeners import AuditedBlock, ClosedHeight, Listener
 from glasslog.audit.log_source import LeafRun
 from glasslog.audit.report import FindingKind, Findings
@@ -20,6 +21,7 @@ from glasslog.crypto.identity import verify_ed25519
 from glasslog.crypto.merkle import HASH_BYTES
 from glasslog.crypto.tiles import Edge, split_complete_entries, split_entries
 from glasslog.errors import DecodeError, MissingError, ProtocolError
+from glasslog.ledger import budget
 from glasslog.ledger.block import Header, Ref, decode_header_leaf
 from glasslog.ledger.entry import (
     CHANGE_START,
@@ -65,7 +67,7 @@ class ScanAbortedError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class AuditState:
-    """The audit's state at the end of a height. With the members and the authors' tips, it is enough to resume.
+    """The audit's state at the end of a height. Resuming also needs the members, tips and budgets.
 
     ``final`` is the view and digest of the height's proposal, or None without an archive. ``ending`` is None before the
     first height. ``epoch`` is that of the next height.
@@ -94,6 +96,7 @@ class LeafScan:
         self.membership: Membership | None = None  # of the present epoch
         self.epoch_history: EpochHistory = ()
         self.frontier: dict[str, Tip] = {}
+        self.budgets = Budgets()
         self.height = 0
         self.last_ending: HeightEnd | None = None
         self.blocks = 0
@@ -132,7 +135,13 @@ class LeafScan:
         return AuditState(self.height, self.last_ending, self._tree.edge, final, self.membership.epoch)
 
     def skip(
-        self, end: AuditState, epoch_history: EpochHistory, tips: Mapping[str, Tip], blocks: int, entries: int
+        self,
+        end: AuditState,
+        epoch_history: EpochHistory,
+        tips: Mapping[str, Tip],
+        budgets: Mapping[str, BudgetUse],
+        blocks: int,
+        entries: int,
     ) -> None:
         """Skip to the end of a pre-audited range; ``epoch_history`` are the epochs that began in that range."""
         if epoch_history:
@@ -140,6 +149,8 @@ class LeafScan:
         self.index, self.height, self.last_ending = end.edge.size, end.height, end.ending
         self._tree.edge = end.edge
         self.frontier.update(tips)
+        for author, use in budgets.items():
+            self.budgets.add(author, use)
         self.blocks += blocks
         self.entries += entries
 
@@ -414,6 +425,7 @@ class LeafScan:
         member = self.membership.member(header.author)
         entries, taken = self._shares.get(header.author, (0, 0))
         self._shares[header.author] = after = (entries + header.count, taken + body_bytes)
+        self._block_sizes.setdefault(header.author, []).append(body_bytes)
         if member is not None and (after[0] > member.quota_entries or after[1] > member.quota_bytes):
             fact = f"{header.author} has {after[0]} entries and {after[1]} bytes in this height, but its quota is"
             self._findings.at_leaf("AUDIT-09", index, f"{fact} {member.quota_entries} and {member.quota_bytes}")
@@ -472,6 +484,7 @@ class LeafScan:
     def _start_height(self) -> None:
         self._advance: dict[str, Ref] = {}
         self._shares: dict[str, tuple[int, int]] = {}
+        self._block_sizes: dict[str, list[int]] = {}
         self._height_blocks = 0
 
     def _take_ending(self, leaf: bytes, leaf_hash: bytes) -> None:
@@ -486,6 +499,8 @@ class LeafScan:
         self.height += 1
         ending = self._audit_ending(leaf, index, epoch_info)
         self._check_size(index)
+        if ending is not None:
+            self._check_budgets(index, ending.time)
         self._tree.extend(b"".join(self._hashes))
         self._hashes = []
         advance, root = tuple(self._advance.values()), self._tree.edge.root()
@@ -536,6 +551,21 @@ class LeafScan:
             fact = f"height {self.height} has {entries} entries and {taken} bytes,"
             fact = f"{fact} but the limits are {HEIGHT_ENTRIES_MAX} and {HEIGHT_BYTES_MAX}"
             self._findings.at_leaf("AUDIT-09", index, fact)
+
+    def _check_budgets(self, index: int, time: int) -> None:
+        """Charge each author for its blocks in a height of this time (L18)."""
+        assert self.membership is not None
+        if not self.membership.has_budgets:
+            return
+        for author, sizes in self._block_sizes.items():
+            member = self.membership.member(author)
+            if member is None:
+                continue  # its blocks' headers were reported
+            cost = budget.compute_cost(member.quota_bytes, sizes)
+            paid_until = self.budgets.add(author, BudgetUse.of_height(time, cost))
+            if not budget.is_within_budget(paid_until, time):
+                fact = f"{author} exceeds its byte budget in height {self.height}"
+                self._findings.at_leaf("AUDIT-09", index, fact)
 
 
 def _name_format(leaf: bytes) -> str | None:

@@ -78,6 +78,10 @@ class Archive(Protocol):
         """Return the tip of every author's chain."""
         ...
 
+    def paid_until(self) -> Mapping[str, int]:
+        """Return the budget of every author that has been charged (L18)."""
+        ...
+
     def evidence(self) -> Sequence[bytes]:
         """Return the evidence of misbehaviour that the node found."""
         ...

@@ -2,8 +2,8 @@
 
 The audit of a leaf depends on the state before it: height, tree and authors' tips. A worker assumes a start state from
 the preceding leaf and the stored tiles, and records the tips that it assumed. ``engine`` adopts a range only if it has
-reached exactly that state, and scans every other range, including any with a finding, itself. So the report is the same
-however many workers took part.
+reached exactly that state, and the authors' budgets cover the range. It scans every other range, including any with a
+finding, itself. So the report is the same however many workers took part.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from typing import Protocol
 
+from glasslog.audit.budget_use import BudgetUse
 from glasslog.audit.clock_skew import ClockLead, ClockReader
 from glasslog.audit.finality import FinalityCheck
 from glasslog.audit.leaf_scan import AuditState, LeafScan, ScanAbortedError
@@ -60,6 +61,7 @@ class RangeResult:
     ``assumed`` are the authors' tips assumed at the start, and ``tips`` those at the end. ``marked`` is the height
     that ends at the checkpoint's size, if it is in the range. ``epoch_history`` are the epochs that began in the range.
     ``heights`` are for a ``ProposalChain``; ``tip`` is its position after a range that starts at the genesis.
+    ``budgets`` is what each author spent in the range.
     """
 
     start: AuditState
@@ -78,6 +80,7 @@ class RangeResult:
     epoch_history: EpochHistory = ()
     heights: RangeEvents = ()
     tip: tuple[int, bytes] | None = None
+    budgets: Mapping[str, BudgetUse] = field(default_factory=dict[str, BudgetUse])
 
 
 def summarise_range(
@@ -103,6 +106,7 @@ def summarise_range(
         marked,
         clocks,
         epoch_history=walk.epoch_history[start.epoch :],
+        budgets=dict(walk.budgets.uses),
     )
 
 
@@ -284,7 +288,8 @@ def encode_range(result: RangeResult) -> bytes:
     states = _state_value(result.start), _state_value(result.end)
     epoch_history: list[Value] = [[epoch_info.begins, *epoch_info.leaves] for epoch_info in result.epoch_history]
     tip: list[Value] = [*(result.tip or ())]
-    return codec.encode([*states, tips, evidence, numbers, declarations, leads, epoch_history, tip])
+    budgets: list[Value] = [[author, use.paid_until] for author, use in sorted(result.budgets.items())]
+    return codec.encode([*states, tips, evidence, numbers, declarations, leads, epoch_history, tip, budgets])
 
 
 def decode_range(data: bytes) -> RangeResult:
@@ -316,13 +321,16 @@ def decode_range(data: bytes) -> RangeResult:
     stated = reader.array("tip")
     tip = (stated.uint("view"), stated.bytes("digest")) if stated.left else None
     stated.end()
+    budgets = {item.name("author"): BudgetUse(item.uint("paid until")) for item in _arrays(reader, "budgets")}
     reader.end()
     for epoch_info in epoch_history:
         clocks.enter_epoch(epoch_info)
     clocks.declarations.sort(key=lambda declaration: declaration[0])
     end = replace(end, epoch=1 + len(epoch_history))
     found = (blocks, entries, evidence, left, certificates, (size, height))
-    return RangeResult(start, end, {}, tips, *found, end.closed, clocks, epoch_history=epoch_history, tip=tip)
+    return RangeResult(
+        start, end, {}, tips, *found, end.closed, clocks, epoch_history=epoch_history, tip=tip, budgets=budgets
+    )
 
 
 def _read_saved_epoch(reader: ArrayReader) -> EpochMembership:

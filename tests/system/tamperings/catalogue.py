@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from system.tamperings.budgets import BUDGETS
 from system.tamperings.clocks import CLOCKS
 from system.tamperings.epochs import EPOCHS
 from system.tamperings.forgeries import FORGERIES
@@ -20,6 +21,7 @@ from system.tamperings.trainings import TRAININGS
 ORIGINALS: tuple[Original[Any], ...] = (
     *REPLICAS,
     *EPOCHS,
+    *BUDGETS,
     *FORGERIES,
     *CLOCKS,
     *FORKS,
