@@ -38,6 +38,7 @@ from system.simulation.node import Disk, copy_durable, fresh_disk
 from system.simulation.online.operators import DAY, approve
 from system.simulation.oracles.budgets import FIRST_RULES, Budgets, charge_for
 from system.simulation.oracles.violation import Violation
+from system.simulation.persistent.shared_link import SharedLink
 from system.simulation.persistent.work import WorkMeter
 
 NODE_TIMING = Timing(delay=300, fetch=1_000, timeout_max=30_000, pace=125)
@@ -118,6 +119,7 @@ class SimulatedNetwork:
         self._processes: dict[str, _Process] = {}
         self._cut: set[tuple[str, str]] = set()
         self._links: dict[tuple[str, str], tuple[float, int]] = {}  # when the last message has left, and arrives
+        self._downlinks: dict[str, SharedLink] = {}
         self._transition_cosignatures: dict[str, Cosignature] = {}
         self._unpublished: dict[str, list[Submission]] = {name: [] for name in self.disks}
         self._final_proposals: dict[int, Proposal] = {}
@@ -212,6 +214,9 @@ class SimulatedNetwork:
         self.step(other, fx.PeerUp(one))
 
     def _lose_peer(self, name: str, peer: str) -> None:
+        for receiver, sender in ((name, peer), (peer, name)):
+            if receiver in self._downlinks:
+                self._downlinks[receiver].close(sender)
         if name in self.replicas:
             self._processes[name].limiter.forget_requests(peer)
             self.step(name, fx.PeerDown(peer))
@@ -283,6 +288,10 @@ class SimulatedNetwork:
 
     # --- links ------------------------------------------------------------------------------------
 
+    def limit_downlink(self, name: str, rate: float) -> None:
+        """Let all that a node receives share this many bytes per millisecond, in place of ``bandwidth``."""
+        self._downlinks[name] = SharedLink(rate, lambda: self.now, self.later)
+
     def send(self, sender: str, receivers: str | Iterable[str], message: Message) -> bool:
         """Send any message in a member's name. Return False if the receivers' decoder rejects it."""
         data = encode_message(message)
@@ -307,12 +316,16 @@ class SimulatedNetwork:
         link = sender, receiver
         if receiver == sender or receiver not in self.replicas or link in self._cut or sender in self.muted:
             return
+        arrive = partial(self._arrive, link, self._processes[receiver], message, data)
+        if receiver in self._downlinks:
+            self._downlinks[receiver].send(sender, len(data), partial(self.later, self.delay(*link), arrive))
+            return
         left_at, arrives_at = self._links.get(link, (0.0, 0))
         rate = self.bandwidth(sender, receiver)
         left_at = max(left_at, self.now) + (len(data) / rate if rate else 0)
         arrives_at = max(arrives_at, int(left_at) + self.delay(sender, receiver))
         self._links[link] = left_at, arrives_at
-        self.later(arrives_at - self.now, partial(self._arrive, link, self._processes[receiver], message, data))
+        self.later(arrives_at - self.now, arrive)
 
     def _arrive(self, link: tuple[str, str], process: _Process, message: Message, data: bytes) -> None:
         sender, receiver = link
