@@ -113,7 +113,7 @@ def test_a_damaged_budget_is_repaired(data, world, is_rebuilt):
 @pytest.mark.parametrize(
     ("value", "status"), [(schema.u64(1), 1), (None, 2), (b"short", 2)], ids=["wrong", "gone", "short"]
 )
-def test_the_audit_of_a_restore_refuses_a_copy_with_a_wrong_budget(data, world, backup, value, status):
+def test_an_audit_does_not_pass_a_copy_with_a_wrong_budget(data, world, backup, value, status):
     copy = back_up(data, backup)
     with edit_rows(copy) as (txn, db):
         txn.delete(ROW, db=db.meta)
