@@ -299,8 +299,11 @@ class Runtime:
         return effects
 
     def _count_failures(self) -> None:
-        views, requests = self.replica.timer.failed, self.replica.requests.failed
-        for counts, metric in ((views, self.metrics.failed_views), (requests, self.metrics.failed_requests)):
+        for counts, metric in (
+            (self.replica.timer.failed, self.metrics.failed_views),
+            (self.replica.timer.shortened, self.metrics.shortened_views),
+            (self.replica.requests.failed, self.metrics.failed_requests),
+        ):
             while counts:
                 member, count = counts.popitem()
                 metric.labels(member).inc(count)

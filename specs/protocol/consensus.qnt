@@ -7,6 +7,7 @@
 //
 // Not modelled: time and liveness (a timer may expire at any moment); the content of a height (A9, A17, A26: a proposal
 // is only its view and parent); the next epoch (A13); evidence (A14); cosignatures; forwarding and catch-up (A7, A18).
+// Catch-up mode (A27) only drops messages and withholds votes, which every validator of this model may do at any time.
 // The simulator samples bounded behaviours, so this is not a proof.
 module consensus {
   const N: int // validators, numbered from 0; the leader of view v is number v mod N (A15)

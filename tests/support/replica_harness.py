@@ -53,8 +53,9 @@ FOLLOWING = Membership(2, PRESENT.genesis_hash, tuple(V2 if each.name == "v2" el
 class Bench:
     """A replica on a bench: every effect is recorded, records go to its disk at once."""
 
-    def __init__(self, name: str = "v0", *, lost: bool = False) -> None:
+    def __init__(self, name: str = "v0", *, lost: bool = False, detects_rollback: bool = False) -> None:
         self.name = name
+        self.detects_rollback = detects_rollback
         self.clock = 0
         self.durable = DurableState.fresh(NETWORK.genesis)
         self.durable.lost = lost
@@ -66,7 +67,15 @@ class Bench:
     def boot(self) -> list[Effect]:
         voting = self.name in NETWORK.validators
         sign_vote = signer(self.name, "vote") if voting else None
-        config = ReplicaConfig(self.name, verify, self.notes, sign_vote, b"n" * 16, cosigners_before=self.notes_before)
+        config = ReplicaConfig(
+            self.name,
+            verify,
+            self.notes,
+            sign_vote,
+            b"n" * 16,
+            cosigners_before=self.notes_before,
+            detects_rollback=self.detects_rollback,
+        )
         self.replica = Replica(config, copy_durable(self.durable))
         effects = self.apply(self.replica.start(self.now, self.wishes))
         for peer in NETWORK.names:

@@ -154,7 +154,15 @@ class Metrics:
         )
         self.failed_views = Counter(
             "glasslog_failed_views",
-            "Views that were nullified although there was work, by leader; only validators count them",
+            "Views that were nullified although there was work, except shortened ones, by leader; only validators "
+            "count them",
+            ["leader"],
+            registry=registry,
+        )
+        self.shortened_views = Counter(
+            "glasslog_shortened_views",
+            "Views that were nullified after this validator had shortened their timeout because the leader was slower "
+            "than the others, by leader",
             ["leader"],
             registry=registry,
         )

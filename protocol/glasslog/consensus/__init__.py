@@ -45,7 +45,7 @@ Most other modules handle what can interrupt this path:
 - A leader is absent or slow: ``view_timer``.
 - An author has spent its byte budget: ``block_budget``.
 - Data is missing, and some peers may not serve it: ``request_scheduler``.
-- A node has fallen behind: ``catch_up_sync``, ``block_download`` and ``certificate_relay``.
+- A node has fallen behind: ``catch_up_mode``, ``catch_up_sync``, ``block_download`` and ``certificate_relay``.
 - A node restarts, or has lost data: ``durable_state``, ``rollback_detection`` and ``state_loss_recovery``.
 - A member signs two conflicting messages: ``equivocation_evidence``.
 - The members or their keys change: ``change_pool``, ``change_proposals`` and ``epoch_transition``.

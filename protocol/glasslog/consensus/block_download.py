@@ -53,9 +53,9 @@ class BlockDownload:
         self._leaves_seen = 0
 
     @property
-    def is_active(self) -> bool:
-        """Whether some planned height is not yet executed."""
-        return self.height > self._r.branches.last_final.height
+    def backlog(self) -> int:
+        """The number of missed heights that are verified as final, but not yet executed."""
+        return max(self.height - self._r.branches.last_final.height, 0)
 
     @property
     def ranges(self) -> int:
@@ -65,7 +65,7 @@ class BlockDownload:
     def plan(self, proposals: Iterable[Proposal]) -> None:
         """Add the blocks of consecutive finalized heights. Those that do not extend the plan are skipped."""
         branches = self._r.branches
-        if not self.is_active:
+        if not self.backlog:
             self.height, self._size = branches.last_final.height, branches.state.size
             self._tips, self._waiting, self._open = {}, {}, []
         for proposal in proposals:
@@ -82,6 +82,10 @@ class BlockDownload:
                 else:
                     self._waiting.setdefault(ref.author, []).append(range_)
             self.height, self._size = proposal.height, proposal.size
+
+    def covers(self, ref: Ref) -> bool:
+        """Return whether a planned height has a block with this block's author and number."""
+        return ref.seq <= self._tips.get(ref.author, 0)
 
     def list_targets(self, ref: Ref) -> list[Ref]:
         """Return the last blocks of the requested ranges that include this block's author and number."""

@@ -6,10 +6,9 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from glasslog.consensus.block_budget import BlockBudget
-from glasslog.consensus.block_download import BLOCKS
+from glasslog.consensus.block_download import BLOCKS, BlockDownload
 from glasslog.consensus.block_fetcher import BlockFetcher
 from glasslog.consensus.block_validation import Validated, check_quota
-from glasslog.consensus.catch_up_sync import SyncClient
 from glasslog.consensus.config import Timing
 from glasslog.consensus.effects import DroppedBlocks, Gossip, HeldBlock, PeerMisbehaved, Serve
 from glasslog.consensus.equivocation_evidence import of_headers
@@ -55,11 +54,13 @@ class SentBlocks:
 class BlockExchange:
     """The replica component that handles blocks, Haves, announcements and requests for blocks."""
 
-    def __init__(self, replica: ReplicaState, fetcher: BlockFetcher, sync: SyncClient, budget: BlockBudget) -> None:
+    def __init__(
+        self, replica: ReplicaState, fetcher: BlockFetcher, download: BlockDownload, budget: BlockBudget
+    ) -> None:
         self._r = replica
         self._budget = budget
         self._fetcher = fetcher
-        self._sync = sync
+        self._download = download
         self._announced: dict[str, Ref] = {}  # by author: the last Have that was broadcast
         self._refused: dict[str, dict[bytes, bytes]] = {}  # by peer and block hash: the previous block's hash
         self._over_credit: set[str] = set()  # authors whose stored blocks may exceed their credit (A26)
@@ -86,7 +87,7 @@ class BlockExchange:
                 self._remember_link(peer, ref, header.prev)
             return is_accused
         block, leaves = authenticate_body(header, body.header, body.entries)
-        is_final = bool(self._sync.download.list_targets(ref))  # a finalized height has paid for this number
+        is_final = bool(self._download.list_targets(ref))  # a finalized height has paid for this number
         if not (is_final or self._budget.has_room(ref.author, ref.seq, block.body_bytes) or self._is_named(ref)):
             if asked:
                 self._remember_link(peer, ref, header.prev)
@@ -123,7 +124,7 @@ class BlockExchange:
     def _is_in_window(self, ref: Ref) -> bool:
         """Return whether a block's number is among the author's next ones, or in a range that is being downloaded."""
         ahead = ref.seq - self._r.branches.tip(ref.author).seq
-        return ahead > 0 and (ahead <= PENDING_BLOCKS_PER_AUTHOR_MAX or bool(self._sync.download.list_targets(ref)))
+        return ahead > 0 and (ahead <= PENDING_BLOCKS_PER_AUTHOR_MAX or bool(self._download.list_targets(ref)))
 
     def _find_requests(self, peer: str, ref: Ref) -> list[tuple[Key, BlockRequest]]:
         """Return the requests to this peer that include a block's author and number."""
@@ -139,7 +140,7 @@ class BlockExchange:
         """Return whether hash links lead to this block from one that a needed proposal names."""
         if self._r.halted is not None:
             return False
-        return ref.hash in self._trace(self._sync.download.list_targets(ref) or self._fetcher.list_named(ref.author))
+        return ref.hash in self._trace(self._download.list_targets(ref) or self._fetcher.list_named(ref.author))
 
     def _trace(self, refs: Iterable[Ref]) -> set[bytes]:
         """Return the hashes of these blocks and of their ancestors, as far as the links are known."""
@@ -178,11 +179,11 @@ class BlockExchange:
         self._fetcher.arrived(block, is_unrequested_from_author=peer == author and not asked)
         if not asked:
             return
-        self._sync.download.measure(block)
+        self._download.measure(block)
         r.requests.received(peer, asked[0][0], block.body_bytes, r.now.mono)
         self._end_responses(peer, block.ref, asked)
         is_proposed = any(isinstance(key[1], Ref) for key, _ in asked)
-        if is_proposed and not self._sync.download.is_active:
+        if is_proposed and not self._download.covers(block.ref):
             r.block_pool.penalise(author, r.now.mono)  # a view had to wait for this block
 
     def _end_responses(self, peer: str, ref: Ref, asked: list[tuple[Key, BlockRequest]]) -> bool:
@@ -197,7 +198,7 @@ class BlockExchange:
 
     def _store(self, block: Block) -> None:
         r, ref, body = self._r, block.ref, BlockBody(block.leaf, block.entries)
-        is_new_own = ref.author == r.config.name and not self._sync.download.list_targets(ref)
+        is_new_own = ref.author == r.config.name and not self._download.list_targets(ref)
         if is_new_own and self._budget.has_room(ref.author, ref.seq, block.body_bytes):
             self._broadcast(ref, body)  # durable since it was built (storage.md, S11)
         r.persist(HeldBlock(ref, body.header, body.entries))
@@ -214,10 +215,13 @@ class BlockExchange:
         """Drop third forks, and the blocks beyond an author's credit, once no proposal needs them (A24, A26)."""
         r = self._r
         self._over_credit = set(filter(self._budget.is_exceeded, self._over_credit))
-        if self._sync.download.is_active or not (r.block_pool.has_extra_forks or self._over_credit):
+        if not (r.block_pool.has_extra_forks or self._over_credit):
             return
         proposals = [proposal for proposal in r.branches.proposals.values() if not self._is_abandoned(proposal)]
         needed = self._trace(ref for proposal in proposals for ref in proposal.advance)
+        for author in r.block_pool.authors():
+            stored = r.block_pool.list_blocks(author)
+            needed.update(block.ref.hash for block in stored if self._download.covers(block.ref))
         dropped = r.block_pool.drop_extra_forks(needed, spared=r.config.name)
         for author in sorted(self._over_credit):
             excess = self._budget.list_excess(author)
@@ -237,7 +241,7 @@ class BlockExchange:
     def blame_authors(self, view: int) -> None:
         """Penalise the authors whose proposed blocks were missing in a nullified view (A9)."""
         r = self._r
-        for signed in r.tally.round(view).proposals:
+        for signed in r.tally.read(view).proposals:
             for ref in signed.proposal.advance:
                 if ref.seq > r.branches.tip(ref.author).seq and ref not in r.block_pool:
                     r.block_pool.penalise(ref.author, r.now.mono)
@@ -267,9 +271,7 @@ class BlockExchange:
     def announce(self) -> None:
         """Announce (Have) the stored blocks of each author whose gapless local chain has grown (A9)."""
         r = self._r
-        self.has_new_blocks = self._sync.is_far_behind  # then they are final already, and of no use to a leader
-        if self.has_new_blocks:
-            return
+        self.has_new_blocks = False
         grown: list[Ref] = []
         for author in sorted({*r.block_pool.authors(), *self._announced}):
             chain = self._budget.list_offered(author)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from glasslog.consensus.block_budget import BlockBudget
-from glasslog.consensus.block_download import BLOCKS
+from glasslog.consensus.block_download import BLOCKS, BlockDownload
 from glasslog.consensus.epoch_transition import EpochTransition
 from glasslog.consensus.messages import BlockRequest, Proposal, VoteKind
 from glasslog.consensus.replica_state import ReplicaState
@@ -30,8 +30,11 @@ class _Arrival(NamedTuple):
 class BlockFetcher:
     """The replica component that declares the missing blocks of current views to the request scheduler."""
 
-    def __init__(self, replica: ReplicaState, transition: EpochTransition, budget: BlockBudget) -> None:
+    def __init__(
+        self, replica: ReplicaState, transition: EpochTransition, download: BlockDownload, budget: BlockBudget
+    ) -> None:
         self._r = replica
+        self._download = download
         self._budget = budget
         self._transition = transition
         self._announced: dict[str, Ref] = {}  # by author: the last block that the author itself offered
@@ -67,6 +70,8 @@ class BlockFetcher:
     def want_missing(self) -> None:
         """Declare every needed block that is missing."""
         r = self._r
+        if self._download.backlog:
+            return  # no current proposal can be executed before the finalized heights, which need the link
         self._covered.clear()
         named: set[Ref] = set()
         for proposal, is_certified in self._list_needed_proposals():

@@ -13,11 +13,12 @@ has ended, it walks down from the tip, which the decision proves final (epochs.m
 
 from __future__ import annotations
 
-from collections.abc import Container
-from itertools import pairwise
+from collections.abc import Container, Iterable
+from itertools import islice, pairwise
 from typing import NamedTuple
 
 from glasslog.consensus.block_download import BlockDownload
+from glasslog.consensus.catch_up_mode import CatchUpMode
 from glasslog.consensus.durable_state import LastFinalized
 from glasslog.consensus.messages import (
     Certificate,
@@ -134,31 +135,22 @@ class Ending(NamedTuple):
 class SyncClient:
     """The replica component that finds missing heights, certificates and proposals, and verifies the responses."""
 
-    def __init__(self, replica: ReplicaState) -> None:
+    def __init__(self, replica: ReplicaState, download: BlockDownload, mode: CatchUpMode) -> None:
         self._r = replica
+        self._mode = mode
         self._unreached_since: int | None = None
         self.backfill = Backfill()
-        self.download = BlockDownload(replica)
+        self._download = download
         self._runs: list[FinalizedRun] = []  # verified and consecutive
         self._shown: dict[str, int] = {}  # by peer: the view of the last finalize certificate that it sent
 
     @property
-    def backlog(self) -> int:
-        """The number of missed heights that are verified as final, but not yet executed."""
-        return max(self.download.height - self._r.branches.last_final.height, 0)
-
-    @property
-    def is_far_behind(self) -> bool:
-        """Whether certificates prove that this replica is too far behind to take part in the current views (A22)."""
-        return self.backlog > self._r.config.timing.far_behind
-
-    @property
     def _is_full(self) -> bool:
-        return self.backlog >= HEIGHTS_AHEAD_MAX or self.download.ranges >= RANGES_AHEAD_MAX
+        return self._download.backlog >= HEIGHTS_AHEAD_MAX or self._download.ranges >= RANGES_AHEAD_MAX
 
     def _count_known(self, path: list[bytes]) -> int:
         """Return the height up to which all finalized proposals are known, given the unexecuted ones in the tree."""
-        return self._r.branches.last_final.height + max(len(path), self.backlog)
+        return self._r.branches.last_final.height + max(len(path), self._download.backlog)
 
     # --- what is missing --------------------------------------------------------------------------
 
@@ -173,21 +165,26 @@ class SyncClient:
             self._adopt(self._runs.pop(0))
             r.wake_at(r.now.mono)  # its heights are executed in the next step
         path = max(path, ending.path, key=len)
-        unplanned = path[self.backlog :]
-        if self.is_far_behind or len(unplanned) > LOOKAHEAD or any(digest not in signed for digest in unplanned):
-            self.download.plan(r.branches.proposals[digest] for digest in unplanned)
+        unplanned = path[self._download.backlog :]
+        if self._mode.is_active or len(unplanned) > LOOKAHEAD or any(digest not in signed for digest in unplanned):
+            self._download.plan(r.branches.proposals[digest] for digest in unplanned)
         unreached = self._unreached_final()
         if not ending.is_complete and not self._is_full:
             self._want_run(self._count_known(path), unreached)
-        self._want_certified_proposals()
+        if not self._mode.is_active:
+            self._want_certified_proposals()
         self._want_chain(ending.missing, unreached)
 
-    def want_views(self, views: list[int], leader: str) -> None:
-        """Declare the certificates and proposals of these views as missing. The leader's proposal relies on them."""
+    def want_views(self, views: Iterable[int], leader: str) -> bool:
+        """Declare the first of these views as missing, and return whether there are any.
+
+        The leader's proposal relies on their certificates and proposals, and may skip any number of views.
+        """
         r = self._r
-        if views:
-            request = CertificateRequest(r.membership.epoch, tuple(views[:REQUEST_VIEWS_MAX]))
-            r.requests.want((CERTIFICATES, leader, r.view), request, [leader])
+        first = tuple(islice(views, REQUEST_VIEWS_MAX))
+        if first:
+            r.requests.want((CERTIFICATES, leader, r.view), CertificateRequest(r.membership.epoch, first), [leader])
+        return bool(first)
 
     def _want_certified_proposals(self) -> None:
         """Declare the missing proposals that have a certificate. Their leaders, which did not send them, come last."""
@@ -209,7 +206,7 @@ class SyncClient:
         if unreached is not None and not self._runs:
             senders = [peer for peer, view in self._shown.items() if view >= unreached.view]
             gaps = dict.fromkeys(senders, 1) | gaps
-        elif gaps and not self.download.is_active and r.now.mono < r.finalized_at + r.config.timing.fetch:
+        elif gaps and not self._download.backlog and r.now.mono < r.finalized_at + r.config.timing.fetch:
             r.wake_at(r.finalized_at + r.config.timing.fetch)
             gaps = {peer: gap for peer, gap in gaps.items() if gap > IN_FLIGHT_HEIGHTS}
         is_proven = unreached is not None and not self._runs
@@ -223,7 +220,7 @@ class SyncClient:
         anchor = self.backfill.next_anchor
         # A higher anchor can be a reconfiguration proposal, which no peer stores as a height (RC6).
         if anchor is None or (below_tip is not None and below_tip.view < anchor.view):
-            missing = None if self.download.is_active else below_tip or unreached
+            missing = None if self._download.backlog else below_tip or unreached
             if missing is None:
                 self._unreached_since = None
                 return
@@ -280,12 +277,14 @@ class SyncClient:
         """Keep a verified run. Heights beyond a gap are dropped, or a peer could fill the memory with the whole log."""
         r = self._r
         first, known = run.proposals[0].height, self._count_known(r.final_path())
-        if not self._runs and not self.is_far_behind:
-            self._adopt(run if first <= known + 1 else FinalizedRun((), run.certificate))
-        elif first <= self.download.height + 1 <= run.proposals[-1].height and not self._is_full:
-            following = run.proposals[self.download.height + 1 - first :]
+        if first > known + 1:
+            self._mode.take(run.certificate)
+        elif not self._runs and self._download.backlog <= r.config.timing.far_behind:
+            self._adopt(run)
+        elif first <= self._download.height + 1 <= run.proposals[-1].height and not self._is_full:
+            following = run.proposals[self._download.height + 1 - first :]
             self._runs.append(FinalizedRun(following, run.certificate))
-            self.download.plan(following)
+            self._download.plan(following)
 
     def _adopt(self, run: FinalizedRun) -> None:
         for proposal in run.proposals:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from glasslog.consensus.catch_up_sync import SyncClient
 from glasslog.consensus.change_validation import check_approved, check_readiness, is_recent, list_unready
 from glasslog.consensus.checkpoint_publisher import TransitionCheckpoints
 from glasslog.consensus.effects import Audience, KeepChange, SignReadiness
@@ -37,9 +36,8 @@ class PendingChange:
 class ChangePool:
     """The replica component that keeps the reconfigurations from which a leader may choose."""
 
-    def __init__(self, replica: ReplicaState, sync: SyncClient, handover: TransitionCheckpoints) -> None:
+    def __init__(self, replica: ReplicaState, handover: TransitionCheckpoints) -> None:
         self._r = replica
-        self._sync = sync
         self._handover = handover
         self._pending: dict[bytes, PendingChange] = {}  # by the digest of the terms
 
@@ -101,9 +99,13 @@ class ChangePool:
             self._r.send(peer, pending.approved)
 
     def send_due(self) -> None:
-        """Send the reconfigurations and this member's readiness statements that are due."""
+        """Send the reconfigurations that are due."""
         for pending in self.list_unexpired():
             self._spread(pending)
+
+    def report_readiness(self) -> None:
+        """Sign this member's readiness statements that are due."""
+        for pending in self.list_unexpired():
             self._report_readiness(pending)
 
     def _spread(self, pending: PendingChange) -> None:
@@ -132,7 +134,7 @@ class ChangePool:
     def _could_start(self, following: Membership) -> bool:
         """Return whether this member could vote in the next epoch. The I/O layer checks its keys."""
         r = self._r
-        if r.recovery is not None or self._sync.is_far_behind or following.version > NEWEST.version:
+        if r.recovery is not None or following.version > NEWEST.version:
             return False
         if r.index is not None and not self._handover.is_complete and r.now.mono < r.started_at + PROOF_WAIT:
             return False

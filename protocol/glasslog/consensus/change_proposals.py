@@ -101,8 +101,8 @@ class ChangeProposals:
         if self._is_repetition(proposal):
             return True
         if not self._has_tip(RECENT_MS) or not self._transition.appends:
-            unfinalized = list(range(r.branches.last_final.view + 1, r.view))
-            self._sync.want_views(unfinalized[::-1], r.validator_name(r.membership.leader(r.view)))
+            unfinalized = range(r.branches.last_final.view + 1, r.view)
+            self._sync.want_views(reversed(unfinalized), r.validator_name(r.membership.leader(r.view)))
             return False
         if proposal != self._build(support.approved):
             raise AdmissionError("PROPOSAL-05", "the reconfiguration proposal differs from the computed one")
@@ -112,7 +112,7 @@ class ChangeProposals:
         """Return whether the same proposal is certified in an earlier view, and all views since are nullified."""
         tally = self._r.tally
         for view in range(proposal.view - 1, tally.finalized_view, -1):
-            round_ = tally.round(view)
+            round_ = tally.read(view)
             certificate = round_.parent_certificate
             if certificate is not None and certificate.digest == replace(proposal, view=view).digest:
                 return True
@@ -128,7 +128,7 @@ class ChangeProposals:
             return False
         r = self._r
         for certificate in r.tally.finals():
-            signed = r.tally.round(certificate.view).find_proposal(certificate.digest)
+            signed = r.tally.read(certificate.view).find_proposal(certificate.digest)
             if signed is None or signed.support is None:
                 continue
             proposal, approved = signed.proposal, signed.support.approved

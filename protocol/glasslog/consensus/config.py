@@ -49,7 +49,7 @@ class Timing:
     flow: int = 250  # a proposed block is assumed in flight if its author's last block came this recently
     have_flow: int = 1_000  # the same for a block that is known only from Haves
     fetch_retry: int = 700  # allowed for any response, besides the time for its size (A23)
-    far_behind: int = 64  # heights; a replica this far behind only catches up, and is skipped as leader (A22)
+    far_behind: int = 64  # heights; a replica this far behind only catches up, and is skipped as leader (A22, A27)
     once: int = 3_000  # an author does not resend a block that it sent this recently (A9)
     standstill: int = 2_000  # without progress while there is work, everything unfinished is resent (A7)
     inactive: int = 5_000  # a validator not heard for this long is skipped as leader (A6)

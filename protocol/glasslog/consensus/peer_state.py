@@ -178,10 +178,13 @@ class RecoveryReplies:
     @property
     def goal(self) -> int | None:
         """The view whose certificate ends recovery: the highest reported view plus 2. None until enough reply."""
-        if not self.is_answered:
-            return None
+        return self.highest_view + 2 if self.is_answered else None
+
+    @property
+    def highest_view(self) -> int:
+        """The highest view of which a reply has a certificate."""
         certificates = [reply.certificate for reply in self.replies.values() if reply.certificate is not None]
-        return max((certificate.view for certificate in certificates), default=0) + 2
+        return max((certificate.view for certificate in certificates), default=0)
 
     @property
     def published(self) -> int:

@@ -40,7 +40,7 @@ class Proposer:
         if chosen is None:
             return None
         view, digest = chosen
-        certified = r.tally.round(view).find_proposal(digest) if view > last_final.view else None
+        certified = r.tally.read(view).find_proposal(digest) if view > last_final.view else None
         if certified is not None and certified.support is not None:
             return self._repeat_change(certified)
         if (first := self._changes.make_first()) is not None:

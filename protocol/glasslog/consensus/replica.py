@@ -1,6 +1,6 @@
 """A consensus replica as a pure state machine: ``step(now, event) -> effects``.
 
-The protocol is Simplex (Chan & Pass 2023) by the rules A1 to A26 of consensus.md. In each view one leader
+The protocol is Simplex (Chan & Pass 2023) by the rules A1 to A27 of consensus.md. In each view one leader
 proposes the next height on top of a notarized parent. Upon the proposal, validators that hold its blocks and can
 recompute its root sign *notarize*. Upon q notarize votes, everybody enters the next view and signs *finalize*. Upon q
 finalize votes the height and all its ancestors are final. A validator whose timer ends first signs *nullify*; upon q of
@@ -13,6 +13,7 @@ came to know it:
 2. ``_drive``: act on the first rule that applies, until none does. In this order:
    ``rollback_detector.stop_on_rollback`` when a peer showed this validator an own vote that it lacks (A20);
    ``rollback_detector.stop_listening`` when peers have reported since its start whether there is such a vote (A21);
+   ``catch_up.release`` when a finalize certificate that was withheld while catching up can be counted (A27);
    ``_enter_view`` when a certificate lets everybody leave the view (A6);
    ``recovery_protocol.end`` when this validator had lost its state, and may vote again (A10);
    ``_execute`` the heights that are final and whose blocks are stored (A8, A18);
@@ -26,17 +27,20 @@ came to know it:
    ``transition.close`` when the epoch is draining and the log is idle (epochs.md, Y5).
    Then publish what a quorum cosigned (log.md, L9), resend lost messages (A7) and request missing data (A23).
 
-Validators vote; any other member runs the same code without a vote key and only follows.
+Validators vote; any other member runs the same code without a vote key and only follows. A replica that is far behind
+is in catch-up mode (``catch_up``, A27), in which it neither counts nor casts votes.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import takewhile
+from itertools import chain, takewhile
 
 from glasslog.consensus.block_budget import BlockBudget
+from glasslog.consensus.block_download import BlockDownload
 from glasslog.consensus.block_exchange import BlockExchange
 from glasslog.consensus.block_fetcher import BlockFetcher
+from glasslog.consensus.catch_up_mode import CatchUpMode
 from glasslog.consensus.catch_up_sync import SyncClient
 from glasslog.consensus.certificate_relay import Relay
 from glasslog.consensus.change_pool import ChangePool
@@ -123,7 +127,6 @@ from glasslog.limits import CLOCK_SKEW_MS_MAX, WAY_MS_MAX
 PROPOSALS_PER_VIEW_MAX = 2  # a second proposal proves that the leader equivocated; more add nothing
 VIEWS_GIVEN_UP_MAX = 64  # unfinalized views after which an empty height is due, so that certificates can be pruned
 _ROUTINE_MESSAGES = (SignedProposal, Vote, Certificate, Have, BlockBody, Cosignature)
-_CURRENT_VIEW_MESSAGES = (SignedProposal, Vote, Certificate, Have, Announcement)
 _SOURCE_MESSAGES = (Vote, Certificate, Have, Status)  # which can show that their sender has missing data
 _SYNC_RESPONSES = (BlockBody, FinalizedRun, EndingRun, Chain, NextMembers)
 
@@ -141,19 +144,21 @@ class Replica(ReplicaState):
         self._greeted_in_epoch: set[str] = set()  # the peers whose present link has had a status of this epoch
         self._cosignature: Cosignature | None = None
         self.relay = Relay(self, durable.last_final.view)
-        self.sync = SyncClient(self)
         self.rollback_detector = RollbackDetector(
             self, max([durable.last_final.view, *[view for view, _ in durable.votes]])
         )
+        self.download = BlockDownload(self)
+        self.catch_up = CatchUpMode(self, self.download, self.rollback_detector, durable)
+        self.sync = SyncClient(self, self.download, self.catch_up)
         self.handover = TransitionCheckpoints(self, durable)
         self.transition_sync = TransitionSync(self, self.handover, durable)
         self.checkpoints = CheckpointPublisher(self, self.handover)
         self.transition = EpochTransition(self, self.checkpoints, durable.closing)
-        self.recovery_protocol = Recovery(self, self.checkpoints, self.transition)
+        self.recovery_protocol = Recovery(self, self.checkpoints, self.transition, self.catch_up)
         self.budget = BlockBudget(self)
-        self.block_fetcher = BlockFetcher(self, self.transition, self.budget)
-        self.blocks = BlockExchange(self, self.block_fetcher, self.sync, self.budget)
-        self.change_pool = ChangePool(self, self.sync, self.handover)
+        self.block_fetcher = BlockFetcher(self, self.transition, self.download, self.budget)
+        self.blocks = BlockExchange(self, self.block_fetcher, self.download, self.budget)
+        self.change_pool = ChangePool(self, self.handover)
         self.change_proposals = ChangeProposals(self, self.change_pool, self.sync, self.transition)
         self.proposer = Proposer(self, self.transition, self.change_proposals)
         self.timer = ViewTimer(self, self.change_proposals)
@@ -278,7 +283,7 @@ class Replica(ReplicaState):
                 index = self.membership.index_of(peer)
                 if index is not None:
                     self.presence.heard(index, self.now.mono)
-                if self._skips(message):
+                if not self.catch_up.admits(message):
                     return False
                 may_name_source = self.requests.is_waiting and isinstance(message, _SOURCE_MESSAGES)
                 return self._handle_message(peer, message) or may_name_source
@@ -298,11 +303,6 @@ class Replica(ReplicaState):
             case Drain() | Undrain() | CloseNow() | ApplyChange():
                 self.transition.ask(event)
         return True
-
-    def _skips(self, message: Message) -> bool:
-        """Return whether to drop a message of the current views, which would pile up while catching up (A22)."""
-        is_own_vote = isinstance(message, Vote) and message.voter == self.index  # it may reveal a rollback (A20)
-        return self.sync.is_far_behind and isinstance(message, _CURRENT_VIEW_MESSAGES) and not is_own_vote
 
     def _handle_message(self, peer: str, message: Message) -> bool:  # noqa: C901, PLR0911, PLR0912 - one arm for each message type
         match message:
@@ -411,7 +411,7 @@ class Replica(ReplicaState):
         is_new = known is None or known.digest != certificate.digest
         if is_new:
             self.tally.verify_certificate(certificate)
-            self.learn_certificate(certificate)
+            self.catch_up.take(certificate)
         if certificate.kind is VoteKind.FINALIZE:
             self.sync.note_sender(peer, certificate)
         return is_new
@@ -560,12 +560,11 @@ class Replica(ReplicaState):
         if now >= self._status_at:
             self._status_at = now + timing.status
             self.broadcast(self.status(), Audience.MEMBERS)
-            self.blocks.repeat_haves()
+            if not self.catch_up.is_active:
+                self.blocks.repeat_haves()
             if self.recovery is not None:
                 self.broadcast(self.recovery_protocol.question())
         self.wake_at(self._status_at)
-        self.wake_at(self.block_pool.next_pardon(now))
-        self.wake_at(self.budget.next_due())
         self.change_pool.send_due()
         self.transition_sync.announce()
         self.checkpoints.cosign_heartbeat()
@@ -611,14 +610,14 @@ class Replica(ReplicaState):
         """Record a proposal with its leader's verified signature."""
         self.signatures[digest] = signed.signature
         self.branches.add(digest, signed.proposal)
-        self.tally.round(signed.proposal.view).proposals.append(signed)
         round_ = self.tally.round(signed.proposal.view)
+        round_.proposals.append(signed)
         if any(certificate.digest == digest for certificate in round_.certificates.values()):
             self._save_proposal(round_.view, digest)
 
     def _save_proposal(self, view: int, digest: bytes) -> None:
         """Persist a certified proposal, so that the next leader can build on it even if all validators crash."""
-        signed = self.tally.round(view).find_proposal(digest)
+        signed = self.tally.read(view).find_proposal(digest)
         if signed is not None and digest not in self._saved:
             self._saved.add(digest)
             self.persist(SavedProposal(signed))
@@ -628,12 +627,15 @@ class Replica(ReplicaState):
     def _drive(self) -> None:
         self._deadline = self.now.mono if self.validation.has_work else None
         self.requests.begin(self.now.mono)
-        if self.blocks.has_new_blocks:
+        if self.catch_up.is_active:
+            self.timer.stop()
+        elif self.blocks.has_new_blocks:
             self.blocks.announce()
         if self.halted is None:
             while (
                 self.rollback_detector.stop_on_rollback()
                 or self.rollback_detector.stop_listening()
+                or self.catch_up.release()
                 or self._enter_view()
                 or self.recovery_protocol.end()
                 or self._execute()
@@ -652,26 +654,32 @@ class Replica(ReplicaState):
         if self.halted is None:
             self._resend()
             self._send_periodic()
-            self.blocks.drop_unneeded()
+            if not self.catch_up.is_active:
+                self._follow_current_views()
             self._request_missing()
+
+    def _follow_current_views(self) -> None:
+        """Do the upkeep that is of no use in catch-up mode."""
+        self.wake_at(self.block_pool.next_pardon(self.now.mono))
+        self.wake_at(self.budget.next_due())
+        self.change_pool.report_readiness()
+        self.blocks.drop_unneeded()
 
     def _request_missing(self) -> None:
         """Declare all missing data to the request scheduler, and send the requests that are due (A23)."""
-        download = self.sync.download
         self.sync.want_missing(self.transition.describe_ending(), self.signatures)
         self.checkpoints.want_missed()
         self.transition_sync.want_missing()
-        if download.is_active:
-            download.want_open()
-        else:
-            self.block_fetcher.want_missing()  # no current proposal can be executed before the finalized heights
+        self.download.want_open()
+        if not self.catch_up.is_active:
+            self.block_fetcher.want_missing()
         self._out += self.requests.send_due()
-        while download.is_active and download.want_next():
+        while self.download.want_next():
             self._out += self.requests.send_due()
         self.wake_at(self.requests.deadline)
 
     def _vote(self) -> bool:
-        if self.index is None:
+        if self.index is None or self.catch_up.is_active:
             return False
         return self._sign_finalize() or self._propose() or self._sign_notarize() or self._sign_nullify()
 
@@ -704,6 +712,8 @@ class Replica(ReplicaState):
         vote = Vote(epoch, view, kind, digest, self.index, self.config.sign_vote(message))
         round_.own[kind] = vote
         self.rollback_detector.signed(vote)
+        if kind is VoteKind.NOTARIZE:
+            self.catch_up.notarized_view = view
         return vote
 
     def _cast(self, vote: Vote, *records: Record) -> None:
@@ -726,7 +736,7 @@ class Replica(ReplicaState):
 
     def _sign_notarize(self) -> bool:
         """Vote to notarize the first valid proposal of the current view (A2)."""
-        round_ = self.tally.round(self.view)
+        round_ = self.tally.read(self.view)
         if not self.may_sign or VoteKind.NOTARIZE in round_.own:
             return False
         for signed in round_.proposals:
@@ -785,19 +795,19 @@ class Replica(ReplicaState):
             raise AdmissionError("PROPOSAL-07", "the parent is not the finalized proposal of its view")
         lacking: list[int] = []
         if parent > last_final.view:
-            certificate = self.tally.round(parent).parent_certificate
+            certificate = self.tally.read(parent).parent_certificate
             if certificate is None:
                 lacking.append(parent)
             elif certificate.digest != proposal.parent_digest:
                 raise AdmissionError("PROPOSAL-07", "the parent is not the certified proposal of its view")
         skipped = range(parent + 1, proposal.view)
-        lacking += [view for view in skipped if VoteKind.NULLIFY not in self.tally.round(view).certificates]
-        self.sync.want_views(lacking, self.validator_name(self.membership.leader(proposal.view)))
-        return not lacking
+        unproven = (view for view in skipped if not self.tally.is_nullified(view))
+        leader = self.validator_name(self.membership.leader(proposal.view))
+        return not self.sync.want_views(chain(lacking, unproven), leader)
 
     def _propose(self) -> bool:
         """Propose a height if this validator leads the view; its signature is its notarize vote (A17)."""
-        round_ = self.tally.round(self.view)
+        round_ = self.tally.read(self.view)
         if not self.may_sign or self.membership.leader(self.view) != self.index:
             return False
         if VoteKind.NOTARIZE in round_.own or VoteKind.NULLIFY in round_.own:
@@ -822,7 +832,7 @@ class Replica(ReplicaState):
         """Return whether to run the view timer: for pending heights, f+1 nullify votes or a recovering peer (A12)."""
         if self._has_heights_to_finish() or self.recovery_protocol.is_awaited:
             return True
-        nullify = self.tally.round(self.view).votes[VoteKind.NULLIFY]
+        nullify = self.tally.read(self.view).votes[VoteKind.NULLIFY]
         return len(nullify) > self.membership.faults
 
     def _has_heights_to_finish(self) -> bool:
@@ -848,7 +858,7 @@ class Replica(ReplicaState):
 
     def _sign_nullify(self) -> bool:
         """Vote to nullify the view if its timer has ended, or its leader has nullified it or is absent (A4, A6)."""
-        round_ = self.tally.round(self.view)
+        round_ = self.tally.read(self.view)
         if not self.may_sign or VoteKind.NULLIFY in round_.own or not round_.may_nullify():
             return False
         if not self.has_work():
@@ -920,15 +930,15 @@ class Replica(ReplicaState):
         state = plan.state
         self.emit(HeightFinalized(state.height, state.size, state.root, proposal.time, blocks))
         self.publication.executed(state.size, state.root)
-        self.blocks.announce()
-        if not self.sync.is_far_behind:  # otherwise a later checkpoint covers this height (A22)
+        if not self.catch_up.is_active:  # otherwise the stored blocks are final, and a later checkpoint covers this one
+            self.blocks.announce()
             self.checkpoints.cosign(state, proposal.time)
 
     # --- resending ----------------------------------------------------------------------------------
 
     def _resend(self) -> None:
         """Rebroadcast all unfinalized messages after a standstill (A7)."""
-        if self.index is None or not self.has_work():
+        if self.index is None or not (self.catch_up.is_active or self.has_work()):
             self._resent_at = self.now.mono
             return
         timing = self.config.timing

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from glasslog.consensus.catch_up_mode import CatchUpMode
 from glasslog.consensus.checkpoint_publisher import CheckpointPublisher
 from glasslog.consensus.effects import Audience, AuthorRecovered, StateRecovered
 from glasslog.consensus.epoch_transition import EpochTransition
@@ -58,8 +59,11 @@ class RecoveryThrottle:
 class Recovery:
     """The replica component that recovers from state loss and answers peers' recovery requests."""
 
-    def __init__(self, replica: ReplicaState, checkpoints: CheckpointPublisher, transition: EpochTransition) -> None:
+    def __init__(
+        self, replica: ReplicaState, checkpoints: CheckpointPublisher, transition: EpochTransition, mode: CatchUpMode
+    ) -> None:
         self._r = replica
+        self._mode = mode
         self._checkpoints = checkpoints
         self._transition = transition
         self._askers: dict[int, RecoveryThrottle] = {}
@@ -127,7 +131,7 @@ class Recovery:
             raise AdmissionError("RECOVER-02", "the recovery reply's finalize certificate is of another kind")
         r.recovery.add(index, reply, None if reply.tip is None else self._own_tip(reply.tip))
         for certificate in certificates:
-            r.learn_certificate(certificate)
+            self._mode.take(certificate)
         return True
 
     def _own_tip(self, leaf: bytes) -> Ref:
@@ -145,7 +149,8 @@ class Recovery:
         r = self._r
         goal = None if r.recovery is None else r.recovery.goal
         left = r.tally.highest_certified_view
-        if r.index is None and goal is not None:
+        if r.index is None and r.recovery is not None and goal is not None:
+            left = max(left, r.recovery.highest_view)  # catch-up mode may have dropped its certificate (RC8)
             goal = 0  # it never voted, and on an idle log no view would pass
         if r.recovery is None or goal is None or left < goal or not self.report_tip():
             return False

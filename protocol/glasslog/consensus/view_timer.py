@@ -38,7 +38,9 @@ class ViewTimer:
         self._finalized_views: deque[int] = deque(maxlen=recent)
         self._penalised_until: dict[int, int] = {}  # by leader
         self.lagging: set[int] = set()  # validators whose last status was far behind
-        self.failed: Counter[str] = Counter()  # nullified views by leader; a node moves these counts to its metrics
+        # Nullified views by leader, with the full timeout or a shortened one. A node moves these counts to its metrics.
+        self.failed: Counter[str] = Counter()
+        self.shortened: Counter[str] = Counter()
 
     @property
     def timeout(self) -> int:
@@ -47,7 +49,7 @@ class ViewTimer:
         return r.config.timing.timeout_at(r.view - r.branches.last_final.view - 1 - self._skipped)
 
     def stop(self) -> None:
-        """Stop the timer, because there is no work."""
+        """Stop the timer, because there is no work or the replica only catches up."""
         self.expires_at = None
 
     def is_over(self, round_: Round, *, is_idle: bool) -> bool:
@@ -86,7 +88,8 @@ class ViewTimer:
             if self._typical is None:
                 self._penalise_if_slow(leader, duration)
             if round_.parent_certificate is None:
-                self.failed[r.validator_name(leader)] += 1
+                counts = self.failed if self._typical is None else self.shortened
+                counts[r.validator_name(leader)] += 1
             else:
                 self._durations.append((leader, duration))
         self.expires_at = None

@@ -100,8 +100,16 @@ class Tally:
         self.finalized_view = finalized_view
         self.rounds: dict[int, Round] = {}
 
+    def read(self, view: int) -> Round:
+        """Return the votes, certificates and proposals of a view. If there are none, the result is not kept (A27)."""
+        return self.rounds.get(view) or Round(view)
+
+    def is_nullified(self, view: int) -> bool:
+        """Return whether a view has a nullify certificate."""
+        return view in self.rounds and VoteKind.NULLIFY in self.rounds[view].certificates
+
     def round(self, view: int) -> Round:
-        """Return the votes, certificates and proposals of an unfinalized view, creating the record if necessary."""
+        """Return the record of an unfinalized view in order to add to it, creating it if necessary."""
         assert view > self.finalized_view, "nothing is decided at or below the last finalized view (A5)"
         found = self.rounds.get(view)
         if found is None:

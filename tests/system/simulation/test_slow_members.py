@@ -36,6 +36,16 @@ def test_recovered_leader_regains_its_turn_and_only_its_views_count_as_failed():
     assert set(network.replicas["v0"].timer.failed) == {FAULTY}
 
 
+def test_shortened_views_of_a_distant_honest_leader_do_not_count_as_failed():
+    network = SimulatedNetwork(delay=10)
+    network.delay = lambda *ends: 160 if "v2" in ends else 10
+    network.every(70, network.submit)
+    network.run(10_000)
+    timer = network.replicas["v0"].timer
+    assert set(timer.shortened) == {"v2"}
+    assert not timer.failed
+
+
 def test_distant_leader_regains_its_turn_when_its_penalty_ends():
     network = start_loaded(only_statuses)
     network.run(5_000)

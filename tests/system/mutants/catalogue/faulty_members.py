@@ -80,7 +80,7 @@ MUTANTS = (
         "keeps the forks that abandoned proposals named",
         "A24",
         EXCHANGE + "forks_that_a_faulty_leader_named_do_not_accumulate",
-        Edit("consensus/replica.py", "            self.blocks.drop_unneeded()\n", ""),
+        Edit("consensus/replica.py", "        self.blocks.drop_unneeded()\n", ""),
     ),
     _mutant(
         "drops a fork that it voted for",
@@ -109,7 +109,7 @@ MUTANTS = (
         "keeps runs beyond a gap",
         "A24",
         UNIT + "catch_up_sync.py::test_run_beyond_a_gap_is_not_kept",
-        Edit("consensus/catch_up_sync.py", "run if first <= known + 1 else", "run if True else"),
+        Edit("consensus/catch_up_sync.py", "if first > known + 1:", "if False:"),
     ),
     _mutant(
         "keeps every false cosignature of an epoch's start",
