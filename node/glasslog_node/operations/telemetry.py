@@ -161,8 +161,8 @@ class Metrics:
         )
         self.shortened_views = Counter(
             "glasslog_shortened_views",
-            "Views that were nullified after this validator had shortened their timeout because the leader was slower "
-            "than the others, by leader",
+            "Views that were nullified early because their leader had been slower than the others, by leader; only "
+            "validators count them",
             ["leader"],
             registry=registry,
         )

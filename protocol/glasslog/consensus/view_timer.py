@@ -88,7 +88,9 @@ class ViewTimer:
             if self._typical is None:
                 self._penalise_if_slow(leader, duration)
             if round_.parent_certificate is None:
-                counts = self.failed if self._typical is None else self.shortened
+                # A leader never shortens its own view, but sees that the others did not wait for the timeout.
+                is_cut_off = leader == r.index and r.now.mono < self.expires_at - r.config.timing.delay
+                counts = self.shortened if self._typical is not None or is_cut_off else self.failed
                 counts[r.validator_name(leader)] += 1
             else:
                 self._durations.append((leader, duration))

@@ -41,9 +41,10 @@ def test_shortened_views_of_a_distant_honest_leader_do_not_count_as_failed():
     network.delay = lambda *ends: 160 if "v2" in ends else 10
     network.every(70, network.submit)
     network.run(10_000)
-    timer = network.replicas["v0"].timer
-    assert set(timer.shortened) == {"v2"}
-    assert not timer.failed
+    for name in network.validators:
+        timer = network.replicas[name].timer
+        assert set(timer.shortened) == {"v2"}
+        assert not timer.failed
 
 
 def test_distant_leader_regains_its_turn_when_its_penalty_ends():

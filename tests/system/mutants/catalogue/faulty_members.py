@@ -1,4 +1,4 @@
-"""Faults that let one member stall the log or exhaust a node (A22 to A25)."""
+"""Faults that let one member stall the log or exhaust a node (A22 to A27)."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ from system.mutants.mutant import Edit, Mutant
 
 UNIT = "tests/protocol/consensus/test_"
 SCHEDULER, EXCHANGE = UNIT + "request_scheduler.py::test_", UNIT + "block_exchange.py::test_"
+BUDGET = UNIT + "block_budget.py::test_"
+MODE = UNIT + "catch_up_mode.py::test_"
 SCRIPTED = "tests/system/simulation/persistent/test_scripted_faults.py::test_"
 STRATEGIES = "tests/system/simulation/test_faulty_strategies.py::test_"
 SLOW = "tests/system/simulation/test_slow_members.py::test_"
@@ -224,5 +226,45 @@ MUTANTS = (
         "A23",
         STRATEGIES + "copy_without_log_signatures_does_not_block_a_large_checkpoint",
         Edit("consensus/cosigning.py", "voter != log_signer", "False"),
+    ),
+    _mutant(
+        "times a view before a leader with a late clock can propose",
+        "A26",
+        BUDGET + "leader_whose_clock_is_behind_keeps_its_view",
+        Edit("consensus/block_budget.py", "payable_at + CLOCK_SKEW_MS_MAX", "payable_at"),
+    ),
+    _mutant(
+        "keeps blocks beyond their author's credit",
+        "A26",
+        BUDGET + "flood_is_neither_stored_nor_relayed_nor_requested",
+        Edit("consensus/block_budget.py", "CREDIT_MS = budget.PERIOD_MS", "CREDIT_MS = budget.BURST_MS"),
+    ),
+    _mutant(
+        "refuses a valid proposal's blocks beyond their author's credit",
+        "A26",
+        BUDGET + "later_blocks_do_not_crowd_out_those_of_a_valid_proposal",
+        Edit("consensus/block_exchange.py", "block.body_bytes) or self._is_named(ref))", "block.body_bytes))"),
+    ),
+    _mutant(
+        "creates a record of each view that it reads",
+        "A27",
+        MODE + "proposal_that_skips_many_views_creates_no_record_of_them",
+        Edit(
+            "consensus/vote_tally.py",
+            "view in self.rounds and VoteKind.NULLIFY in self.rounds[view].",
+            "VoteKind.NULLIFY in self.round(view).",
+        ),
+    ),
+    _mutant(
+        "believes one validator that many views are unfinalized",
+        "A27",
+        MODE + "faulty_peer_that_is_heard_first_creates_few_records",
+        Edit("consensus/catch_up_mode.py", "len(witnesses) > r.membership.faults", "len(witnesses) > 0"),
+    ),
+    _mutant(
+        "only catches up although it notarized a recent view",
+        "A27",
+        MODE + "validator_that_signed_notarize_stays_out_of_the_mode_even_after_a_restart",
+        Edit("consensus/replica.py", "self.catch_up.notarized_view = view", "pass"),
     ),
 )

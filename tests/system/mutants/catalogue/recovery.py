@@ -72,7 +72,7 @@ MUTANTS = (
     Mutant(
         "waits for a view above W instead of W+2",
         "A10",
-        (Edit(REPLIES, "default=0) + 2\n", "default=0) + 1\n"),),
+        (Edit(REPLIES, "self.highest_view + 2", "self.highest_view + 1"),),
         ("failed",),
         test="tests/protocol/consensus/test_state_loss_recovery.py::test_votes_again_once_a_view_two_above_all_answers_has_passed",
         needs="a certificate that the loser alone had, of a view that becomes final: one seed in thousands",
@@ -80,7 +80,7 @@ MUTANTS = (
     Mutant(
         "waits for W instead of W+2",
         "A10",
-        (Edit(REPLIES, "default=0) + 2\n", "default=0)\n"),),
+        (Edit(REPLIES, "self.highest_view + 2", "self.highest_view"),),
         ("A10 ",),
         AHEAD,
         needs="a view that lasts, and in which nobody but the loser voted: its leader told nobody else",

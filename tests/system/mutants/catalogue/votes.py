@@ -53,7 +53,7 @@ MUTANTS = (
     Mutant(
         "needs no certificate of the views skipped",
         "A2",
-        (Edit(REPLICA, "lacking += [view for view in skipped if", "lacking += [view for view in () if"),),
+        (Edit(REPLICA, "(view for view in skipped if", "(view for view in () if"),),
         ("A2 ", "A8 "),
     ),
     Mutant(
