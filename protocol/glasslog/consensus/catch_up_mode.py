@@ -16,7 +16,7 @@ from glasslog.consensus.rollback_detection import RollbackDetector
 from glasslog.consensus.vote_tally import VIEWS_AHEAD_MAX
 
 VIEWS_BEHIND_MAX = 128  # twice as many as can be nullified before an empty height is due (A12)
-ROUNDS_MAX = VIEWS_BEHIND_MAX + VIEWS_AHEAD_MAX  # more need the word of f+1 validators
+ROUNDS_MAX = 16  # records of views; more need the word of f+1 validators
 
 
 class CatchUpMode:
@@ -78,12 +78,13 @@ class CatchUpMode:
         Without that, a long series of unfinalized views cannot be told from a replay of the log's past.
         """
         r = self._r
+        statuses = [r.peers.statuses.get(validator.name) for validator in r.membership.validators]
         witnesses = [
-            peer
-            for peer, status in r.peers.statuses.items()
-            if r.membership.index_of(peer) is not None
+            status
+            for status in statuses
+            if status is not None
             and status.epoch == r.membership.epoch
-            and view <= status.view + VIEWS_AHEAD_MAX
+            and view <= max(status.view, r.tally.finalized_view) + VIEWS_AHEAD_MAX  # a status can be old
             and not self._is_far(status.finalized_view)
         ]
         return len(witnesses) > r.membership.faults

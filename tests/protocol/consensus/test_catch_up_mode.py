@@ -72,7 +72,7 @@ def test_faulty_peer_that_is_heard_first_creates_few_records(replay):
 @pytest.mark.parametrize(("finalized_view", "is_followed"), [(0, True), (TIP, False)])
 def test_many_views_are_followed_only_if_the_others_have_not_finalized_them(finalized_view, is_followed):
     bench = Bench()
-    last = ROUNDS_MAX + 10
+    last = 2 * VIEWS_BEHIND_MAX
     report(bench, finalized_view + last, finalized_view, ["v1", "v2"])
     bench.hear("v1", *[certify(view, VoteKind.NULLIFY) for view in range(1, last)])
     assert (bench.replica.view == last) == is_followed
@@ -98,6 +98,7 @@ def test_validator_that_signed_notarize_stays_out_of_the_mode_even_after_a_resta
     """It may be the only honest one that can execute the height, and may need a proposal from a peer for that."""
     bench = Bench()
     view = VIEWS_BEHIND_MAX + 5
+    report(bench, view, 0, ["v1", "v2"])
     bench.hear("v1", *[certify(earlier, VoteKind.NULLIFY) for earlier in range(1, view)])
     assert own_kinds(bench.hear("v1", bench.proposal(view))) == [VoteKind.NOTARIZE]
     bench.hear("v1", certify(view + 1, VoteKind.FINALIZE, DIGEST))
