@@ -103,7 +103,7 @@ signed = st.one_of(
 
 
 ROOTS = {3: "message", 2: "message-2", 1: "message-1"}  # by version of the link
-LEAVES = {3: "leaf-2", 2: "leaf-2", 1: "leaf-1"}  # by version of the rules
+LEAVES = {4: "leaf-2", 3: "leaf-2", 2: "leaf-2", 1: "leaf-1"}  # by version of the rules
 
 
 @settings(max_examples=few(60))

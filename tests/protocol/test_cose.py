@@ -27,7 +27,7 @@ def test_protected_header_is_the_one_of_the_specification(rules: Rules, algorith
 def test_parse_sign1_returns_what_sign1_was_given(payload: bytes, signature: bytes, rules: Rules) -> None:
     data, protected = cose.sign1(payload, signature, rules), cose.protected_header(rules)
     assert cose.parse_sign1(data, rules) == (payload, signature)
-    assert cose.find_rules(data).version == {1: 1, 2: 2, 3: 2}[rules.version]
+    assert cose.find_rules(data).version == {1: 1, 2: 2, 3: 2, 4: 2}[rules.version]
     assert codec.decode(data, size_max=999, tags=(18,)) == Tagged(18, [protected, {}, payload, signature])
     assert cose.to_be_signed(payload, rules) == cose.signature_structure(protected, payload)
 

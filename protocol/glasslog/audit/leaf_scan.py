@@ -499,8 +499,8 @@ class LeafScan:
         self.height += 1
         ending = self._audit_ending(leaf, index, epoch_info)
         self._check_size(index)
-        if ending is not None:
-            self._check_budgets(index, ending.time)
+        if ending is not None and self.membership is not None and self.membership.has_budgets:
+            self._check_budgets(self.membership, index, ending.time)
         self._tree.extend(b"".join(self._hashes))
         self._hashes = []
         advance, root = tuple(self._advance.values()), self._tree.edge.root()
@@ -552,13 +552,10 @@ class LeafScan:
             fact = f"{fact} but the limits are {HEIGHT_ENTRIES_MAX} and {HEIGHT_BYTES_MAX}"
             self._findings.at_leaf("AUDIT-09", index, fact)
 
-    def _check_budgets(self, index: int, time: int) -> None:
+    def _check_budgets(self, membership: Membership, index: int, time: int) -> None:
         """Charge each author for its blocks in a height of this time (L18)."""
-        assert self.membership is not None
-        if not self.membership.has_budgets:
-            return
         for author, sizes in self._block_sizes.items():
-            member = self.membership.member(author)
+            member = membership.member(author)
             if member is None:
                 continue  # its blocks' headers were reported
             cost = budget.compute_cost(member.quota_bytes, sizes)
