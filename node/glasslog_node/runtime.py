@@ -20,7 +20,6 @@ import trio
 from glasslog.consensus.change_validation import check_approved
 from glasslog.consensus.closing_statement import ClosingStatement
 from glasslog.consensus.config import ReplicaConfig, Timing
-from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.effects import (
     Audience,
     CheckpointPublished,
@@ -60,6 +59,7 @@ from glasslog.consensus.messages import (
 )
 from glasslog.consensus.replica import Replica
 from glasslog.consensus.wire import decode_message
+from glasslog.cosigners import Cosigners
 from glasslog.crypto.checkpoint import Checkpoint, CosignerKeys
 from glasslog.crypto.identity import verify_ed25519
 from glasslog.encoding.statement import encode_statement

@@ -21,7 +21,6 @@ from pathlib import Path
 
 from glasslog.consensus.effects import ApplyChange, CosignatureMade, Drain, OperatorRequest
 from glasslog.consensus.messages import ApprovedChange, Cosignature
-from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.consensus.wire import decode_message, encode_message
 from glasslog.errors import ProtocolError
 from glasslog.ledger.membership import Membership, read_members
@@ -29,6 +28,7 @@ from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog.reconfiguration.approvals import Decision, check_approvals, decode_decision
 from glasslog.reconfiguration.bootstrap import founding_change
 from glasslog.reconfiguration.validation import decide_members
+from glasslog.reconfiguration_file import ChangeFile
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import cannot_write, make_private_folder, read_small, sync_folder, write_private
 from glasslog_host.files.reconfiguration_file import load_change, write_change

@@ -53,7 +53,7 @@ CURRENT_PATHS = {
     f"{package.rpartition('.')[0]}.{module}": f"{package}.{module}"
     for package, modules in _MOVED_INTO.items()
     for module in modules.split()
-}
+} | {"glasslog.consensus.reconfiguration_file": "glasslog.reconfiguration_file"}
 """The current path of each moved module, by its old path."""
 
 

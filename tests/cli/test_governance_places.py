@@ -18,9 +18,9 @@ import pytest
 from pkcs11.exceptions import TemplateInconsistent
 
 from glasslog.consensus.closing_statement import ClosingStatement
-from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.crypto.identity import Ed25519Key
 from glasslog.reconfiguration.approvals import check_approvals
+from glasslog.reconfiguration_file import ChangeFile
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.locks import hold_lock
 from glasslog_host.files.reconfiguration_file import load_change, write_change

@@ -9,9 +9,9 @@ from shutil import rmtree
 import pytest
 import trio
 
-from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.light.epoch_transitions import EpochTransitionProof
 from glasslog.reconfiguration.approvals import Approval, Stopped, approval_bytes
+from glasslog.reconfiguration_file import ChangeFile
 from glasslog_host.errors import OperatingError
 from glasslog_host.keys.governance_approval import find_governance_key
 from glasslog_host.keys.key_files import Purpose, key_path

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 import trio
 
-from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.ledger.block import decode_header_leaf
 from glasslog.ledger.entry import HEADER_START
+from glasslog.reconfiguration_file import ChangeFile
 from glasslog_node.submission.request_body_parser import StatementRefusedError, read_json_batch
 from glasslog_store.spool import Stage
 from glasslog_trials import testnet as testnets

@@ -17,7 +17,6 @@ from glasslog.consensus import messages as m
 from glasslog.consensus import wire
 from glasslog.consensus.closing_statement import ClosingStatement, decode_closing
 from glasslog.consensus.equivocation_evidence import Evidence, Fault, decode_evidence
-from glasslog.consensus.reconfiguration_file import AdoptedProposal
 from glasslog.crypto import cose
 from glasslog.encoding import codec
 from glasslog.encoding.statement import STATEMENT_TYPE, encode_statement
@@ -49,6 +48,7 @@ from glasslog.reconfiguration.approvals import (
 )
 from glasslog.reconfiguration.bootstrap import Card, founding_bytes
 from glasslog.reconfiguration.messages import NO_NETWORK, Candidate, Change, candidate_bytes
+from glasslog.reconfiguration_file import AdoptedProposal
 from glasslog.rule_versions import KNOWN, NEWEST, Rules
 from support.change_files import EMPTY, PRESENT, decide
 from support.example_counts import few

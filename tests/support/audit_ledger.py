@@ -14,7 +14,6 @@ from pathlib import Path
 
 from glasslog.audit import Archive, LeafRun
 from glasslog.bundle.encoding import PlacedLeaf
-from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.durable_state import LastFinalized
 from glasslog.consensus.effects import (
     EpochBegun,
@@ -28,6 +27,7 @@ from glasslog.consensus.effects import (
 from glasslog.consensus.epoch_transition import build_transition_height
 from glasslog.consensus.messages import NO_DIGEST, Certificate, Cosignature, Proposal, VoteKind, vote_bytes
 from glasslog.consensus.wire import encode_certificate
+from glasslog.cosigners import Cosigners
 from glasslog.crypto.checkpoint import Checkpoint, CosignerKeys
 from glasslog.crypto.identity import Ed25519Key, MlDsa44Key
 from glasslog.crypto.merkle import hash_leaf, root, split_path

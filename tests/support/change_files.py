@@ -7,10 +7,10 @@ from hashlib import sha256
 
 from glasslog.consensus.closing_statement import ClosingStatement
 from glasslog.consensus.messages import Certificate, Proposal, VoteKind, vote_bytes
-from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.ledger.entry import Genesis, encode_leaf
 from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.messages import Candidate
+from glasslog.reconfiguration_file import ChangeFile
 from support.reconfigurations import key_of, make_governed
 
 FOUNDED = encode_leaf(Genesis("net", "origin.example/1", 5, make_governed(4).membership_hash))

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import TypeVar
 
-from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.effects import PublishedNote
 from glasslog.consensus.messages import Cosignature
+from glasslog.cosigners import Cosigners
 from glasslog.crypto.checkpoint import Checkpoint
 from glasslog.crypto.merkle import hash_leaves, root
 from glasslog.crypto.signed_note import Note

@@ -40,6 +40,7 @@ REMOVED = {
         "SLACK",
     },
     "glasslog.consensus.block_fetcher": {"HINTS_PER_AUTHOR_MAX", "RequestQueue", "SentBlocks"},
+    "glasslog.consensus.cosigning": {"Cosigners", "cosigner_of"},
     "glasslog.consensus.proposal_builder": {"Penalties"},
     "glasslog.consensus.replica": {"HAVES_KEPT"},
     "glasslog.gate.credential_patterns": {"LIKELY"},

@@ -14,9 +14,9 @@ import typer
 
 from glasslog.consensus.closing_statement import decode_closing
 from glasslog.consensus.durable_state import Epoch
-from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.ledger.entry import Member
 from glasslog.reconfiguration.validation import list_new_keys
+from glasslog.reconfiguration_file import ChangeFile
 from glasslog.rule_versions import Rules
 from glasslog_cli.network.epoch_transition import NO_VOTES, describe_wait
 from glasslog_cli.network.review_change import (

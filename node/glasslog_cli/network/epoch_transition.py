@@ -14,8 +14,8 @@ import typer
 
 from glasslog.consensus.change_validation import check_approved
 from glasslog.consensus.closing_statement import ClosingStatement, decode_closing
-from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.reconfiguration.approvals import check_approvals
+from glasslog.reconfiguration_file import ChangeFile
 from glasslog.rule_versions import Rules
 from glasslog_cli.node.client import NodeClient, connect_admin, find_policy
 from glasslog_cli.options import ConfigOption, JsonFlag

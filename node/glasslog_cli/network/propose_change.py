@@ -11,12 +11,12 @@ from typing import Annotated, TypeAlias
 
 import typer
 
-from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.ledger.entry import Role
 from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.bootstrap import Card
 from glasslog.reconfiguration.messages import Candidate
 from glasslog.reconfiguration.validation import decide_members
+from glasslog.reconfiguration_file import ChangeFile
 from glasslog.rule_versions import ONLINE_CHANGES_FROM, Rules
 from glasslog_cli.expiry import parse_expiry
 from glasslog_cli.network.review_change import OVERRIDDEN, WaiverFlag, change_value, describe_file

@@ -12,13 +12,13 @@ from typing import Annotated, Any, Literal
 import typer
 
 from glasslog.consensus.closing_statement import list_claims
-from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.errors import AdmissionError
 from glasslog.ledger.entry import Member, Role
 from glasslog.ledger.membership import Membership
 from glasslog.ledger.timestamps import format_timestamp
 from glasslog.reconfiguration.approvals import Stopped
 from glasslog.reconfiguration.validation import list_new_keys, list_next_members
+from glasslog.reconfiguration_file import ChangeFile
 from glasslog.rule_versions import ONLINE_CHANGES_FROM
 from glasslog.trust.policy import make_policy
 from glasslog_cli.options import JsonFlag

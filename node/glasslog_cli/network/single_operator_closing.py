@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
-from glasslog.consensus.reconfiguration_file import ChangeFile
+from glasslog.reconfiguration_file import ChangeFile
 from glasslog_cli.network.check_change import UnreadyError, list_problems, read_local_state
 from glasslog_cli.network.epoch_transition import close_epoch
 from glasslog_cli.node.client import connect_admin

@@ -12,8 +12,8 @@ from pathlib import Path
 import trio
 
 from glasslog.bundle.model_proof import PROOF_NAME
-from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.effects import CosignIntent
+from glasslog.cosigners import Cosigners
 from glasslog.crypto.checkpoint import Checkpoint
 from glasslog.crypto.signed_note import Note
 from glasslog.errors import ProtocolError

@@ -5,9 +5,9 @@ from __future__ import annotations
 import time
 from pathlib import Path
 
-from glasslog.consensus.reconfiguration_file import FILE_BYTES_MAX, ChangeFile
 from glasslog.errors import ProtocolError
 from glasslog.ledger.timestamps import format_timestamp
+from glasslog.reconfiguration_file import FILE_BYTES_MAX, ChangeFile
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import read_small
 from glasslog_host.files.output_files import write_output

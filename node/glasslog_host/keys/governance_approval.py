@@ -20,9 +20,9 @@ from shlex import join
 from tempfile import gettempdir
 from typing import TYPE_CHECKING
 
-from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.reconfiguration.approvals import Approval, ChangeTerms, Stopped, approval_bytes
 from glasslog.reconfiguration.messages import Change
+from glasslog.reconfiguration_file import ChangeFile
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import HAS_MODES, cannot_write, write_private
 from glasslog_host.files.locks import hold_lock

@@ -13,12 +13,12 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.crypto.identity import Ed25519Key, MlDsa44Key
 from glasslog.ledger.entry import Member, Role
 from glasslog.ledger.membership import Membership
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX
 from glasslog.reconfiguration.messages import Candidate, candidate_bytes
+from glasslog.reconfiguration_file import ChangeFile
 from glasslog_host.errors import refuse
 from glasslog_host.keys.checkpoint_keys import NewTokenKeys
 from glasslog_host.keys.governance_key import Governance

@@ -14,9 +14,9 @@ from glasslog.consensus.closing_statement import ClosingStatement, check_tip, fi
 from glasslog.consensus.durable_state import DurableState, Epoch
 from glasslog.consensus.effects import CloseNow, Drain, Undrain
 from glasslog.consensus.messages import ApprovedChange, Participation, Proposal
-from glasslog.consensus.reconfiguration_file import AdoptedProposal, ChangeFile
 from glasslog.reconfiguration.approvals import ChangeTerms, check_approvals
 from glasslog.reconfiguration.messages import RULES_MIN
+from glasslog.reconfiguration_file import AdoptedProposal, ChangeFile
 from glasslog.rule_versions import Rules
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.genesis_file import load_genesis

@@ -9,7 +9,7 @@ from itertools import takewhile
 
 from glasslog.audit.tile_check import TrustedTiles
 from glasslog.bundle.builder import read_epoch_history
-from glasslog.consensus.cosigning import Cosigners
+from glasslog.cosigners import Cosigners
 from glasslog.crypto.checkpoint import Checkpoint
 from glasslog.crypto.merkle import EMPTY_ROOT
 from glasslog.crypto.signed_note import Note

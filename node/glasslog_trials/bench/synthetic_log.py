@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.effects import FinalHeight, HeldBlock, PublishedNote, Record, SavedCertificate
 from glasslog.consensus.messages import Certificate, Cosignature, Proposal, VoteKind, vote_bytes
+from glasslog.cosigners import Cosigners
 from glasslog.crypto.checkpoint import Checkpoint, CosignerKeys
 from glasslog.crypto.identity import Ed25519Key, MlDsa44Key
 from glasslog.encoding.statement import STATEMENT_TYPE, encode_statement

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import trio
 
-from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.equivocation_evidence import decode_evidence, verify_evidence
 from glasslog.consensus.messages import BlockBody, Cosignature
 from glasslog.consensus.wire import encode_message
+from glasslog.cosigners import Cosigners
 from glasslog.crypto.checkpoint import Checkpoint, CosignerKeys
 from glasslog.crypto.identity import Ed25519Key, verify_ed25519
 from glasslog.crypto.merkle import hash_leaf

@@ -13,8 +13,8 @@ from glasslog.audit import RangeResult, Report, Verdict, audit
 from glasslog.audit.parallel_ranges import decode_range, encode_range
 from glasslog.claims import Claims, ClaimsVerdict, Outcome, check_claims
 from glasslog.claims.index.claim_store import MemoryClaimStore
-from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.messages import Cosignature
+from glasslog.cosigners import Cosigners
 from glasslog.crypto.checkpoint import Checkpoint
 from glasslog.ledger.block_body import Block, build_block
 from glasslog.ledger.entry import HeightEnd, decode_leaf, number_entry

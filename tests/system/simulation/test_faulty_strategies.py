@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from glasslog.consensus.cosigning import CosignaturePool, Cosigners
+from glasslog.consensus.cosigning import CosignaturePool
 from glasslog.consensus.messages import (
     BlockBody,
     BlockRequest,
@@ -14,6 +14,7 @@ from glasslog.consensus.messages import (
     Have,
     RunRequest,
 )
+from glasslog.cosigners import Cosigners
 from glasslog.crypto.checkpoint import Checkpoint
 from glasslog.ledger.block import Ref
 from glasslog.ledger.membership import Membership

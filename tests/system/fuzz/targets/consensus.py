@@ -8,11 +8,11 @@ from random import Random
 from glasslog.consensus import messages as m
 from glasslog.consensus import wire
 from glasslog.consensus.config import ReplicaConfig
-from glasslog.consensus.cosigning import Cosigners
 from glasslog.consensus.durable_state import DurableState
 from glasslog.consensus.effects import Broadcast, Effect, Now, PeerMessage, PeerUp, Send, Tick
 from glasslog.consensus.equivocation_evidence import decode_evidence, verify_evidence
 from glasslog.consensus.replica import Replica
+from glasslog.cosigners import Cosigners
 from glasslog.crypto.merkle import hash_leaf, root
 from glasslog.encoding import codec
 from glasslog.errors import DecodeError, ProtocolError

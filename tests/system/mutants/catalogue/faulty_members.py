@@ -182,7 +182,7 @@ MUTANTS = (
         "cannot read the checkpoint of a large network",
         "L15",
         STRATEGIES + "peer_can_verify_the_checkpoint_of_a_large_network[50]",
-        Edit("consensus/cosigning.py", "quorum_size(len(self.validators)) > WHOLE_MAX", "False"),
+        Edit("cosigners.py", "quorum_size(len(self.validators)) > WHOLE_MAX", "False"),
     ),
     _mutant(
         "waits for ever for a block that a recovery reply showed",

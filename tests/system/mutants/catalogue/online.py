@@ -127,7 +127,7 @@ MUTANTS = (
         "RC7",
         (
             Edit(
-                "consensus/reconfiguration_file.py",
+                "reconfiguration_file.py",
                 "return self.adopted is not None and not find_tip(self.closings, self.present).by_copies",
                 "return False",
             ),

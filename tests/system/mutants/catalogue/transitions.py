@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from system.mutants.mutant import Edit, Mutant
 
-FILES = "tests/protocol/consensus/test_reconfiguration_file.py::test_"
+FILES = "tests/protocol/test_reconfiguration_file.py::test_"
 PROOFS = "tests/protocol/consensus/test_transition_sync.py::test_"
 SYNC = "consensus/transition_sync.py"
 NEEDS = "a node that missed several epochs, and a peer that offers their proofs"
@@ -13,7 +13,7 @@ MUTANTS = (
     Mutant(
         "cannot read the file of a long closing",
         "Y6",
-        (Edit("consensus/reconfiguration_file.py", '"run", _HEIGHTS_MAX', '"run", 256'),),
+        (Edit("reconfiguration_file.py", '"run", _HEIGHTS_MAX', '"run", 256'),),
         ("failed",),
         test=FILES + "closing_after_many_unfinalized_heights_is_read_back",
         needs="a change file, which simulated operators do not write",

@@ -10,9 +10,9 @@ from unittest.mock import patch
 from glasslog.consensus.closing_statement import ClosingStatement, find_tip
 from glasslog.consensus.effects import ApplyChange, EpochBegun
 from glasslog.consensus.messages import ApprovedChange
-from glasslog.consensus.reconfiguration_file import AdoptedProposal, ChangeFile
 from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.approvals import Approval, ChangeTerms, Decision, Stopped, approval_bytes
+from glasslog.reconfiguration_file import AdoptedProposal, ChangeFile
 from glasslog.rule_versions import ONLINE_CHANGES_FROM
 from system.simulation.changes import ROUND, Institutes, Motion, Round
 from system.simulation.cluster import WALL_AT_START
@@ -163,7 +163,7 @@ class Operators(Institutes):
             leaves = cluster.epochs.online(round_.epoch).leaves_by_hash[proposal.change.members_after]
             adopted, digest = AdoptedProposal(proposal, leaves), proposal.parent_digest
             cluster.reached.add("closing adopts a proposal")
-        with patch("glasslog.consensus.reconfiguration_file.verify_ed25519", verify):
+        with patch("glasslog.reconfiguration_file.verify_ed25519", verify):
             file = file.decide(self._list_run(digest), adopted)
         assert file.change is not None
         if adopted is not None and file.change != adopted.proposal.change:

@@ -9,11 +9,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from glasslog.consensus.reconfiguration_file import AdoptedProposal, ChangeFile
 from glasslog.errors import ProtocolError
 from glasslog.limits import RUN_HEIGHTS_MAX
 from glasslog.reconfiguration.approvals import Approval, Stopped
 from glasslog.reconfiguration.validation import check_change
+from glasslog.reconfiguration_file import AdoptedProposal, ChangeFile
 from support.change_files import EMPTY, FOUNDED, PRESENT, TIP, close, decide, decide_after
 from support.reconfigurations import candidate_of
 from support.wire_values import names, proposals, uints
