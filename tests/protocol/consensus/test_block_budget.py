@@ -7,7 +7,7 @@ import pytest
 
 from glasslog.consensus.durable_state import Epoch
 from glasslog.consensus.effects import Now
-from glasslog.consensus.messages import BlockBody, Have, Proposal, SignedProposal, VoteKind, vote_bytes
+from glasslog.consensus.messages import BlockBody, BlockRequest, Have, Proposal, SignedProposal, VoteKind, vote_bytes
 from glasslog.consensus.replica import Replica
 from glasslog.ledger.budget import BLOCK_BYTES_MIN, BURST_MS, PERIOD_MS
 from glasslog.limits import CLOCK_SKEW_MS_MAX
@@ -133,10 +133,20 @@ def test_later_blocks_do_not_crowd_out_those_of_a_valid_proposal():
     chain = network.make_chain("lab", 64)
     for block in chain[32:]:
         network.send("lab", ("v0", "v2", "v3"), body(block))
-    for block in chain[:3]:
+    for block in reversed(chain[:3]):
         network.send("lab", "v1", body(block))
     assert network.run(3_000, lambda: network.replicas["v0"].branches.tip("lab").seq == 3)
     assert network.count_wasted_views() == 0
+
+
+def test_validator_whose_credit_went_to_another_fork_takes_the_proposed_one():
+    network = BudgetedNetwork(saved_blocks=4, lab_quota=2 * BLOCK_BYTES_MIN, faulty=("lab",))
+    network.send_filters["v0"] = lambda peer, message: isinstance(message, BlockRequest)
+    for block in network.make_chain("lab", 20, salt=1):
+        network.send("lab", "v0", body(block))
+    for block in reversed(network.make_chain("lab", 3)):
+        network.send("lab", ("v1", "v2", "v3"), body(block))
+    assert network.run(3_000, lambda: network.replicas["v0"].branches.tip("lab").seq == 3)
 
 
 def test_blocks_that_a_faulty_leader_named_are_dropped_after_its_view():

@@ -242,7 +242,7 @@ MUTANTS = (
     _mutant(
         "refuses a valid proposal's blocks beyond their author's credit",
         "A26",
-        BUDGET + "later_blocks_do_not_crowd_out_those_of_a_valid_proposal",
+        BUDGET + "validator_whose_credit_went_to_another_fork_takes_the_proposed_one",
         Edit("consensus/block_exchange.py", "block.body_bytes) or self._is_named(ref))", "block.body_bytes))"),
     ),
     _mutant(
