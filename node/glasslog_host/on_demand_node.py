@@ -89,7 +89,7 @@ def using_node(config: Path) -> Generator[None]:
     """Keep an on-demand node running during the block, and start it if necessary. Other nodes are left alone.
 
     Raises:
-        OperatingError: INIT-03 the node does not start; FILE-08; the node's own error if it has lost its state.
+        OperatingError: INIT-03 the node does not start; FILE-08; the node's own error if it cannot sign.
     """
     node = ConfiguredNode.read(config)
     if not node.is_on_demand:
@@ -207,10 +207,15 @@ def _has_work(status: dict[str, Any] | None) -> bool:
     return not is_blocked and (status["spooled"] > 0 or status["published"] < status["size"])
 
 
+def _cannot_sign(status: dict[str, Any]) -> bool:
+    """Return whether the node has lost its state or its token, so that a command would wait in vain."""
+    return status["recovery"] is not None or any(cause["code"].startswith("PKCS11-") for cause in status["causes"])
+
+
 def _start(config: Path, node: ConfiguredNode, started: list[subprocess.Popen[bytes]]) -> None:
     """Return once the folder's node answers. Each process that is started for this is added to ``started``."""
     began = time.monotonic()
-    while (status := _read_status(node)) is None or status["recovery"] is not None:
+    while (status := _read_status(node)) is None or _cannot_sign(status):
         if status is not None and time.monotonic() - began > _RECOVERY_SECONDS:
             cause = next(cause for cause in status["causes"] if cause["blocks"])
             refuse(cause["code"], cause["fact"], cause["next"])

@@ -40,6 +40,7 @@ class TokenCosigner:
         self._last: tuple[Cosign, Cross] | None = None
         self._woken = trio.Event()
         self._failure: OperatingError | None = None
+        self._has_answered = False
         self._is_checking = False
         self._log: structlog.typing.FilteringBoundLogger = structlog.get_logger("node")
 
@@ -144,6 +145,7 @@ class TokenCosigner:
         if failure is not None and (self._failure is None or self._failure.code != failure.code):
             self._log.error("the token does not sign", code=failure.code, fact=failure.fact, next=failure.next_step)
         self._failure = failure
+        self._has_answered = True
 
     def explain(self) -> Iterator[Cause]:
         """Yield the reason why this validator cannot cosign, if there is one."""
@@ -152,3 +154,5 @@ class TokenCosigner:
             failure = describe_silence(self._process.waiting_seconds)
         if failure is not None:
             yield Cause(failure.code, f"this validator cannot cosign: {failure.fact}", failure.next_step, State.FAILED)
+        elif self.keys is not None and not self._has_answered:
+            yield Cause("PKCS11-11", "this validator is still opening its token", "wait")

@@ -172,7 +172,8 @@ def _check_height(log: VerifiedLedger, height: int) -> int:
         if place is None or place.position != 0:
             raise LogDamageError(log.environment.path, f"no block begins at leaf {index}", leaves)
         if not log.is_archived(index):  # the archive has a stage of its own
-            verified += sum(span.leaves for span in log.spans(index, index + 1))
+            for span in log.spans(index, index + 1):
+                verified += max(0, index + span.leaves - max(index, log.archived_size))  # that stage counts the others
         if place.ref is not None:
             _check_block_rows(log, place, leaves)
         starts.append(index)

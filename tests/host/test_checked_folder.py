@@ -48,3 +48,13 @@ def test_a_file_of_an_earlier_release_is_intact_also_after_interrupted_writes(tm
         with pytest.raises(KeyboardInterrupt):
             folder.put("head", data)
     assert folder.read("head", MOST) == b"old"
+
+
+@pytest.mark.parametrize("damaged", [b"", bytes(14)])
+def test_lost_checksums_are_damage_and_do_not_turn_the_check_off(tmp_path, damaged):
+    folder = CheckedFolder(tmp_path)
+    folder.put("head", b"right")
+    (tmp_path / CHECKSUMS).write_bytes(damaged)
+    assert folder.is_damaged("head", b"wrong")
+    folder.put("head", b"right")
+    assert folder.read("head", MOST) == b"right"

@@ -106,6 +106,9 @@ def _is_signed_fault(fault: Finding, report: Report) -> bool:
 
 def _advise_download(report: Report, policy: PolicyUsed) -> str:
     """Return the step that gets a sound copy. It uses a new folder, because a sync repairs no altered file."""
+    config = Path(report.label).parent / "config.toml"
+    if Path(f"{report.label}.mark").exists() and config.exists():
+        return f"let its node repair this store: {format_command('node', 'check', '--scrub', node=config)}"
     source = _find_source(report, policy)
     command = format_command(
         "log", "mirror", "sync", _name_new_folder(), log=source or _ANY_ADDRESS, policy=policy.path

@@ -6,6 +6,7 @@ being replaced, either content may be on the disk, so a line also keeps the CRC-
 
 from __future__ import annotations
 
+import re
 import threading
 import zlib
 from collections.abc import Mapping
@@ -15,6 +16,7 @@ from glasslog_host.files.static_log_files import LogFolder
 
 CHECKSUMS = ".checksums"
 _CHECKSUMS_BYTES_MAX = 1 << 26
+_LINES = re.compile(rb"(?:[!-~]+(?: [0-9a-f]{8}){1,2}\n)+")
 
 
 def compute_checksum(data: bytes) -> bytes:
@@ -48,14 +50,18 @@ class CheckedFolder(LogFolder):
         self._writing = threading.Lock()
 
     def is_damaged(self, name: str, data: bytes) -> bool:
-        """Return whether what was just read from a file differs from what was written to it.
+        """Return whether what was just read from a file differs from what was written, or its checksum is damaged.
 
         Raises:
             StoreError: MIRROR-06.
         """
         path = PurePosixPath(name)
-        line = _find_line(self._read_checksums(path), path.name)
-        return bool(line) and compute_checksum(data) not in line.split()[1:]
+        listed = self._read_checksums(path)
+        if listed is None:
+            return False
+        if line := _find_line(listed, path.name):
+            return compute_checksum(data) not in line.split()[1:]
+        return _LINES.fullmatch(listed) is None  # the damage may have taken the file's line
 
     def read(self, name: str, size_max: int) -> bytes | None:
         """See ``LogFolder``. A damaged file reads as empty, which no format allows."""
@@ -68,15 +74,16 @@ class CheckedFolder(LogFolder):
         """See ``LogFolder``. The checksum is durable first, so that a crash leaves no file that looks damaged."""
         path = PurePosixPath(name)
         with self._writing:
-            listed = self._read_checksums(path)
+            listed = self._read_checksums(path) or b""
             checksums = [compute_checksum(data)]
             if before := self.read(name, self.measure(name)):
                 checksums.append(compute_checksum(before))
-            others = [line for line in listed.splitlines(keepends=True) if not _find_line(line, path.name)]
+            intact = filter(_LINES.fullmatch, listed.splitlines(keepends=True))
+            others = [line for line in intact if not _find_line(line, path.name)]
             updated = _format_line(path.name, *checksums) + b"".join(others)
             super().write(str(path.with_name(CHECKSUMS)), updated)
             self.settle(name)
             super().write(name, data)
 
-    def _read_checksums(self, path: PurePosixPath) -> bytes:
-        return super().read(str(path.with_name(CHECKSUMS)), _CHECKSUMS_BYTES_MAX) or b""
+    def _read_checksums(self, path: PurePosixPath) -> bytes | None:
+        return super().read(str(path.with_name(CHECKSUMS)), _CHECKSUMS_BYTES_MAX)

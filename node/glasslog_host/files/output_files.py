@@ -41,6 +41,7 @@ _BESIDE_STORE = (
     ".approved",
     ".line",
     ".retired",
+    ".peers",
     ".publishers",
     ".witnessed",
 )

@@ -38,7 +38,7 @@ from glasslog_node.operations.explorer_site import check_site_files, count_copie
 from glasslog_node.operations.lone_validator import check_state
 from glasslog_node.operations.reconfiguration import read_epochs
 from glasslog_node.operations.token_check import check_token_keys
-from glasslog_node.repair.scrub_check import scrub_store
+from glasslog_node.repair.scrub_check import find_unrepaired, scrub_store
 from glasslog_node.scitt.receipt_keys import read_signers
 from glasslog_node.startup import check_keys, find_member, list_peer_keys, read_seed
 from glasslog_store.archive_reader import Archive
@@ -93,6 +93,8 @@ async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] |
     for finding in _check_ports(config, runs=status is not None):
         yield finding
     yield _run_check("disk", partial(_check_disk, config.data))
+    for error in find_unrepaired(config)[:1]:  # a scrub lists all
+        yield _as_finding("store", error)
     for finding in (*_check_archive(config.data), *_check_transitions(config.data), *_check_native_extension()):
         yield finding
     yield _run_check("clock", partial(_check_clock, status))

@@ -5,6 +5,7 @@ A running node scrubs and repairs its own store. That of a stopped node is only 
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from pathlib import Path
@@ -23,10 +24,14 @@ from glasslog_store.scrub import Place, scrub_step
 from glasslog_store.store import Store
 
 _POLL_SECONDS = 0.2
+_PROGRESS_SECONDS = 15.0
 _ABSENT_SECONDS = 60.0  # for which a node may have its store closed before it counts as stopped
 _SHOWN_MAX = 20
 _REPAIRABLE = ("STORE-03", "STORE-17", "ARCHIVE-02", "ARCHIVE-03", "DISK-04")
-_START = "start the node: it repairs itself, as far as its peers and mirrors have the data"
+_START = (
+    "start the node: it repairs itself, as far as its peers and mirrors have the data. "
+    "If it has tried, follow specs/guides/runbooks/damaged-disk.md"
+)
 
 Finding: TypeAlias = str | OperatingError  # what is well now, or what is not
 SiteCheck: TypeAlias = Callable[[NodeConfig], Awaitable[None]]
@@ -47,21 +52,35 @@ async def scrub_store(config: NodeConfig, check_site: SiteCheck, *, is_by_node: 
 async def _wait_for_scrub(config: NodeConfig) -> ScrubState:
     request_scrub(config.data)
     seen_at = trio.current_time()
+    reported_at = seen_at
     while trio.current_time() < seen_at + _ABSENT_SECONDS:
         await trio.sleep(_POLL_SECONDS)
         has_begun = not locate_request(config.data).exists()  # first, because the node deletes it last
         state = ScrubRecord(config.data, config.scrub.interval_ms / 1000).state
         if has_begun and state.stage is None and state.began is not None:
             return state
+        if has_begun and trio.current_time() >= reported_at + _PROGRESS_SECONDS:
+            reported_at = trio.current_time()
+            progress = f"{state.leaves:,} leaves verified, and {len(state.unrepaired):,} places are not repaired yet"
+            logging.getLogger().warning("note: the scrub is still running: %s", progress)
         if is_held(config.data / OWNER_FILE):
             seen_at = trio.current_time()
     fact = f"the node closed its store {_ABSENT_SECONDS:.0f} s ago, before the scrub had ended"
     raise OperatingError("DISK-05", fact, "read the node's log: it has stopped, or it is repairing its store")
 
 
+def find_unrepaired(config: NodeConfig) -> list[OperatingError]:
+    """Return the damage that the node has found and could not repair, without reading its store."""
+    return _list_unrepaired(ScrubRecord(config.data, config.scrub.interval_ms / 1000).state)
+
+
+def _list_unrepaired(state: ScrubState) -> list[OperatingError]:
+    return [OperatingError("DISK-03", fact) for fact in list(state.unrepaired.values())[:_SHOWN_MAX]]
+
+
 def _describe(state: ScrubState) -> list[Finding]:
     findings: list[Finding] = [f"found: {fact}" for fact in state.found]
-    findings += [OperatingError("DISK-03", fact) for fact in list(state.unrepaired.values())[:_SHOWN_MAX]]
+    findings += _list_unrepaired(state)
     if state.skipped is not None:
         findings.append(OperatingError("DISK-05", state.skipped))
     elif not state.unrepaired:

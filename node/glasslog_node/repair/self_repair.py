@@ -137,7 +137,9 @@ class SelfRepair:
             if trio.current_time() >= looked_at + self._pace.poll:
                 looked_at = trio.current_time()
                 await self._begin_scrub_if_due()
-            if self._reported:
+            # An urgent scrub reaches the reported damage too. Reads of what nobody has must not keep it waiting.
+            is_scrub_first = state.stage is not None and state.is_urgent and bool(self._uncured)
+            if self._reported and not is_scrub_first:
                 await self._repair_reported()
             elif state.stage is not None:
                 await self._continue_scrub(state.stage)
@@ -303,6 +305,7 @@ class SelfRepair:
         self._retry_seconds = self._pace.retry
         self._retry_at = trio.current_time() + self._retry_seconds
         self._log.error("damage is not repaired yet", code="DISK-03", fact=error.fact, next=find_next_step("DISK-03"))
+        await self._save()  # so that a waiting `node check --scrub` can report it
         return False
 
     def _has_place(self, place: Place) -> bool:

@@ -153,6 +153,8 @@ class StoreRecovery:
         self._record.save()
         if not rebuilt.has_kept_state:
             discard_all(self._data)
+            step = "follow the runbook on a damaged disk (specs/guides/runbooks/damaged-disk.md)"
+            self._log.error("the node has forgotten its submissions, and fetches the log again", next=step)
         self._log.warning("rebuilt the store", old_store=str(rebuilt.set_aside), kept_state=rebuilt.has_kept_state)
 
     def _discard(self, error: DerivedDamageError) -> None:

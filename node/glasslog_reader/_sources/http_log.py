@@ -7,6 +7,7 @@ from contextlib import contextmanager, suppress
 from functools import cached_property
 from time import monotonic
 
+from glasslog.codes import find_next_step
 from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX
 from glasslog.limits import MESSAGE_BYTES_MAX
@@ -23,6 +24,7 @@ from glasslog_reader._sources.static_tiles import TlogSource, find_compression, 
 _NEXT = "check the address and try again, or use a local copy of the log"
 _MISSING = (403, 404, 410)  # buckets that forbid listing answer 403 for a missing file
 _BLOCKED = 451  # RFC 7725
+_DAMAGED = "STORE-17"  # a node names the code of its own fault in its response
 _COPIES_NAMED = 8
 _CHECKPOINT = "checkpoint"
 _HEADERS = {"user-agent": "glasslog-audit"}
@@ -145,6 +147,9 @@ class LogAddress(TlogSource):
         return answer.body
 
     def _explain_status(self, url: str, answer: HttpResponse) -> OperatingError:
+        if answer.status == 503 and f"({_DAMAGED})".encode() in answer.body:
+            fact = f"{url} answered 503, because that part of the log is damaged on the node's disk"
+            return OperatingError("SOURCE-02", fact, find_next_step(_DAMAGED))
         if answer.status != _BLOCKED:
             return _refuse(f"{url} answered {answer.status}{_describe_retry(answer)}", answer, _NEXT)
         others = ", ".join(self._other_copies[:_COPIES_NAMED])

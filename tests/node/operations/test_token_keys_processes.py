@@ -82,6 +82,14 @@ def test_a_single_operator_starts_in_a_token_and_rotates_within_it_and_out_of_it
     log.run("verify", "model", "--publisher", OPERATOR, "--policy", first)
 
 
+def test_a_command_says_that_the_pin_of_its_node_is_wrong(tmp_path, uri):
+    log = init_log(tmp_path, "--checkpoint-keys", uri)
+    Path("pin").write_text("wrong\n")
+    with log.start("log", "mirror", "export", "site") as export:
+        printed = "".join(filter(None, export.communicate(timeout=PATIENCE)))
+    assert (export.returncode, "PKCS11-04" in printed) == (2, True), printed
+
+
 def test_a_single_operator_ends_an_epoch_only_with_its_token(tmp_path, uri):
     log = init_log(tmp_path, "--checkpoint-keys", uri)
 

@@ -54,3 +54,30 @@ def test_a_saved_checkpoint_with_too_large_a_size_is_replaced(tmp_path):
     write_at(saved, 0, b"\n".join([origin, b"9" * len(size), rest]))
     publish(log, "second-model")
     assert int(size) < read_last_size(data) != int(b"9" * len(size))
+
+
+def test_an_entry_that_no_copy_has_is_named_as_the_cause_and_a_withdrawal_stays_possible(tmp_path):
+    log = init_log(tmp_path)
+    data = load_config(log.config).data
+    publish(log, "first-model")
+    publish(log, "second-model")
+    release = max(entry["index"] for entry in log.run_json("log", "list", "--type", "release")["entries"])
+    wait_until(lambda: not log.list_nodes())
+    flip_text(data / "data.mdb", b"first-model")
+    with log.start("node", "run", "--node", log.config) as node:
+        try:
+            log.run("node", "status", "--wait", "--node", log.config)
+            assert "DISK-03" in fail(log, "node", "check", "--scrub", "--node", log.config)
+            assert "damaged-disk.md" in fail(log, "withdraw", "second-model@1", "--reason", "safety", "--yes")
+            log.run("attest", "withdrawal", "--about", release, "--reason", "safety", "--since", "2027-01-01", "--wait")
+        finally:
+            node.send_signal(signal.SIGTERM)
+            node.communicate(timeout=PATIENCE)
+    assert "DISK-03" in fail(log, "node", "check", "--node", log.config)
+
+
+def fail(log, *words):
+    with log.start(*words) as process:
+        printed = "".join(filter(None, process.communicate(timeout=PATIENCE)))
+    assert process.returncode == 2, printed
+    return printed

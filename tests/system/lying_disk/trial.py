@@ -2,6 +2,7 @@
 
 import random
 import re
+import secrets
 import shutil
 import signal
 import time
@@ -18,6 +19,7 @@ from system.lying_disk import faults
 from system.lying_disk.network import BrokenPromiseError, require
 
 MOMENTS = {"running": 5, "stopped": 3, "killed": 2}
+IDLE_RECOVERY_SECONDS = 10
 QUEUED = 5  # entries that the victim acknowledges just before the fault
 
 
@@ -92,9 +94,26 @@ def wait_until_whole(network, name):
         return has_begun and state.began is not None and state.stage is None and not state.unrepaired
 
     network.wait(is_whole, f"{name} has scrubbed and repaired its store")
-    network.wait_until_ready(name)
+    wait_until_recovered(network, name)
     skipped = ScrubRecord(data, 1).state.skipped
     require(skipped is None, f"the scrub skipped a part: {skipped}")
+
+
+def wait_until_recovered(network, name):
+    """Wait until a node is ready, while the log has some traffic.
+
+    A validator that lost its state must see two more views. An idle log makes them only after a backoff, which grows
+    with each loss on the same day (A12), and the campaign causes dozens within minutes.
+    """
+
+    def is_recovered():
+        status = network.status(name)
+        if status.get("recovery") and status["recovery"]["seconds"] > IDLE_RECOVERY_SECONDS:
+            network.post(network.validators[0], f"traffic{secrets.token_hex(4)}", 1)
+        return status and not status["recovery"]
+
+    network.wait(is_recovered, f"{name} has recovered")
+    network.wait_until_ready(name)
 
 
 def check_served(network, name, healthy, *, must_serve):
