@@ -69,7 +69,19 @@ def test_an_entry_that_no_copy_has_is_named_as_the_cause_and_a_withdrawal_stays_
             log.run("node", "status", "--wait", "--node", log.config)
             assert "DISK-03" in fail(log, "node", "check", "--scrub", "--node", log.config)
             assert "damaged-disk.md" in fail(log, "withdraw", "second-model@1", "--reason", "safety", "--yes")
-            log.run("attest", "withdrawal", "--about", release, "--reason", "safety", "--since", "2027-01-01", "--wait")
+            log.run(
+                "attest",
+                "withdrawal",
+                "--about",
+                release,
+                "--reason",
+                "safety",
+                "--since",
+                "2027-01-01",
+                "--wait",
+                "--node",
+                log.config,
+            )
         finally:
             node.send_signal(signal.SIGTERM)
             node.communicate(timeout=PATIENCE)
