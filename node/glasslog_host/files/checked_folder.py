@@ -20,7 +20,7 @@ _LINES = re.compile(rb"(?:[!-~]+(?: [0-9a-f]{8}){1,2}\n)+")
 
 
 def compute_checksum(data: bytes) -> bytes:
-    """Return the checksum of a file's content, as it stands in ``.checksums``."""
+    """Return the checksum of a file's content, as ``.checksums`` has it."""
     return b"%08x" % zlib.crc32(data)
 
 
