@@ -77,7 +77,9 @@ class ViewTimer:
 
     def _is_absent(self, index: int) -> bool:
         r = self._r
-        return index in self.lagging or (index != r.index and r.presence.is_gone(index, r.now.mono))
+        # When one certificate finalizes many heights, every status that is in flight looks far behind.
+        is_skipped = index in sorted(self.lagging)[: r.membership.faults]
+        return is_skipped or (index != r.index and r.presence.is_gone(index, r.now.mono))
 
     def leave_view(self) -> None:
         """Record how the current view went, before the replica enters a later one."""

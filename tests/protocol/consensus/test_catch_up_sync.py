@@ -103,6 +103,18 @@ def test_view_of_a_leader_that_is_far_behind_is_skipped_without_a_timeout(is_lag
     assert own_kinds(effects) == [VoteKind.NULLIFY] * is_lagging
 
 
+def test_statuses_from_before_a_long_finalized_chain_do_not_skip_every_leader() -> None:
+    bench = Bench()
+    last = TIMING.far_behind + 4
+    for view in range(1, last + 1):
+        bench.finalize(view)
+    for peer in ("v1", "v2", "v3"):
+        bench.hear(peer, status(0))
+    bench.hear("lab", body(ONE))
+    bench.hear("v2", Have((ONE.ref,)))
+    assert own_kinds(bench.hear("v1", certify(last + 1, VoteKind.NULLIFY))) == []
+
+
 def test_block_of_a_later_epoch_accuses_nobody() -> None:
     """Gossip brings it from an honest lab whose status a node that is catching up has not heard."""
     block = make_block(GENESIS_HASH, "lab", 1, GENESIS_HASH, 0, 1, term=EpochRules(2, Rules.of(2)))
