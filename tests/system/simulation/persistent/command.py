@@ -10,18 +10,19 @@ from enum import Enum
 from hashlib import sha256
 
 from glasslog.consensus.messages import BlockBody, Message
+from glasslog.rule_versions import NEWEST, ONLINE_CHANGES_FROM
 from system.simulation.oracles.budgets import BURST_PERIODS
 from system.simulation.persistent.magnitude_plan import draw_magnitudes
 from system.simulation.persistent.magnitude_run import MagnitudeRun
 from system.simulation.persistent.plan import Plan, draw_plan
 from system.simulation.persistent.run import Run
 from system.simulation.replay import Tally
-from system.simulation.swarm import draw_rules
 
 MODES: dict[str, tuple[Callable[[int, int, int], Plan], type[Run]]] = {
     "persistent": (draw_plan, Run),
     "magnitudes": (draw_magnitudes, MagnitudeRun),
 }
+DEFAULT_RULES = {"persistent": ONLINE_CHANGES_FROM, "magnitudes": NEWEST.version}  # of a replay
 
 
 def command_of(about: str, validators: int, seed: int, rules: int) -> str:
@@ -102,7 +103,7 @@ def describe_value(value: object) -> str:
 def replay(options: argparse.Namespace) -> int:
     """Print the account of one seed, and return 1 if it fails."""
     draw, make_run = MODES[options.about]
-    plan = draw(options.validators, options.seed, options.rules or draw_rules(options.about, options.seed))
+    plan = draw(options.validators, options.seed, options.rules or DEFAULT_RULES[options.about])
     run = make_run(shrink(plan, make_run) if options.shrink else plan)
 
     def note_message(sender: str, receiver: str, message: Message) -> None:

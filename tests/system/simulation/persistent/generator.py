@@ -18,6 +18,7 @@ from glasslog.limits import RUN_HEIGHTS_MAX
 from glasslog.reconfiguration.approvals import Decision
 from glasslog.reconfiguration.messages import Change
 from system.simulation import suite
+from system.simulation.node import Disk
 from system.simulation.online.operators import DAY, approve
 from system.simulation.persistent.mutation import draw_distance
 from system.simulation.persistent.network import SimulatedNetwork
@@ -42,7 +43,6 @@ class Generator:
         self.network = network
         self.name = name
         self.random = random
-        self.disk = network.disks[name]
         self.requested_height = 1  # where the next run begins: as last requested, or after the previous run
         self.nonce = bytes(16)  # of the last recovery request
         self._recorded = defaultdict[type, deque[m.Message]](lambda: deque(maxlen=RECORDED_MAX))
@@ -52,6 +52,10 @@ class Generator:
     @property
     def replica(self) -> Replica:
         return self.network.replicas[self.name]
+
+    @property
+    def disk(self) -> Disk:
+        return self.network.disks[self.name]
 
     @property
     def epoch(self) -> int:

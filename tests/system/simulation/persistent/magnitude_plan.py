@@ -37,13 +37,14 @@ def draw_magnitudes(validators: int, seed: int, rules: int = NEWEST.version) -> 
     tolerated = (validators - 1) // 3
     byzantine = sorted(names[: random.choice((0, tolerated, tolerated, tolerated))])
     labs = ["bad-lab"] if not byzantine or random.random() < 0.25 else []
+    delay = random.choice((10, 20, 30))
     plan = Plan(
         validators,
         seed,
         rules=max(rules, ONLINE_CHANGES_FROM),
         faulty=(*byzantine, *labs),
-        delay=random.choice((10, 20, 30)),
-        faulty_delay=random.choice((4, 10)),
+        delay=delay,
+        faulty_delay=random.choice((4, delay)),
         bandwidth=BANDWIDTH,
         quota_bytes=random.choice(QUOTAS),
         slow=names[-1] if random.random() < 0.75 else None,

@@ -18,10 +18,9 @@ from system.simulation.cluster import MakeReplica
 from system.simulation.oracles.budgets import BURST_PERIODS
 from system.simulation.oracles.violation import Violation
 from system.simulation.persistent.bulk_authors import PERIOD, Flooder, PacedAuthor
-from system.simulation.persistent.faulty_member import FaultyMember
 from system.simulation.persistent.history import History
 from system.simulation.persistent.network import RECONFIGURATION_MS_MAX, Submission
-from system.simulation.persistent.plan import BULK_AUTHOR, Dating, Flood, Flooding, Plan, Replaying
+from system.simulation.persistent.plan import BULK_AUTHOR, Dating, Flood, Flooding, Plan, Replay, Replaying
 from system.simulation.persistent.replays import list_replayed
 from system.simulation.persistent.run import PUBLICATION_MS_MAX, Run
 from system.simulation.persistent.work import WorkMeter
@@ -42,22 +41,30 @@ class MagnitudeRun(Run):
         self._random = Random(f"magnitude run {plan.validators} {plan.seed}")
         self._via = next(name for name in plan.honest if name not in (plan.absent, plan.slow))
         self._awaited_epoch = 0
+        self._replays = [fault for fault in plan.faults if isinstance(fault, Replaying)]
         self._history: History | None = None
         if plan.gap is not None and plan.absent is not None:
             self._history = History(self.network, plan.absent, views=plan.gap.views, heights=plan.gap.heights)
 
+    def _build_history(self) -> None:
+        """Leave the log in a view whose leader will propose on an old parent, if there is one."""
+        super()._build_history()
+        leaders = {fault.member for fault in self._replays if fault.what is Replay.OLD_PARENT}
+        for _ in self.network.validators:
+            if leaders and self.network.leader("lab") not in leaders:
+                self._await_publication(self.network.submit())
+
     def _bring_back(self, absent: str) -> None:
+        for fault in self._replays:
+            self.network.later(fault.delay, partial(self._replay, fault, absent))
         meter = self.network.meters[absent] = WorkMeter(absent)
-        for member in self.members:
-            for fault in self.plan.faults:
-                if isinstance(fault, Replaying) and fault.member == member.name:
-                    self.network.later(fault.delay, partial(self._replay, member, fault, absent))
         super()._bring_back(absent)
         del self.network.meters[absent]
         self.catch_up_work = meter.total
 
-    def _replay(self, member: FaultyMember, fault: Replaying, victim: str) -> None:
+    def _replay(self, fault: Replaying, victim: str) -> None:
         assert self._history is not None
+        member = next(member for member in self.members if member.name == fault.member)
         for message in list_replayed(fault, self._history, member.generator, victim):
             self.network.send(member.name, victim, message)
 
@@ -164,8 +171,10 @@ class MagnitudeRun(Run):
         network = self.network
         assert plan.bandwidth is not None
         thinnest = min(network.bandwidth(name, self._via) or plan.bandwidth for name in plan.honest)
-        limit = int(bursts * BURST_PERIODS * plan.quota_bytes / thinnest) + PUBLICATION_MS_MAX
+        transfer = int(bursts * BURST_PERIODS * plan.quota_bytes / thinnest)
+        limit = transfer + PUBLICATION_MS_MAX
         began = network.now
+        self._congested_until = began + transfer  # the first block may be published before the bursts have arrived
         if plan.slow is not None:
             network.meters[plan.slow] = WorkMeter(plan.slow)
         is_published = False

@@ -35,13 +35,21 @@ def _draw_skipped(history: History, random: Random, count: int) -> list[int]:
 
 
 def _propose_on_old_parent(history: History, generator: Generator, victim: str, count: int) -> Iterator[Message]:
-    """Yield proposals on the victim's last height, each after the certificate with which the victim enters its view."""
+    """Yield proposals on the victim's last height: for old views, each after its certificate, and the current one."""
     network = generator.network
     parent = network.disks[victim].durable.last_final
     validators = len(network.validators)
-    first = history.views - count * validators
+
+    def propose(view: int) -> Message:
+        place = 1, view, parent.height + 1, parent.view, parent.digest
+        return generator.sign(SignedProposal(Proposal(*place, network.clock.wall, (), 1, bytes(32)), b""))
+
+    first = history.views - (count - 1) * validators
     for view in range(first, history.views):
         if network.validators[view % validators] == generator.name and view - 1 not in history.proposals:
             yield history.certify(view - 1, VoteKind.NULLIFY)
-            place = 1, view, parent.height + 1, parent.view, parent.digest
-            yield generator.sign(SignedProposal(Proposal(*place, network.clock.wall, (), 1, bytes(32)), b""))
+            yield propose(view)
+    final = generator.disk.durable.finalize_certificate
+    if final is not None and network.leader(generator.name) == generator.name:
+        yield final
+        yield propose(generator.replica.view)

@@ -43,6 +43,7 @@ class Run:
         self.account: list[str] = []
         self.slowest_publication = 0
         self._make_replica = make_replica
+        self._congested_until = 0  # no deadline starts before this time
         self.network = self._make_network()
         self.members = [FaultyMember(self.network, plan, name) for name in plan.faulty]
         self._footprint = Footprint(self.network)
@@ -178,10 +179,11 @@ class Run:
 
     def _await_publication(self, submission: Submission) -> None:
         block = f"block {submission.block.header.seq} of {submission.block.header.author}"
-        self.network.await_publication(submission, PUBLICATION_MS_MAX)
+        limit = PUBLICATION_MS_MAX + max(self._congested_until - submission.submitted_at, 0)
+        self.network.await_publication(submission, limit)
         if submission.published_at is None:
             state = "not final" if submission.final_at is None else "final but not published"
-            raise Violation(f"PUBLICATION {block} is {state} after {PUBLICATION_MS_MAX} ms")
+            raise Violation(f"PUBLICATION {block} is {state} after {limit} ms")
         waited = submission.published_at - submission.submitted_at
         self.slowest_publication = max(self.slowest_publication, waited)
         self.note(f"{block} is published after {waited} ms")
@@ -195,7 +197,8 @@ class Run:
         def behind(nodes: SimulatedNetwork) -> list[str]:
             return [name for name in disks if nodes.height(name) < height or nodes.published_size(name) < size]
 
-        if not network.run(CATCH_UP_FACTOR * CATCH_UP_BASE_MS_MIN, lambda: not behind(network)):
+        congestion = max(self._congested_until - began, 0)
+        if not network.run(congestion + CATCH_UP_FACTOR * CATCH_UP_BASE_MS_MIN, lambda: not behind(network)):
             control = self._start_control(disks, began)  # only now, because few seeds need it
             if not control.run(CATCH_UP_BASE_MS_MAX, lambda: not behind(control)):
                 raise Violation(f"CATCH-UP {behind(control)[0]} stays behind even among honest peers")

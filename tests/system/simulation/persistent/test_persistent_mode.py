@@ -99,9 +99,7 @@ def test_lab_that_reaches_one_validator_publishes() -> None:
 def test_replay_prints_the_same_account_each_time(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr(
-        "sys.argv", ["replay", "--about=persistent", "--validators=4", "--seed=1", "--rules=3", "--messages"]
-    )
+    monkeypatch.setattr("sys.argv", ["replay", "--about=persistent", "--validators=4", "--seed=1", "--messages"])
     main()
     first = capsys.readouterr().out
     main()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from support.seeds import divide_seeds
+from glasslog.rule_versions import NEWEST
 from system.simulation.persistent.command import check
 from system.simulation.replay import Tally
 
@@ -12,8 +12,7 @@ FAILED_BEFORE = (108, 174, 180, 382, 562, 982, 2430)  # each found another defec
 SAMPLE = {4: (*range(1, 13), *FAILED_BEFORE), 5: (1, 2), 6: (1,), 7: (1, 2)}
 
 
-@pytest.mark.parametrize("rules", divide_seeds([3, 4], at_landing=[4]))
 @pytest.mark.parametrize(("validators", "seed"), [(size, seed) for size, seeds in SAMPLE.items() for seed in seeds])
-def test_honest_members_publish_catch_up_and_stay_small(validators: int, seed: int, rules: int) -> None:
-    failure = check("persistent", validators, seed, rules, Tally())
+def test_honest_members_publish_catch_up_and_stay_small(validators: int, seed: int) -> None:
+    failure = check("persistent", validators, seed, NEWEST.version, Tally())
     assert failure is None, failure

@@ -1,6 +1,6 @@
 """Count and bound the work of a replica's steps, without knowing its code and without timing it.
 
-The unit is an event of Python's tracer: a line, a call or a return. A million take about 30 ms without the tracer.
+The unit is an event of Python's tracer: a line, a call or a return.
 """
 
 from __future__ import annotations
