@@ -145,10 +145,10 @@ class BlockExchange:
     def _trace(self, refs: Iterable[Ref]) -> set[bytes]:
         """Return the hashes of these blocks and of their ancestors, as far as the links are known."""
         hashes: set[bytes] = set()
-        for ref in refs:
+        for ref in sorted(refs, key=lambda ref: ref.seq):  # so that each walk ends where an earlier one began
             block_hash: bytes | None = ref.hash
             for _ in range(PENDING_BLOCKS_PER_AUTHOR_MAX):  # a faulty author can link any number of blocks
-                if block_hash is None:
+                if block_hash is None or block_hash in hashes:
                     break
                 hashes.add(block_hash)
                 block_hash = self._find_previous(ref.author, block_hash)
@@ -177,9 +177,9 @@ class BlockExchange:
     def _record_arrival(self, peer: str, block: Block, asked: list[tuple[Key, BlockRequest]]) -> None:
         r, author = self._r, block.header.author
         self._fetcher.arrived(block, is_unrequested_from_author=peer == author and not asked)
+        self._download.measure(block)  # before a download begins, or its first requests overfill the peers' queues
         if not asked:
             return
-        self._download.measure(block)
         r.requests.received(peer, asked[0][0], block.body_bytes, r.now.mono)
         self._end_responses(peer, block.ref, asked)
         is_proposed = any(isinstance(key[1], Ref) for key, _ in asked)
@@ -217,7 +217,8 @@ class BlockExchange:
         self._over_credit = set(filter(self._budget.is_exceeded, self._over_credit))
         if not (r.block_pool.has_extra_forks or self._over_credit):
             return
-        proposals = [proposal for proposal in r.branches.proposals.values() if not self._is_abandoned(proposal)]
+        fetched = self._fetcher.list_needed()
+        proposals = [each for each in r.branches.proposals.values() if not self._is_abandoned(each, fetched)]
         needed = self._trace(ref for proposal in proposals for ref in proposal.advance)
         for author in r.block_pool.authors():
             stored = r.block_pool.list_blocks(author)
@@ -229,14 +230,14 @@ class BlockExchange:
         if dropped:
             r.persist(DroppedBlocks(dropped))
 
-    def _is_abandoned(self, proposal: Proposal) -> bool:
+    def _is_abandoned(self, proposal: Proposal, fetched: set[bytes]) -> bool:
         """Return whether only its leader's signature speaks for a proposal of another view than the current one."""
         r, digest = self._r, proposal.digest
         round_ = r.tally.rounds.get(proposal.view)
         if round_ is None or round_.find_proposal(digest) is None or r.branches.is_executed(digest):
             return False
         vote = round_.own.get(VoteKind.NOTARIZE)
-        return (vote is None or vote.digest != digest) and not self._fetcher.is_needed(digest)
+        return (vote is None or vote.digest != digest) and digest not in fetched
 
     def blame_authors(self, view: int) -> None:
         """Penalise the authors whose proposed blocks were missing in a nullified view (A9)."""

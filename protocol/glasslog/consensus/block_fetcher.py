@@ -14,7 +14,7 @@ from glasslog.consensus.block_download import BLOCKS, BlockDownload
 from glasslog.consensus.epoch_transition import EpochTransition
 from glasslog.consensus.messages import BlockRequest, Proposal, VoteKind
 from glasslog.consensus.replica_state import ReplicaState
-from glasslog.consensus.request_scheduler import Key
+from glasslog.consensus.request_scheduler import INITIAL_RATE, Key
 from glasslog.ledger.block import Ref
 from glasslog.ledger.block_body import Block
 from glasslog.limits import PENDING_BLOCKS_PER_AUTHOR_MAX
@@ -63,9 +63,9 @@ class BlockFetcher:
         own = [] if r.recovery is None else [ref for ref in r.recovery.tips.values() if ref is not None]
         return [ref for ref in (*named, *own) if ref.author == author]
 
-    def is_needed(self, digest: bytes) -> bool:
-        """Return whether this proposal's blocks are fetched."""
-        return any(proposal.digest == digest for proposal, _ in self._list_needed_proposals())
+    def list_needed(self) -> set[bytes]:
+        """Return the digests of the proposals whose blocks are fetched."""
+        return {proposal.digest for proposal, _ in self._list_needed_proposals()}
 
     def want_missing(self) -> None:
         """Declare every needed block that is missing."""
@@ -79,7 +79,9 @@ class BlockFetcher:
                 named.update(proposal.advance)
                 for ref in proposal.advance:
                     self._want_proposed(ref, proposal, is_certified=is_certified)
-        if r.index is not None:
+        # A replica that lags would get offered blocks so late that their proposals had fetched them again.
+        is_lagging = r.finalize_certificate is not None and r.finalize_certificate.view > r.branches.last_final.view
+        if r.index is not None and not is_lagging:
             authors = sorted({*r.block_pool.authors(), *self._announced})
             self._offered_at = {author: self._want_offered(author, named) for author in authors}
         for index, own in () if r.recovery is None else r.recovery.tips.items():
@@ -155,22 +157,30 @@ class BlockFetcher:
         if author in self._announced and self._announced[author].seq <= r.branches.tip(author).seq:
             del self._announced[author]
         stored = {block.ref.hash for block in r.block_pool.forward(author, r.branches.tip(author))}
+        lacks_proposed = any(ref.author == author and ref not in r.block_pool for ref in named)
         requests: dict[str, BlockRequest] = {}
         for peer, ref in self._list_offers(author).items():
             request = None if ref.hash in stored or ref in named else self._missing(ref)
             if request is None or r.needs_name(Ref(author, request.last_seq, request.last_hash)):
                 continue
+            if lacks_proposed and request.first_seq < request.last_seq:
+                continue  # the next proposals would fetch these blocks again before the response has ended
             if self._budget.has_room(author, request.first_seq, r.block_bytes_max(author)):  # its size is unknown
                 requests[peer] = request
         is_overdue = len(requests) > r.membership.faults or author in requests or author not in r.connected
         grace = timing.have_wait if is_overdue else timing.fetch  # one validator may merely be nearer to the author
         since = {peer: self._offered_at.get(author, {}).get(peer, r.now.mono) for peer in requests}
+        # On a slow link, large blocks arrive far apart. A faulty author can delay only its own blocks with this.
+        flow = timing.have_flow + int(self._block_bytes.get(author, 0) / INITIAL_RATE)
         for peer, request in requests.items():
-            due = max(since[peer] + grace, self._find_end_of_flow(request, timing.have_flow))
+            due = max(since[peer] + grace, self._find_end_of_flow(request, flow))
             if r.now.mono < due:
                 r.wake_at(due)
-            else:
+            elif request.first_seq == request.last_seq:
                 self._want(key, request, [peer])
+            else:  # the author's last block says little about these, and a second copy of them all can be costly
+                piece = r.block_bytes_max(author)
+                r.requests.want(key, request, [peer], size=piece, piece=piece)
         return since
 
     def _find_end_of_flow(self, request: BlockRequest, flow: int) -> int:

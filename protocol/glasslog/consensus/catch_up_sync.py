@@ -264,8 +264,8 @@ class SyncClient:
         asked = [request.height for _, request in r.requests.list_asked(peer, RUN) if isinstance(request, RunRequest)]
         is_response = bool(asked) and first <= asked[0] <= last
         is_new = run.certificate.view > r.branches.last_final.view
-        if not is_new and not is_response:
-            return False
+        if not is_response and (not is_new or self._mode.is_active):
+            return False  # otherwise a peer could have the heights executed one at a time, at ten times the cost
         r.tally.verify_certificate(run.certificate)
         if is_response:
             self._credit(peer, RUN, last - asked[0] + 1)

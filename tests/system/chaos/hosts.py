@@ -7,6 +7,7 @@ route or a rule, whoever opened the connection; and whoever listens at that addr
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
 from collections.abc import Iterable, Iterator
@@ -33,9 +34,14 @@ def address_seen(by: int, host: int) -> str:
 
 
 def ip(*words: object) -> str:
-    done = subprocess.run(["ip", *map(str, words)], capture_output=True, text=True, check=False)
+    return _run("ip", *words)
+
+
+def _run(*words: object) -> str:
+    command = [str(word) for word in words]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode != 0:
-        raise OSError(f"ip {' '.join(map(str, words))}: {done.stderr.strip()}")
+        raise OSError(f"{' '.join(command)}: {done.stderr.strip()}")
     return done.stdout
 
 
@@ -107,6 +113,17 @@ class Hosts:
         for host in range(self.count):
             ip("-n", middle, "link", "set", f"to-{host}", "master", "switch")
             ip("-n", self._name(host), "addr", "add", f"{network}.{host + 1}/24", "dev", _WIRE)
+
+    def limit(self, host: int, bits_per_second: int) -> None:
+        """Limit a host's wire in each direction. All of its connections share that rate, and a queue of 100 ms."""
+        for namespace, end in ((self._name(host), _WIRE), (self._name(MIDDLE), f"to-{host}")):
+            bucket = "tbf", "rate", f"{bits_per_second}bit", "burst", "32kb", "latency", "100ms"
+            _run("tc", "-n", namespace, "qdisc", "add", "dev", end, "root", *bucket)
+
+    def count_received(self, host: int) -> int:
+        """Return the bytes that a host's wire has brought it."""
+        (link,) = json.loads(ip("-n", self._name(host), "-json", "-statistics", "link", "show", _WIRE))
+        return int(link["stats64"]["rx"]["bytes"])
 
     def remove(self) -> None:
         """The wires go with the namespaces, and these once no process is in them."""

@@ -214,18 +214,25 @@ async def open_world(folder: Path, *, validators: int) -> AsyncIterator[World]:
                     await fleet.stop()
 
 
-def settle_in(node: Node, host: int, host_of: Mapping[str, int], sockets: Path) -> None:
-    """The node's configuration on its host. Its clients reach it by a unix socket, whatever happens to the wires."""
-    peers = "\n".join(
-        f'"{name}" = "{address_seen(host, other)}:{PORT}"' for name, other in host_of.items() if name != node.name
-    )
+def settle_in(node: Node, host: int, host_of: Mapping[str, int], sockets: Path, switch: str | None = None) -> None:
+    """The node's configuration on its host. Its clients reach it by a unix socket, whatever happens to the wires.
+
+    ``switch`` is the network that was given to ``Hosts.join``, if the nodes use that instead of the proxy.
+    """
+
+    def address(other: int) -> str:
+        if switch is not None:
+            return f"{switch}.{other + 1}"
+        return address_of(host) if other == host else address_seen(host, other)
+
+    peers = "\n".join(f'"{name}" = "{address(other)}:{PORT}"' for name, other in host_of.items() if name != node.name)
     (node.folder / "config.toml").write_text(f"""name = "{node.name}"
 data = "data"
 genesis = "../genesis"
 keys = "keys"
 
 [network]
-listen = "{address_of(host)}:{PORT}"
+listen = "{address(host)}:{PORT}"
 
 [network.peers]
 {peers}

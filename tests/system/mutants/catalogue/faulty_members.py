@@ -88,7 +88,7 @@ MUTANTS = (
         "drops a fork that it voted for",
         "A8",
         EXCHANGE + "third_fork_that_the_validator_voted_for_survives_its_view_and_a_restart",
-        Edit("consensus/block_exchange.py", "if not self._is_abandoned(proposal)", "if proposal.view == r.view"),
+        Edit("consensus/block_exchange.py", "if not self._is_abandoned(each, fetched)", "if each.view == r.view"),
     ),
     _mutant(
         "keeps unsigned proposals in a cache",

@@ -55,7 +55,7 @@ def check_seeds(seeds_by_validators: dict[int, range | tuple[int, ...]]) -> None
 
 
 def test_sample_keeps_every_bound() -> None:
-    check_seeds({4: (5, 7, 20, 37)})  # 37 changes the epoch, and each of the others once failed
+    check_seeds({4: (5, 7, 10, 20, 84)})  # each once failed; a change to the draw moves them
 
 
 @pytest.mark.extended
@@ -78,7 +78,7 @@ def count_catch_up_work(*faults: Replaying) -> int:
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("what", [what for what in Replay if what is not Replay.RUNS], ids=lambda what: what.name)
+@pytest.mark.parametrize("what", Replay, ids=lambda what: what.name)
 def test_nothing_that_a_member_replays_doubles_the_work_of_catching_up(what: Replay) -> None:
     assert count_catch_up_work(Replaying("v3", what, 2_400)) <= 2 * count_catch_up_work()
 
@@ -88,7 +88,7 @@ def test_nothing_that_a_member_replays_doubles_the_work_of_catching_up(what: Rep
 
 @pytest.mark.extended
 @pytest.mark.parametrize("seconds", [6, 30, 300])
-@pytest.mark.parametrize("peers", [("v0", "v1")], ids=["withheld"])
+@pytest.mark.parametrize("peers", [("v0", "v1"), ("v0", "v1", "v2")], ids=["withheld", "sent"])
 @pytest.mark.parametrize("delay", [2, 50])
 def test_pause_is_no_longer_than_a_default_burst_at_10_mbit(seconds: int, peers: tuple[str, ...], delay: int) -> None:
     rate = 1_250
