@@ -159,7 +159,8 @@ def test_block_is_announced_where_a_validator_has_no_link_to_its_author() -> Non
 def test_nobody_asks_for_blocks_that_it_holds() -> None:
     bench = Bench()
     bench.hear("lab", body(ONE), body(TWO), Have((THREE.ref,)))
-    asked = [message for message in sent(bench.wait(TIMING.have_flow)) if isinstance(message, BlockRequest)]
+    flow = TIMING.have_flow + TWO.body_bytes // 128  # and the last block's time at 1 Mbit/s
+    asked = [message for message in sent(bench.wait(flow)) if isinstance(message, BlockRequest)]
     assert set(asked) == {BlockRequest("lab", 3, 3, THREE.hash)}
 
 
