@@ -21,6 +21,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Self
@@ -29,11 +30,18 @@ from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.errors import ProtocolError
 from glasslog.gate.rejections_and_waivers import LISTED_MAX, Fault, GateError, Waive, format_waivers, read_waivers
 from glasslog.gate.submission_check import GATE
-from glasslog.rule_versions import FIRST, Rules
+from glasslog.rule_versions import BUDGETS_FROM, FIRST, Rules
 from glasslog.text.plurals import count_of
 from glasslog_host.contexts import resolve_publisher
 from glasslog_host.errors import OperatingError, as_operating
-from glasslog_host.http.client_errors import DAILY_LIMIT, REJECTED, ClientError, check_not_rejected, describe_forgotten
+from glasslog_host.http.client_errors import (
+    DAILY_LIMIT,
+    QUEUE_FULL,
+    REJECTED,
+    ClientError,
+    check_not_rejected,
+    describe_forgotten,
+)
 from glasslog_lab._submission.combined_calls import Combiner, Submitted
 from glasslog_lab._submission.node_address import NodeAddress, find_node, format_node_command
 from glasslog_lab._submission.node_connection import NodeConnection, unexpected_response
@@ -353,6 +361,8 @@ class Client:
     ) -> Drained:
         """Send all spooled submissions, oldest first, skipping damaged and rejected ones. Safe to interrupt.
 
+        If the node's queue is full, withdrawals and compromise notices are still sent under rules version 4.
+
         Args:
             wait: Block until everything is published, including submissions sent by earlier calls.
             on_receipt: Called with each receipt as it arrives.
@@ -378,30 +388,51 @@ class Client:
             problems = self.spool.take_in(rules)
         problems += self._review_refusals(self.spool)
         receipts = list[Receipt]()
-        for name in self.spool.names():
-            if not is_ours(self.spool.folder / name):
-                continue  # already reported by take_in
+        spool = self.spool
+
+        def send_file(name: str) -> None:
             try:
-                item = self.spool.read(name)
+                item = spool.read(name)
                 if item is not None:
                     item = replace(item, waivers=item.waivers | waivers)
                     if not as_is:
                         self._check_spooled(item)
                     receipts.append(self._send(item, as_is=as_is))
                     on_receipt(receipts[-1])
-            except ClientError as error:
-                # A submission that needs another scope or another day stays queued, and must not hold up a withdrawal.
-                if not error.is_for_good and error.code not in ("ACCESS-04", DAILY_LIMIT):
-                    raise
-                problems.append(error)
             except OperatingError as error:
-                if error.code == "SPOOL-01":
+                if _stops_sending(error):
                     raise
                 problems.append(error)
+
+        names = [name for name in spool.names() if is_ours(spool.folder / name)]  # take_in has reported the others
+        for at, name in enumerate(names):
+            try:
+                send_file(name)
+            except ClientError as error:
+                if error.code == QUEUE_FULL:
+                    self._send_protective(spool, names[at:], send_file, error)
+                raise
         if wait:
             published = self._await_spool(self.spool, on_receipt)
             return Drained(published.receipts, (*problems, *published.problems))
         return Drained(tuple(receipts), (*problems, *self._review_accepted(self.spool, earlier)))
+
+    def _send_protective(
+        self, spool: Spool, names: Sequence[str], send_file: Callable[[str], None], full: ClientError
+    ) -> None:
+        """Send the files that protect readers to a node whose queue is full, after the files that they need (S12)."""
+        from glasslog_lab._submission.protective_files import select_protective  # lazy: a queue is rarely full
+
+        node = self._require_node()
+        if node.fetch_rules_version() < BUDGETS_FROM:
+            return
+        selected = select_protective(spool, names)
+        for name in selected:
+            node.keep_trying_while_full(partial(send_file, name))
+        if any((spool.folder / name).exists() for name in selected) or not selected:
+            return
+        sent = "the node took the spool's withdrawals and notices, and the other files stay queued"
+        full.reword(lambda fact: f"{sent}: {fact}", lambda step: step)
 
     def _review_refusals(self, spool: Spool) -> list[OperatingError]:
         """Requeue what only a proxy refused or the node has accepted since, and report the rest of ``refused``."""
@@ -551,6 +582,14 @@ class Stream:
             self._items, self._tried = self._items[self._tried :], 0
         self._bytes = 0
         return receipts
+
+
+def _stops_sending(error: OperatingError) -> bool:
+    """Return whether the failure of one spooled file would also hit the next."""
+    if not isinstance(error, ClientError):
+        return error.code == "SPOOL-01"
+    # A submission that needs another scope or another day stays queued, and must not hold up a withdrawal.
+    return not error.is_for_good and error.code not in ("ACCESS-04", DAILY_LIMIT)
 
 
 def _describe_forgotten(spool: Spool, key: str) -> OperatingError:

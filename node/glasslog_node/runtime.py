@@ -88,6 +88,7 @@ from glasslog_node.operations.publishing_watch import PublishingWatch
 from glasslog_node.operations.telemetry import Metrics, release_memory
 from glasslog_node.repair.other_copies import RepairRequests
 from glasslog_node.store_io import IndexPacer
+from glasslog_node.submission.budget_pacing import BudgetReading
 from glasslog_node.submission.queue_review import review_queue
 from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_node.submission.service import Author
@@ -344,6 +345,15 @@ class Runtime:
             self.step(OwnBlock(block))
         else:
             self.step(PeerMessage(self.name, BlockBody(block.header, block.entries)))
+
+    def read_budget(self) -> BudgetReading:
+        """Return this author's finalized budget. The local clock may be fast, so it counts only if others agree."""
+        state = self.replica.branches.state
+        clocks = self.replica.clocks
+        moment = now()
+        time_ms = max(state.time, clocks.common(moment)) if clocks.is_backed(moment) else state.time
+        tip = state.frontier.get(self.name)
+        return BudgetReading(state.paid_until.get(self.name, 0), 0 if tip is None else tip.seq, time_ms)
 
     def offer_change(self, approved: ApprovedChange) -> None:
         """Give the replica a stored reconfiguration. One of a later epoch only lets this node dial its peers."""

@@ -1,7 +1,8 @@
-"""The acknowledged items that a reconfiguration or damage has barred from the log (storage.md, S12, S22).
+"""The acknowledged items that leave the queue out of turn: rejected and promoted ones (storage.md, S12, S22).
 
-A rejected item keeps its position in the spool, and blocks skip that position. If its sender submits it again, it gets
-a second position, to which the rejection points. The rows are in ``meta``, so a store without any keeps its format.
+Such an item keeps its position in the spool, and blocks skip that position. If the sender of a rejected item submits it
+again, it gets a second position, to which the rejection points. A promoted item is in a block that passed earlier
+items, and its row has its entry number. The rows are in ``meta``, so a store without any keeps its format.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from glasslog_store import schema
 from glasslog_store.lmdb_environment import Databases, ReadTxn, WriteTxn
 
 _ROW = struct.Struct(">BQQ")
+_PROMOTED = b"\0"  # in place of a reason, before the entry number
 _TOTAL = struct.Struct(">QQ")
 
 
@@ -39,6 +41,14 @@ class Rejection:
 
 
 @dataclass(frozen=True, slots=True)
+class Promotion:
+    """The entry number of the item at ``position``, whose block was closed while earlier items waited."""
+
+    position: int
+    number: int
+
+
+@dataclass(frozen=True, slots=True)
 class RejectedTotal:
     """The number of rejected items that were not queued again, and the Unix time of the latest rejection."""
 
@@ -50,19 +60,21 @@ def _key(position: int) -> bytes:
     return schema.META_REJECTED_ITEM + schema.u64(position)
 
 
-def _decode(position: int, value: bytes | memoryview) -> Rejection:
+def _decode(position: int, value: bytes | memoryview) -> Rejection | Promotion:
+    if value[:1] == _PROMOTED:
+        return Promotion(position, schema.read_u64(bytes(value[1:])))
     reason, epoch, requeued_at = _ROW.unpack_from(value)
     return Rejection(position, Reason(reason), epoch, requeued_at)
 
 
-def find(txn: ReadTxn | WriteTxn, db: Databases, position: int) -> Rejection | None:
-    """Return the rejection of a position, if there is one."""
+def find(txn: ReadTxn | WriteTxn, db: Databases, position: int) -> Rejection | Promotion | None:
+    """Return why blocks skip a position, if they do."""
     value = txn.get(_key(position), db=db.meta)
     return None if value is None else _decode(position, value)
 
 
-def between(txn: ReadTxn | WriteTxn, db: Databases, start: int, end: int) -> Iterator[Rejection]:
-    """Yield the rejections of the positions ``start..end-1``, in order."""
+def between(txn: ReadTxn | WriteTxn, db: Databases, start: int, end: int) -> Iterator[Rejection | Promotion]:
+    """Yield the rejections and promotions of the positions ``start..end-1``, in order."""
     with txn.cursor(db.meta) as cursor:
         more = cursor.set_range(_key(start))
         while more and (key := bytes(cursor.key())) < _key(end):
@@ -71,34 +83,56 @@ def between(txn: ReadTxn | WriteTxn, db: Databases, start: int, end: int) -> Ite
 
 
 def skip(txn: WriteTxn, db: Databases, position: int) -> int:
-    """Return the first position from this one on that is not rejected."""
+    """Return the first position from this one on that is neither rejected nor promoted."""
     while find(txn, db, position) is not None:
         position += 1
     return position
 
 
-def trace(txn: ReadTxn | WriteTxn, db: Databases, first: int, count: int) -> tuple[list[range], dict[int, Rejection]]:
-    """Return where a submission's items are now: ranges of positions, and the rejections by the items' places in it."""
-    ranges, rejected = list[range](), dict[int, Rejection]()
+def trace(
+    txn: ReadTxn | WriteTxn, db: Databases, first: int, count: int
+) -> tuple[list[range | Promotion], dict[int, Rejection]]:
+    """Return where a submission's items are now, in its order, and the rejections by the items' places in it."""
+    parts: list[range | Promotion] = []
+    rejected: dict[int, Rejection] = {}
 
     def extend(start: int, stop: int) -> None:
-        if ranges and ranges[-1].stop == start:
-            start = ranges.pop().start
-        if start < stop:
-            ranges.append(range(start, stop))
+        last = parts[-1] if parts else None
+        if isinstance(last, range) and last.stop == start:
+            parts[-1] = range(last.start, stop)
+        elif start < stop:
+            parts.append(range(start, stop))
 
     reached = first
     for original in between(txn, db, first, first + count):
         extend(reached, original.position)
-        reached, latest = original.position + 1, original
-        while latest.requeued_at and (again := find(txn, db, latest.requeued_at)) is not None:
-            latest = again
-        if latest.requeued_at:
+        reached = original.position + 1
+        latest = _follow(txn, db, original)
+        if isinstance(latest, Promotion):
+            parts.append(latest)
+        elif latest.requeued_at:
             extend(latest.requeued_at, latest.requeued_at + 1)
         else:
             rejected[original.position - first] = latest
     extend(reached, first + count)
-    return ranges, rejected
+    return parts, rejected
+
+
+def _follow(txn: ReadTxn | WriteTxn, db: Databases, row: Rejection | Promotion) -> Rejection | Promotion:
+    """Return the latest row of an item, which may have been queued again several times."""
+    while isinstance(row, Rejection) and row.requeued_at and (again := find(txn, db, row.requeued_at)) is not None:
+        row = again
+    return row
+
+
+def promote(txn: WriteTxn, db: Databases, promotion: Promotion) -> None:
+    """Record that an item is in a block."""
+    txn.put(_key(promotion.position), _PROMOTED + schema.u64(promotion.number), db=db.meta)
+
+
+def demote(txn: WriteTxn, db: Databases, position: int) -> None:
+    """Let a promoted item wait in its place again, because its block was reopened."""
+    txn.delete(_key(position), db=db.meta)
 
 
 def keep(txn: WriteTxn, db: Databases, rejection: Rejection, item: bytes, now_ms: int) -> None:

@@ -14,6 +14,7 @@ from glasslog.ledger.block_body import Block
 from glasslog.ledger.ledger import Tip
 from glasslog.rule_versions import FIRST_TERM, EpochRules
 from glasslog_node.operations.telemetry import Metrics
+from glasslog_node.submission.budget_pacing import BudgetPacer, BudgetReading
 from glasslog_node.submission.service import Author, AuthorLimits, Signer
 from glasslog_store import Store, create_guard, default_guard_path
 from node.store_world import World
@@ -50,6 +51,11 @@ class Office:
         def offer(block: Block | HeldBlock) -> None:
             offered.append(HeldBlock(block.ref, block.leaf, block.entries) if isinstance(block, Block) else block)
 
+        def read_budget() -> BudgetReading:
+            state = world.state
+            tip = state.frontier.get(AUTHOR)
+            return BudgetReading(state.paid_until.get(AUTHOR, 0), tip.seq if tip else 0, world.clock_ms + state.height)
+
         author = Author(
             Signer(AUTHOR, world.genesis_hash, KEY.sign, term),
             store,
@@ -58,6 +64,7 @@ class Office:
             wall_ms=lambda: 5_000,
             metrics=Metrics(),
             lost=store.state_lost,
+            budget=BudgetPacer(limits.quota_bytes, read_budget) if world.membership.has_budgets else None,
         )
         return cls(path, world, store, author, offered, term=term)
 
@@ -77,9 +84,9 @@ class Office:
             term=self.term,
         )
 
-    def finalize(self) -> None:
-        """Make a height of every block that is sealed and not final."""
-        blocks = [self.check(held) for held in self.store.unfinal_blocks()]
+    def finalize(self, count: int | None = None) -> None:
+        """Make a height of the blocks that are sealed and not final: all, or the first `count`."""
+        blocks = [self.check(held) for held in self.store.unfinal_blocks()[:count]]
         for block in blocks:
             self.world.blocks[block.ref] = block
             self.world.tips[AUTHOR] = Tip(block.header.seq, block.hash, block.next_entry)

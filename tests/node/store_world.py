@@ -91,6 +91,7 @@ class World:
     blocks: dict[Ref, Block] = field(default_factory=dict[Ref, Block])
     leaves: list[bytes] = field(default_factory=list[bytes])
     digest: bytes = b""
+    clock_ms: int = 10_000
 
     def __post_init__(self) -> None:
         self.genesis = genesis_leaves(self.network)
@@ -133,7 +134,7 @@ class World:
         last = {block.header.author: block for block in blocks}
         advance = tuple(last[author].ref for author in sorted(last))
         epoch = self.membership.epoch
-        place = HeightPosition(height, self.view, epoch, 10_000 + height)
+        place = HeightPosition(height, self.view, epoch, self.clock_ms + height)
         chains = {name: [BlockSummary.of(b) for b in blocks if b.header.author == name] for name in last}
         plan = extend(parent, self.membership, place, advance, lambda _, ref: chains[ref.author])
         assert plan is not None

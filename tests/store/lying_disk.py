@@ -218,7 +218,7 @@ class Trial:
         _, rows = store.spooled_batches(0)
         queued = {position: item for first, items in rows for position, item in enumerate(items, first)}
         first_waiting = sum(len(batch.items) for batch in self.sample.batches[:2])
-        skipped = store.rejected_positions(0, max(queued) + 1)
+        skipped = store.settled_positions(0, max(queued) + 1)
         found = [item for position, item in queued.items() if position >= first_waiting and position not in skipped]
         assert sorted(found) == sorted(item for batch in waiting for item in batch.items)
 

@@ -32,6 +32,7 @@ from glasslog_artifacts.files.locations import mask_credentials
 from glasslog_artifacts.weights.model_digests import ModelMeasurement
 from glasslog_host.contexts import ADDRESS_PREFIXES, OPTION, Setting, resolve_policy, resolve_token_file
 from glasslog_host.errors import OperatingError, as_operating, refuse
+from glasslog_host.http.submission_client import explain_budget_wait, read_budget_wait
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._submission.rejected_keys import skip_rejected
 from glasslog_lab.client import Client, ClientError
@@ -298,6 +299,9 @@ class LogSession:
                     break
                 if time.monotonic() >= deadline:
                     fact = f"the node accepted the attestations, but they were not published within {self._timeout:g} s"
+                    if wait := read_budget_wait(state):
+                        step = "the node logs them by itself, so run the same command again after that time"
+                        refuse("PUBLISH-08", f"{fact}: {explain_budget_wait(wait)}", step)
                     refuse("PUBLISH-08", fact, f"see why with `{self.status_command}`, then run the same command again")
         self._size, self._progress = max(size, self._size), self._progress and _LOGGED
         self.open(self._size)

@@ -61,9 +61,11 @@ _LOG = "To join a running network: the URL of one of its nodes or mirrors, a mir
 _POLICY = "With --log: the network's trust policy."
 _PEER = "With --log: the address of a member's node. Repeatable."
 _RULES = (
-    "The rules version with which the network begins. Under version 3, members change without halting the log. All "
-    "founders must give the same, before any node is set up, and cannot revoke it."
+    "The rules version with which the network begins. From version 3, members change without halting the log, and "
+    "version 4 gives each author a byte budget. All founders must give the same, before any node is set up, and "
+    "cannot revoke it."
 )
+_QUOTA_BYTES = "The most bytes that the member may submit per consensus height; from rules version 4, also per 30 s."
 _RESTORED = "The keys come from a backup and were used before. The node then consults its peers before it votes."
 
 
@@ -79,9 +81,7 @@ def new_member(  # noqa: PLR0913, PLR0917 - a command's options
     quota_entries: Annotated[
         int, typer.Option(min=0, help="The most entries that the member may submit per consensus height.")
     ] = BLOCK_ENTRIES_MAX,
-    quota_bytes: Annotated[
-        int, typer.Option(min=0, help="The most bytes that the member may submit per consensus height.")
-    ] = BLOCK_BYTES_MAX,
+    quota_bytes: Annotated[int, typer.Option(min=0, help=_QUOTA_BYTES)] = BLOCK_BYTES_MAX,
     governance: Annotated[str | None, typer.Option(metavar="FOLDER|URI", help=_GOVERNANCE)] = None,
     waives: WaiverFlag = False,
     json: JsonFlag = False,

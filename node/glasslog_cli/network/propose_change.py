@@ -66,7 +66,7 @@ _NEW_FINGERPRINT = (
     "the change has a new fingerprint, and a key approves only one per epoch. If any institute has approved the "
     "earlier one, do not send this file: continue with that institute's approval file, which contains the change"
 )
-_EXPIRES = "Under rules version 3: how long approvals remain valid, as a duration such as 7d or 12h, or a date."
+_EXPIRES = "From rules version 3: how long approvals remain valid, as a duration such as 7d or 12h, or a date."
 _VALIDITY, _VALIDITY_MAX = "30d", "366d"
 _QUOTA_FORM = re.compile(r"([^=]+)=(\d{1,10}),(\d{1,10})")
 _ROLES = {role.name.lower(): role for role in Role}

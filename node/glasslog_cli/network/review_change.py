@@ -6,6 +6,7 @@ import re
 import sys
 from collections.abc import Iterator
 from dataclasses import replace
+from math import ceil
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
@@ -14,12 +15,14 @@ import typer
 from glasslog.consensus.closing_statement import list_claims
 from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.errors import AdmissionError
+from glasslog.ledger import budget
 from glasslog.ledger.entry import Member, Role
 from glasslog.ledger.membership import Membership
 from glasslog.ledger.timestamps import format_timestamp
 from glasslog.reconfiguration.approvals import Stopped
 from glasslog.reconfiguration.validation import list_new_keys, list_next_members
-from glasslog.rule_versions import ONLINE_CHANGES_FROM
+from glasslog.rule_versions import BUDGETS_FROM, ONLINE_CHANGES_FROM
+from glasslog.text.durations import format_duration
 from glasslog.trust.policy import make_policy
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_lines, print_result
@@ -32,6 +35,7 @@ from glasslog_host.keys.membership_requests import MEMBER_KEYS
 from glasslog_host.shell_commands import format_command
 
 _ROLES = {Role.VALIDATOR: "a validator", Role.AUTHOR: "an author", Role.OBSERVER: "an observer"}
+_LINKS_MBIT = (10, 100, 1_000, 10_000)
 _NEW_POLICY = "Write the next epoch's trust policy to this file, for readers that cannot follow the transition."
 ADD_STATEMENT = (
     "ask whether any institute has approved this change. If none has, add the statement with --closing. Otherwise "
@@ -103,6 +107,7 @@ def describe_file(file: ChangeFile) -> Iterator[str]:
         )
         return
     yield describe_strength(before, after)
+    yield from _describe_budgets(after, _next_version(file))
     yield from _describe_independence(before, after)
     yield from _describe_readers(file)
     if (terms := file.terms) is None:
@@ -114,6 +119,24 @@ def describe_file(file: ChangeFile) -> Iterator[str]:
     else:
         yield f"This needs no closing. Once it is approved, any member can apply it until {expiry}"
     yield from _describe_approvals(file, terms.digest)
+
+
+def _sum_budgets(members: Membership) -> tuple[float, int]:
+    """Return the rate of all authors' byte budgets in Mbit/s, and the bytes of their bursts (L18)."""
+    quotas = sum(member.quota_bytes for member in members.members if member.author_key and member.quota_entries)
+    return quotas * 8 / budget.PERIOD_MS / 1000, quotas * budget.BURST_MS // budget.PERIOD_MS
+
+
+def _describe_budgets(members: Membership, version: int) -> Iterator[str]:
+    """Yield what the slowest validator's link must carry, and the pause that the bursts can cause on it."""
+    if version < BUDGETS_FROM:
+        return
+    rate, burst_bytes = _sum_budgets(members)
+    yield f"The byte budgets add up to {rate:,.2f} Mbit/s, which every validator's link must carry"
+    links = [link for link in _LINKS_MBIT if link > rate][:2] or [ceil(2 * rate)]
+    times = [f"{format_duration(ceil(burst_bytes * 8 / link / 1e6))} at {link:,} Mbit/s" for link in links]
+    yield f"  all bursts together, {burst_bytes / (1 << 20):,.0f} MiB, take {' and '.join(times)}"
+    yield "  the log can pause for that long if a quorum needs a validator with such a link"
 
 
 def _describe_independence(before: Membership, after: Membership) -> Iterator[str]:
@@ -128,7 +151,10 @@ def _describe_readers(file: ChangeFile) -> Iterator[str]:
     """Warn about auditors and light clients whose software cannot follow the log past the reconfiguration."""
     if file.present.epoch == 1 and not file.founded.is_waived:  # no release up to 0.3.0 reads a log with the waiver
         yield "Release 0.1.0 will report the log as broken after this change: tell auditors to upgrade first"
-    if file.version >= ONLINE_CHANGES_FROM and file.expires is None:
+    if file.version >= BUDGETS_FROM:
+        if not file.present.has_budgets:
+            yield "Under rules version 4, every node, auditor and pipeline that reads the log needs release 0.8.0 or later"
+    elif file.version >= ONLINE_CHANGES_FROM and file.expires is None:
         yield "Under rules version 3, every node, auditor and pipeline that reads the log needs release 0.6.0 or later"
     lost = {closing.name for closing in file.closings} - _list_kept(
         file
@@ -236,6 +262,8 @@ def change_value(file: ChangeFile) -> dict[str, Any]:
     names = [{member.name for member in before.members}, {*requested}]
     kept = {name: replace(member, waives=before.is_waived) for name, member in requested.items()}
     approvable = None if after is None else file.terms or file.change
+    has_budgets = after is not None and _next_version(file) >= BUDGETS_FROM
+    rate, burst_bytes = _sum_budgets(after) if after is not None and has_budgets else (None, None)
     return {
         "network": file.founded.network,
         "ends": before.epoch,
@@ -247,6 +275,8 @@ def change_value(file: ChangeFile) -> dict[str, Any]:
         "quorum": None if after is None else after.quorum,
         "faults": None if after is None else after.faults,
         "independence": None if after is None else after.independence.to_value(),
+        "budgets_mbit_per_second": rate,
+        "bursts_bytes": burst_bytes,
         "ends_waiver": None if after is None else before.is_waived and not after.is_waived,
         "closed": sorted({closing.name for closing in file.closings}),
         "kept_state": sorted(_list_kept(file)),

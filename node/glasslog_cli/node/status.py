@@ -9,6 +9,7 @@ from typing import Annotated, Any
 
 import typer
 
+from glasslog.text.durations import format_duration
 from glasslog_cli.node.client import NodeClient, ask_status, connect
 from glasslog_cli.options import ConfigOption, JsonFlag, OptionalConfig, UrlOption
 from glasslog_cli.output import print_json, print_line, print_lines
@@ -242,9 +243,11 @@ def _describe_evidence(evidence: dict[str, Any]) -> str:
 
 
 def _describe_queue(status: dict[str, Any]) -> list[str]:
-    """Return a line each on the oldest waiting submission and on rejected entries, if there are any."""
+    """Return a line each on the waiting submissions and on rejected entries, if there are any."""
     lines = list[str]()
-    if seconds := status.get("oldest_submission_seconds"):
+    if seconds := status.get("budget_wait_seconds"):
+        lines.append(f"the byte budget is spent: the last waiting entry fits in about {format_duration(seconds)}")
+    elif seconds := status.get("oldest_submission_seconds"):
         lines.append(f"the oldest waiting submission is {seconds:.0f} s old")
     if rejected := status.get("rejected"):
         lines.append(f"entries rejected after they were acknowledged: {rejected}")

@@ -32,7 +32,10 @@ from glasslog_trials.testnet_runner import LOG_FILE, RELAY, Fleet, open_fleet
 REFRESH_SECONDS = 0.5
 WIDE_COLUMNS = 104
 _LEFT_OUT = {"role", "view"}  # columns dropped on a narrower terminal
-_RULES = "The rules version with which the network begins. Under version 3, members change without halting the log."
+_RULES = (
+    "The rules version with which the network begins. From version 3, members change without halting the log, and "
+    "version 4 gives each author a byte budget."
+)
 _COLUMNS = ("node", "role", "in", "state", "height", "leaves", "published", "view", "peers", "waiting")
 
 

@@ -9,6 +9,7 @@ from glasslog_host.errors import OperatingError
 
 NO_ANSWER = "CLIENT-01"
 NOT_A_NODE = "CLIENT-02"
+QUEUE_FULL = "SUBMIT-02"
 REJECTED = "SUBMIT-12"
 DAILY_LIMIT = "SUBMIT-13"
 NOT_ABOUT_THE_BODY = frozenset([NOT_A_NODE, "HTTP-05", "HTTP-13"])

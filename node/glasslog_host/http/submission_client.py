@@ -10,6 +10,7 @@ the node, which failures it retries and for how long, and how it chooses a key.
 from __future__ import annotations
 
 import json
+import logging
 import random
 import re
 import time
@@ -18,6 +19,7 @@ from collections.abc import Callable, Mapping
 from math import inf
 from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar, cast
 
+from glasslog.text.durations import format_duration
 from glasslog_host.http.client_errors import (
     NOT_A_NODE,
     ClientError,
@@ -35,6 +37,8 @@ RETRY_AFTER_SECONDS_MAX = 60.0  # a longer Retry-After is not waited for; the sl
 RESPONSE_BYTES_MAX = 256 << 20
 _JSON_BYTES_MAX = 16 << 20
 POLL_SECONDS = 30
+_FIRST_POLL_SECONDS = 2  # doubles, so that a wait for the byte budget is reported soon after it begins
+_ANNOUNCED_SECONDS_MIN = 3  # a shorter wait for the budget is not worth a message
 _POLL_MARGIN_SECONDS = 10  # for the response to arrive after the node has stopped waiting
 _PAUSE_SECONDS = 0.1  # after a first failure; doubles
 _PAUSE_SECONDS_MAX = 3.0
@@ -55,6 +59,7 @@ class SubmissionClient(ABC):
         self.name = name
         self._outage_seconds = outage_seconds
         self._sleep = sleep
+        self._announced_until = -inf  # the monotonic time until which the user expects to wait for the budget
         self._headers = {"accept": "*/*"}
         if token is not None:
             self._headers["authorization"] = f"Bearer {token}"
@@ -194,13 +199,25 @@ class SubmissionClient(ABC):
             raise
         if state is not None:
             check_not_rejected(state)
+            self._announce_budget_wait(state)
         return state
+
+    def _announce_budget_wait(self, state: Progress) -> None:
+        """Say that a submission waits for the budget, and again only if that takes clearly longer than was said."""
+        seconds = read_budget_wait(state)
+        if seconds >= _ANNOUNCED_SECONDS_MIN and time.monotonic() + seconds > self._announced_until:
+            self._announced_until = time.monotonic() + seconds + POLL_SECONDS
+            logging.getLogger().warning(
+                "note: %s; the node logs it even if you stop waiting", explain_budget_wait(seconds)
+            )
 
     def follow(self, key: str, seconds_max: float, poll_seconds: int = POLL_SECONDS) -> Progress | None:
         """Repeat ``await_state`` until the submission is published or unknown, or the time is up."""
         deadline = time.monotonic() + seconds_max
+        wait_seconds_max = _FIRST_POLL_SECONDS
         while True:
-            wait_seconds = int(max(1, min(poll_seconds, deadline - time.monotonic())))
+            wait_seconds = int(max(1, min(poll_seconds, wait_seconds_max, deadline - time.monotonic())))
+            wait_seconds_max = 2 * wait_seconds
             state = self.await_state(key, wait_seconds)
             if state is None or state["state"] == "published" or time.monotonic() >= deadline:
                 return state
@@ -262,6 +279,17 @@ def _is_progress(answer: Mapping[str, Any], key: str) -> bool:
     if answer.get("submission") != key or not isinstance(answer.get("state"), str):
         return False
     return answer["state"] != "published" or (bool(answer.get("runs")) and isinstance(answer.get("checkpoint"), int))
+
+
+def read_budget_wait(state: Progress) -> int:
+    """Return the seconds that a submission must still wait for its author's byte budget; 0 if the node reports none."""
+    seconds = state.get("budget_wait_seconds")
+    return seconds if isinstance(seconds, int) and 0 < seconds < 1 << 53 else 0
+
+
+def explain_budget_wait(seconds: int) -> str:
+    """Return a clause on a submission that waits for its author's byte budget."""
+    return f"the node's byte budget is spent, and the submission fits in about {format_duration(seconds)}"
 
 
 def has_nodes_own_key(acknowledgement: Mapping[str, Any]) -> bool:

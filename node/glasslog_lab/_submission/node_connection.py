@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, closing
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 from glasslog.gate.rejections_and_waivers import format_query
 from glasslog.rule_versions import FIRST
 from glasslog_host.errors import OperatingError
 from glasslog_host.http.admin_socket import prefers_admin_socket, shorten_socket_path
-from glasslog_host.http.client_errors import ClientError
+from glasslog_host.http.client_errors import QUEUE_FULL, ClientError
 from glasslog_host.http.http_client import ConnectionPool
 from glasslog_host.http.http_messages import HttpResponse, NoResponseError
 from glasslog_host.http.http_routes import check_address, hide_login
@@ -20,6 +20,7 @@ from glasslog_host.http.submission_client import (
     RETRY_AFTER_SECONDS_MAX,
     SubmissionClient,
     has_nodes_own_key,
+    keep_trying,
 )
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.on_demand_node import using_node
@@ -30,6 +31,8 @@ if TYPE_CHECKING:
     import httpx
 
     from glasslog_lab._submission.httpx_transport import TransportSender
+
+_T = TypeVar("_T")
 
 
 class NodeConnection(SubmissionClient):
@@ -112,6 +115,14 @@ class NodeConnection(SubmissionClient):
             raise ClientError("SUBMIT-08", fact, step, status=400)  # a spool sets it aside, and does not repeat it
         if answer["submission"] != item.key or (item.ids and answer["count"] != len(item.ids)):
             raise unexpected_response(self.name, 200)
+
+    def keep_trying_while_full(self, send: Callable[[], _T]) -> _T:
+        """Repeat a submission while the node's queue is full, for long enough that the budget pays for a block."""
+        return keep_trying(
+            lambda _failures: send(),
+            lambda error: self._outage_seconds if error.code == QUEUE_FULL else 0.0,
+            self._sleep,
+        )
 
     def fetch_rules_version(self) -> int:
         """Return the log's rules version. Nodes too old to report it use the first version."""

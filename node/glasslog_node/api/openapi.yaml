@@ -528,6 +528,7 @@ components:
         entries: {type: array, items: {type: array, items: *count, minItems: 2, maxItems: 2}, description: "Ranges of the author's entry numbers, as `[first, count]`."}
         runs: {type: array, items: {$ref: "#/components/schemas/Run"}, description: "The log indices, once final."}
         checkpoint: {<<: *count_or_null, description: A published size that covers the entries.}
+        budget_wait_seconds: {<<: *count, description: "An estimate of how long the last entry must still wait for the author's byte budget. It is absent if there is no such wait."}
       examples: [{submission: http-example, state: published, count: 1, entries: [[0, 1]], runs: [{number: 0, index: 18, count: 1}], checkpoint: 21}]
     Rejected:
       description: Consecutive items of a submission that a reconfiguration has barred from the log.
@@ -617,7 +618,8 @@ components:
         validators_spare: {type: [integer, "null"], description: How many more validators may fail before finalization or publishing stops.}
         independence: {type: [object, "null"], description: "The label of this epoch's validators: `kind`, `validators` and the sentence `caution`."}
         waiting_changes: {type: array, items: {$ref: "#/components/schemas/WaitingChange"}}
-        oldest_submission_seconds: {type: number, description: The age of the oldest submission that is not final yet; 0 if there is none.}
+        oldest_submission_seconds: {type: number, description: "The age of the oldest submission that is not final yet, counted from the end of any wait for the byte budget; 0 if there is none."}
+        budget_wait_seconds: {<<: *count, description: "An estimate of how long the author's byte budget needs for all waiting entries; 0 if it covers them."}
         rejected: {<<: *count, description: Accepted entries that can no longer be logged.}
         rejected_ms: {<<: *count_or_null, description: The Unix time of the latest rejection.}
         scrub: {oneOf: [{$ref: "#/components/schemas/Scrub"}, {type: "null"}]}

@@ -7,6 +7,7 @@ import math
 import re
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from datetime import date
 from pathlib import Path
@@ -25,6 +26,7 @@ from glasslog.predicates.publishers import Admission, Quota, is_publisher_name
 from glasslog.predicates.schema import dump_record, load_record
 from glasslog.publishers.request import decode_request
 from glasslog.publishers.statements import VerifiedEnvelope, encode_key, sponsor_of
+from glasslog.rule_versions import BUDGETS_FROM
 from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.keys.key_files import read_token
 from glasslog_node.api.access import Call, describe_peer
@@ -36,9 +38,10 @@ from glasslog_node.config import LOOPBACK_NETWORKS, NodeConfig
 from glasslog_node.relay.checks import BODY_BYTES_MAX, RelayChecks, RelayRequest, refusal
 from glasslog_node.relay.sponsor import Admitted, Sponsor
 from glasslog_node.relay.state import View, today
-from glasslog_node.submission.progress import read_state
+from glasslog_node.submission.progress import SubmissionState, read_state
 from glasslog_node.submission.request_body_parser import CBOR, COSE, JSON, SEALED
 from glasslog_node.submission.service import Acknowledgement
+from glasslog_store.spool import Stage
 
 PATH = "/v1/relay"
 UNITS_PER_SECOND = 100  # per client; a request costs one unit, and one more for each _UNIT_BYTES of its body
@@ -49,9 +52,11 @@ REQUESTS_PER_CLIENT = 16
 _UNIT_BYTES = 2_048
 _CLIENTS_MAX = 65_536
 _POLL_SECONDS = 0.05
+_FORECAST_SECONDS = 0.25  # between two questions to the node about its budget, because anybody can cause them
 _LIMITS = BodyLimits(BODY_BYTES_MAX, 20.0)
 T = TypeVar("T")
 _Endpoint = Callable[[Request], Awaitable[Response]]
+_AddForecast = Callable[[SubmissionState], Awaitable[SubmissionState]]
 _Amount = Annotated[int, Field(ge=0, lt=1 << 53)]
 
 
@@ -156,7 +161,28 @@ def public_relay_routes(
             raise
         return await _forward(node, config.relay_token, parsed, record)
 
-    return _make_routes(limits.guard(relay), checks, origin, wait_seconds_max, limits)
+    forecasts = _NodeForecasts(node, checks)
+    return _make_routes(limits.guard(relay), checks, origin, wait_seconds_max, limits, forecasts.add)
+
+
+class _NodeForecasts:
+    """Asks the node how long a submission must wait for the byte budget, which the store does not say."""
+
+    def __init__(self, node: httpx.AsyncClient, checks: RelayChecks | None) -> None:
+        self._node = node
+        self._checks = checks
+        self._asked_at = -math.inf
+
+    async def add(self, state: SubmissionState) -> SubmissionState:
+        """Return a submission's progress, with the node's forecast if it is available."""
+        if state.stage is not Stage.SPOOLED or trio.current_time() < self._asked_at + _FORECAST_SECONDS:
+            return state
+        self._asked_at = trio.current_time()
+        with suppress(httpx.HTTPError, ValueError, RequestError):
+            if _require(self._checks).read_terms()[1].version >= BUDGETS_FROM:
+                answer = await self._node.get(f"{PATH}/submissions/{state.submission}", timeout=2)
+                return replace(state, budget_wait_seconds=answer.json().get("budget_wait_seconds", 0))
+        return state
 
 
 async def _screen(checks: RelayChecks, request: RelayRequest) -> Acknowledgement | None:
@@ -211,6 +237,9 @@ def node_relay_routes(
             }
         )
 
+    async def add_forecast(state: SubmissionState) -> SubmissionState:
+        return writes.submissions.add_forecast(state)
+
     return [
         writes.access.route("POST", "/v1/publishers", "admit", admit),
         *_make_routes(
@@ -219,6 +248,7 @@ def node_relay_routes(
             origin,
             writes.wait_seconds_max,
             ClientLimits(),
+            add_forecast,
         ),
     ]
 
@@ -248,9 +278,14 @@ async def _admit(sponsor: Sponsor, body: bytes, member: str) -> Admitted:
 
 
 def _make_routes(
-    post: _Endpoint, checks: RelayChecks | None, origin: str, wait_seconds_max: float, limits: ClientLimits
+    post: _Endpoint,
+    checks: RelayChecks | None,
+    origin: str,
+    wait_seconds_max: float,
+    limits: ClientLimits,
+    add_forecast: _AddForecast,
 ) -> list[Route]:
-    """Return the routes that both processes serve. They differ only in the handler of ``post``."""
+    """Return the routes that both processes serve. They differ only in ``post`` and ``add_forecast``."""
 
     async def dispatch(request: Request) -> Response:
         return await (post if request.method == "POST" else limits.guard(describe))(request)
@@ -275,7 +310,7 @@ def _make_routes(
                 step = "use the `submission` field of a 202 response"
                 raise RequestError("HTTP-10", "there is no such submission", step, status=404)
             if found.ends_wait_for(stage) or trio.current_time() >= deadline:
-                return progress_response(request, found)
+                return progress_response(request, await add_forecast(found))
             await trio.sleep(_POLL_SECONDS)
 
     async def publisher(request: Request) -> Response:

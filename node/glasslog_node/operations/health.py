@@ -150,7 +150,7 @@ class HealthMonitor:
         store_bytes, published = used_bytes(store.environment.path), store.published_size
         now_ms = time.time_ns() // 1_000_000
         return _DiskReadings(
-            spooled=store.spool_depth().unfinal,
+            spooled=store.count_unfinal(),
             oldest_waiting_ms=store.oldest_waiting_ms(),
             rejected=store.rejected_total(),
             store_bytes=store_bytes,
@@ -234,6 +234,7 @@ class HealthMonitor:
             independence=replica.membership.independence.to_value(),
             waiting_changes=list_changes(replica.change_pool),
             oldest_submission_seconds=round(self._oldest_seconds(), 1),
+            budget_wait_seconds=0 if runtime.author is None else runtime.author.forecast_wait(),
             rejected=disk.rejected.count,
             rejected_ms=disk.rejected.latest_ms if disk.rejected.count else None,
             scrub=None if self._scrubs is None else self._scrubs.summarize(),
@@ -252,8 +253,14 @@ class HealthMonitor:
         return [member for member in appending if member.name in silent]
 
     def _oldest_seconds(self) -> float:
+        """Return for how long the oldest submission has waited. Waiting for the byte budget is no fault."""
         accepted_ms = self._readings.oldest_waiting_ms
-        return 0.0 if accepted_ms is None else max(0.0, time.time() - accepted_ms / 1000)
+        if accepted_ms is None:
+            return 0.0
+        seconds = time.time() - accepted_ms / 1000
+        if self._runtime.author is not None:
+            seconds = min(seconds, trio.current_time() - self._runtime.author.throttled_until)
+        return max(0.0, seconds)
 
     def _queue_standstill(self) -> float:
         """Return for how long a submission has waited without any height. A closed epoch's replica sees no work."""

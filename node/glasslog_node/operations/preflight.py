@@ -20,6 +20,7 @@ from glasslog.consensus.durable_state import Epoch
 from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.ledger.entry import Member
 from glasslog.limits import CLOCK_SKEW_MS_MAX
+from glasslog.rule_versions import BUDGETS_FROM
 from glasslog_host.errors import OperatingError, StoreError, refuse
 from glasslog_host.files.genesis_file import NetworkGenesis, load_genesis
 from glasslog_host.keys.key_files import Purpose, key_path
@@ -79,7 +80,7 @@ async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] |
     else:
         role = member.role.name.lower()
         yield CheckResult("genesis", f"{config.name} ({role}) in {network.genesis.network}, {network.hash.hex()[:16]}…")
-        for finding in _check_waived(path, config, network, epochs[-1]):
+        for finding in (*_check_waived(path, config, network, epochs[-1]), *_check_budgets(path, epochs[-1])):
             yield finding
         yield (keys := _run_check("keys", partial(_check_keys, config, member, network, epochs[-1])))
         for finding in _list_key_digests(config, member) if keys.code is None else ():
@@ -129,6 +130,20 @@ def _check_waived(path: Path, config: NodeConfig, network: NetworkGenesis, epoch
         check_state(config, network, path)
     except OperatingError as error:
         yield _as_finding("store", error)
+
+
+def _check_budgets(path: Path, epoch: Epoch) -> Iterator[CheckResult]:
+    """Tell a consortium what it risks without byte budgets. That is no failure, because its rules are still valid."""
+    members = epoch.members
+    if members.has_budgets or members.independence.operator is not None:
+        return
+    propose = format_command("network", "change", "propose", "--rules", BUDGETS_FROM, "-o", "rules.change", node=path)
+    fact = (
+        f"version {members.version} has no byte budget, so one author can fill every node's disk, and one validator "
+        f"can halt the log for hours by a flood within its quota. Once all nodes and readers have release 0.8.0, "
+        f"adopt version {BUDGETS_FROM}, beginning with `{propose}`"
+    )
+    yield CheckResult("rules", fact)
 
 
 def _check_keys(config: NodeConfig, member: Member, network: NetworkGenesis, epoch: Epoch) -> str:

@@ -143,7 +143,8 @@ class NodeStatus:
     catch_up: CatchUpStatus | None = None  # None unless the node is behind
     independence: Mapping[str, object] | None = None  # the label of this epoch (specs/protocol/log.md, L17)
     waiting_changes: tuple[WaitingChange, ...] = ()
-    oldest_submission_seconds: float = 0.0  # since the oldest unfinalized submission was acknowledged
+    oldest_submission_seconds: float = 0.0  # since it was acknowledged, or last waited only for the byte budget
+    budget_wait_seconds: int = 0  # until the author's byte budget has paid for all waiting entries
     rejected: int = 0  # acknowledged entries that a reconfiguration has barred from the log
     rejected_ms: int | None = None  # when the latest entry was rejected; None if ``rejected`` is 0
     scrub: ScrubStatus | None = None

@@ -33,8 +33,9 @@ from glasslog.publishers.statements import (
     VerifiedKeySet,
     verify_publisher_entry,
 )
-from glasslog.rule_versions import Rules
+from glasslog.rule_versions import BUDGETS_FROM, Rules
 from glasslog_host.errors import RequestError
+from glasslog_host.protective_entries import is_protective
 from glasslog_node.config import NodeConfig
 from glasslog_node.relay.state import DAY_SECONDS, PENDING, Item, RelayState, View, today
 from glasslog_node.submission.request_body_parser import PresubmissionError, read_batch
@@ -190,18 +191,23 @@ class RelayChecks:
                     f"of {record.bytes_per_day:,} bytes today: no room for {count:,} more, of {size:,} bytes"
                 )
                 raise _over_quota(fact, None, {"entries_left": max(0, entries_left), "bytes_left": max(0, bytes_left)})
-        self._check_share(view, count, size, is_key_set=isinstance(first, VerifiedKeySet))
+        self._check_share(view, request)
 
-    def _check_share(self, view: View, count: int, size: int, *, is_key_set: bool) -> None:
+    def _check_share(self, view: View, request: RelayRequest) -> None:
         """Keep the relayed entries that are not final within half of the member's quota, so that no height has more.
 
-        Envelopes leave an eighth of that to key sets, so that they cannot delay a revocation.
+        Envelopes leave an eighth of that to key sets, so that they cannot delay a revocation. Under a byte budget the
+        envelopes may wait for long, so a request with a withdrawal may use half of that eighth.
         """
-        member = self.read_terms()[0]
+        member, rules = self.read_terms()
         entries_max, bytes_max = member.quota_entries // 2, (member.quota_bytes - HEADER_LEAF_BYTES_MAX) // 2
-        if not is_key_set:
-            entries_max, bytes_max = entries_max - entries_max // 8, bytes_max - bytes_max // 8
-        size += count * _ENTRY_BYTES
+        if not isinstance(request.first, VerifiedKeySet):
+            has_withdrawal = rules.version >= BUDGETS_FROM and any(map(is_protective, request.statements))
+            divisor = 16 if has_withdrawal else 8
+            entries_max -= entries_max // divisor
+            bytes_max -= bytes_max // divisor
+        count = len(request.statements)
+        size = sum(map(len, request.statements)) + count * _ENTRY_BYTES
         if count > entries_max or size > bytes_max:
             fact = f"the sponsor relays at most {entries_max:,} entries and {bytes_max:,} bytes at a time"
             raise RequestError(

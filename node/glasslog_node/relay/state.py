@@ -224,8 +224,8 @@ class RelayState:
             for position, data in enumerate(items if _is_marked(b"".join(items)) else (), start):
                 if position >= first and (item := read_queued_item(data, self.genesis_hash)):
                     self._pending[position] = item
-        rejected = self.store.rejected_positions(first, self._unread)
-        self._pending = {at: item for at, item in self._pending.items() if at >= first and at not in rejected}
+        settled = self.store.settled_positions(first, self._unread)
+        self._pending = {at: item for at, item in self._pending.items() if at >= first and at not in settled}
         return list(self._pending.values())
 
 

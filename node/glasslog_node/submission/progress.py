@@ -63,6 +63,7 @@ class SubmissionState:
 
     ``entries`` has the ``(first number, count)`` ranges assigned so far, ``runs`` the log positions once all are final,
     and ``checkpoint`` a published size that covers them. These and ``stage`` leave out the ``rejected`` entries.
+    ``budget_wait_seconds`` estimates how long its last entry must still wait for the author's byte budget.
     """
 
     submission: str
@@ -72,6 +73,7 @@ class SubmissionState:
     runs: tuple[LogRange, ...]
     checkpoint: int | None
     rejected: tuple[RejectedRange, ...] = ()
+    budget_wait_seconds: int = 0
 
     def ends_wait_for(self, stage: Stage) -> bool:
         """Return whether the whole submission has reached a stage, or cannot reach it."""
@@ -104,6 +106,7 @@ def state_value(state: SubmissionState) -> Mapping[str, object]:
         "runs": [{"number": run.number, "index": run.index, "count": run.count} for run in state.runs],
         "checkpoint": state.checkpoint,
         **({"rejected": rejected} if rejected else {}),
+        **({"budget_wait_seconds": state.budget_wait_seconds} if state.budget_wait_seconds else {}),
     }
 
 

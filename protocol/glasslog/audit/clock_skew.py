@@ -25,6 +25,7 @@ from glasslog.ledger.timestamps import (
     read_clock_declaration,
 )
 from glasslog.reconfiguration.epoch_history import EpochMembership
+from glasslog.text.durations import format_duration
 
 AHEAD_SECONDS = 40  # more than a bounded date and an honest author's clock can differ
 APART_SECONDS = 20  # between cosignatures: 10 s, plus 10 s for one that is not yet renewed on an idle log (L9)
@@ -184,11 +185,3 @@ def _note_bounds(report: Report, followers: ClockRuleTracker) -> ClockFinding:
     where = earlier + ", ".join(spans[-_RANGES_MAX:])
     fact = f"within {DATE_WITHIN_SECONDS} s {where}; others are claimed by the leaders"
     return ClockFinding("CLOCK-04", "dates", ranges[-1][0], fact)
-
-
-def format_duration(seconds: int) -> str:
-    """Format a duration in the largest unit that it contains at least twice."""
-    for unit, length in (("days", 86_400), ("h", 3_600), ("min", 60)):
-        if seconds >= 2 * length:
-            return f"{seconds // length} {unit}"
-    return f"{seconds} s"

@@ -28,7 +28,8 @@ from glasslog.sealing.publisher_commitments import attest_item
 from glasslog.text.plurals import count_of
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.http.client_errors import ClientError
-from glasslog_host.http.submission_client import POLL_SECONDS
+from glasslog_host.http.submission_client import POLL_SECONDS, explain_budget_wait, read_budget_wait
+from glasslog_host.shell_commands import format_command
 from glasslog_lab._submission.publisher.folder import PublisherFolder
 from glasslog_lab._submission.publisher.journal import Batch, Journal, open_journal
 from glasslog_lab._submission.publisher.relay_requests import KeyClaim, ProgressClaim, RelayRequests
@@ -139,7 +140,8 @@ class RelayConnection(RelayRequests):
             self._resend_rejected(key)
         if wait_seconds:  # callers poll, and a relay need not wait as it was asked to
             time.sleep(max(0.0, started + _POLL_SECONDS_MIN - time.monotonic()))
-        return describe_state(batch, "spooled")
+        forecast = {"budget_wait_seconds": claim.budget_wait_seconds} if claim.budget_wait_seconds else {}
+        return {**describe_state(batch, "spooled"), **forecast}
 
     def _resend_rejected(self, key: str) -> None:
         """Offer a rejected submission again, because later ones count only after it. A refusal ends the wait."""
@@ -183,6 +185,11 @@ class RelayConnection(RelayRequests):
             raise ClientError("PUBLISHER-06", fact, "submit its attestations again", status=_DENIED)
         if state["state"] != "published":
             fact = f"{self.name} took submission {key}, but the verified log lacks it after {WAIT_SECONDS_MAX:g} s"
+            if wait := read_budget_wait(state):
+                step = f"after that time, check with `{format_command('publisher', 'status')}`"
+                raise ClientError(
+                    "PUBLISHER-06", f"{fact}; it says that {explain_budget_wait(wait)}", step, status=_DENIED
+                )
             raise ClientError("PUBLISHER-06", fact, _SEND_AGAIN, status=_DENIED)
         return state
 

@@ -12,6 +12,7 @@ from glasslog.text.quoting import quote_text
 from glasslog_host.errors import refuse
 from glasslog_host.http.client_errors import ClientError, ForeignResponseError
 from glasslog_host.http.http_messages import HttpResponse
+from glasslog_host.http.submission_client import read_budget_wait
 from glasslog_lab._submission.node_address import NodeAddress
 from glasslog_lab._submission.node_connection import (
     NodeConnection,
@@ -45,6 +46,7 @@ class ProgressClaim(NamedTuple):
     is_known: bool
     checkpoint: int | None = None
     is_rejected: bool = False
+    budget_wait_seconds: int = 0
 
 
 class RelayRequests(NodeConnection):
@@ -80,7 +82,8 @@ class RelayRequests(NodeConnection):
         if state is None:
             return ProgressClaim(is_known=False)
         if state.get("state") != "published":
-            return ProgressClaim(is_known=True, is_rejected=state.get("state") == "rejected")
+            is_rejected = state.get("state") == "rejected"
+            return ProgressClaim(is_known=True, is_rejected=is_rejected, budget_wait_seconds=read_budget_wait(state))
         size = state.get("checkpoint")
         return ProgressClaim(is_known=True, checkpoint=size if type(size) is int else 0)
 

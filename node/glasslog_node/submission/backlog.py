@@ -1,0 +1,145 @@
+"""Keep track of the items that wait for an author's budget: their sizes, and which must go first (storage.md, S12).
+
+An author has a backlog only while it waits for its budget, so that no item is examined while the quota is sufficient.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from math import ceil
+
+import trio
+
+from glasslog_host.protective_entries import DependencyIndex, Protection
+from glasslog_store.store import Store
+
+_READ_BYTES = 4 << 20  # in one transaction (S8)
+
+
+@dataclass(frozen=True, slots=True)
+class BlockShape:
+    """How many entries and bytes of entries fit in an author's block, and the most that an entry adds to its item."""
+
+    entries_max: int
+    bytes_max: int
+    prefix_bytes: int
+
+
+@dataclass(frozen=True, slots=True)
+class Forecast:
+    """The number of blocks that some waiting items need, and the average bytes of entries in each."""
+
+    blocks: int
+    entry_bytes: int
+    is_protective: bool
+
+
+class Backlog:
+    """The waiting items of a store. It is valid only as long as none of the author's blocks is reopened."""
+
+    def __init__(self, store: Store, shape: BlockShape) -> None:
+        self._store = store
+        self._shape = shape
+        self._index = DependencyIndex()
+        self._start = 0  # the position of the first size
+        self._sizes = array("I")  # of the entries; 0 for an item that does not wait
+        self._total = 0
+        self._plans = {protection: list[int]() for protection in Protection}
+        self._unplanned = set[Protection]()
+        self._row: dict[int, bytes] = {}  # the items that were read last, by position
+
+    async def update(self) -> None:
+        """Forget the items that are in blocks, read the new ones, and plan which go first."""
+        waiting = self._store.spool_waiting_range()
+        self._forget_before(waiting.start)
+        while (end := self._start + len(self._sizes)) < waiting.stop:
+            sizes = await trio.to_thread.run_sync(self._examine, end)
+            self._sizes += sizes
+            self._total += sum(sizes)
+        for protection in Protection:
+            # A flood of withdrawals is not planned again for each new one, which would go last in any case.
+            is_postponed = protection is Protection.WITHDRAWAL and bool(self._plans[protection])
+            if protection in self._unplanned and not is_postponed:
+                self._unplanned.remove(protection)
+                self._plans[protection] = await trio.to_thread.run_sync(self._index.select, protection, self._read)
+        self._drop_from_plans()
+
+    def _forget_before(self, position: int) -> None:
+        count = position - self._start
+        if count:
+            self._total -= sum(self._sizes[:count])
+            del self._sizes[:count]
+            self._start = position
+            self._index.forget_before(position)
+            self._drop_from_plans()
+
+    def _drop_from_plans(self) -> None:
+        for plan in self._plans.values():
+            plan[:] = filter(self._size_of, plan)
+
+    def _examine(self, start: int) -> array[int]:
+        """Index some items from a position on, and return their sizes."""
+        end, items = self._store.spool_waiting(start, _READ_BYTES)
+        sizes = array("I", [0]) * (end - start)
+        for position, item in items.items():
+            if position >= start:
+                sizes[position - start] = len(item) + self._shape.prefix_bytes
+                if (protection := self._index.add(position, item)) is not None:
+                    self._unplanned.add(protection)
+        return sizes
+
+    def _size_of(self, position: int) -> int:
+        return self._sizes[position - self._start] if position >= self._start else 0
+
+    def _read(self, position: int) -> Iterable[bytes]:
+        """Return the item at a position if it still waits."""
+        if not self._size_of(position):
+            return ()
+        if position not in self._row:
+            _, self._row = self._store.spool_waiting(position, 0)
+        return (self._row[position],) if position in self._row else ()
+
+    def plan_block(self) -> tuple[list[int], int]:
+        """Return the positions for a block that passes the other items, which may be none, and their bytes."""
+        plan = next(filter(None, self._plans.values()), list[int]())
+        positions: list[int] = []
+        size = 0
+        for position in plan[: self._shape.entries_max]:
+            if size + self._size_of(position) > self._shape.bytes_max:
+                break
+            positions.append(position)
+            size += self._size_of(position)
+        return positions, size
+
+    def take(self, positions: Sequence[int]) -> list[bytes]:
+        """Return the items of a planned block, which no longer wait."""
+        items = [item for position in positions for item in self._read(position)]
+        for position in positions:
+            self._total -= self._size_of(position)
+            self._sizes[position - self._start] = 0
+        self._drop_from_plans()
+        return items
+
+    def forecast(self, ranges: Sequence[range] | None = None) -> Forecast | None:
+        """Return the blocks up to the last of these positions, by default of all. None if none is known to wait."""
+        if ranges is None:
+            return self._fill(len(self._sizes), self._total, self._total, is_protective=False)
+        count = max((part.stop for part in ranges), default=0) - self._start
+        if not 0 < count <= len(self._sizes):
+            return None
+        planned = {position for plan in self._plans.values() for position in plan}
+        if all(planned.issuperset(part) for part in ranges):
+            size = sum(map(self._size_of, planned))
+            return self._fill(len(planned), size, size, is_protective=True)
+        return self._fill(count, sum(self._sizes[:count]), self._total, is_protective=False)
+
+    def _fill(self, count: int, size: int, size_max: int, *, is_protective: bool) -> Forecast | None:
+        """Return the blocks for so many entries. The last one is filled up with later entries, up to ``size_max``."""
+        if not size:
+            return None
+        needed = max(size / self._shape.bytes_max, count / self._shape.entries_max)
+        blocks = ceil(needed)
+        filled = min(size * blocks / needed, size_max)
+        return Forecast(blocks, ceil(filled / blocks), is_protective)
