@@ -82,7 +82,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "A submission has waited for {{ $value | humanizeDuration }} at {{ $labels.instance }}"
-          next: "Run glasslog node status --why. A withdrawal would wait behind it."
+          next: "Run glasslog node status --why. A withdrawal may wait behind it."
       - alert: GlasslogSubmissionRejected
         expr: time() - glasslog_rejected_timestamp_seconds < 86400
         labels: {severity: ticket}

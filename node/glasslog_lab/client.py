@@ -21,7 +21,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import partial
 from pathlib import Path
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Self
@@ -30,13 +29,12 @@ from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.errors import ProtocolError
 from glasslog.gate.rejections_and_waivers import LISTED_MAX, Fault, GateError, Waive, format_waivers, read_waivers
 from glasslog.gate.submission_check import GATE
-from glasslog.rule_versions import BUDGETS_FROM, FIRST, Rules
+from glasslog.rule_versions import FIRST, Rules
 from glasslog.text.plurals import count_of
 from glasslog_host.contexts import resolve_publisher
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.http.client_errors import (
     DAILY_LIMIT,
-    QUEUE_FULL,
     REJECTED,
     ClientError,
     check_not_rejected,
@@ -47,6 +45,7 @@ from glasslog_lab._submission.node_address import NodeAddress, find_node, format
 from glasslog_lab._submission.node_connection import NodeConnection, unexpected_response
 from glasslog_lab._submission.receipts import Receipt, Run, State
 from glasslog_lab._submission.spool_files import find_submission, is_confirmed, mark_confirmed
+from glasslog_lab._submission.spool_order import send_in_order
 from glasslog_lab._submission.spool_refusals import list_refusals, set_aside
 from glasslog_lab.spool import BATCH_BYTES_MAX, BATCH_STATEMENTS_MAX, Spool, Waiting, is_ours, pack
 
@@ -405,34 +404,11 @@ class Client:
                 problems.append(error)
 
         names = [name for name in spool.names() if is_ours(spool.folder / name)]  # take_in has reported the others
-        for at, name in enumerate(names):
-            try:
-                send_file(name)
-            except ClientError as error:
-                if error.code == QUEUE_FULL:
-                    self._send_protective(spool, names[at:], send_file, error)
-                raise
+        send_in_order(self._node, spool, names, send_file)
         if wait:
             published = self._await_spool(self.spool, on_receipt)
             return Drained(published.receipts, (*problems, *published.problems))
         return Drained(tuple(receipts), (*problems, *self._review_accepted(self.spool, earlier)))
-
-    def _send_protective(
-        self, spool: Spool, names: Sequence[str], send_file: Callable[[str], None], full: ClientError
-    ) -> None:
-        """Send the files that protect readers to a node whose queue is full, after the files that they need (S12)."""
-        from glasslog_lab._submission.protective_files import select_protective  # lazy: a queue is rarely full
-
-        node = self._require_node()
-        if node.fetch_rules_version() < BUDGETS_FROM:
-            return
-        selected = select_protective(spool, names)
-        for name in selected:
-            node.keep_trying_while_full(partial(send_file, name))
-        if any((spool.folder / name).exists() for name in selected) or not selected:
-            return
-        sent = "the node took the spool's withdrawals and notices, and the other files stay queued"
-        full.reword(lambda fact: f"{sent}: {fact}", lambda step: step)
 
     def _review_refusals(self, spool: Spool) -> list[OperatingError]:
         """Requeue what only a proxy refused or the node has accepted since, and report the rest of ``refused``."""

@@ -17,6 +17,7 @@ from glasslog_api.attest.attestation_lookup import LookupSources, find_statement
 from glasslog_api.attest.publisher_references import list_places, open_own_log
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import OperatingError, as_operating
+from glasslog_lab._submission.budget_wait import fetch_budget_wait
 from glasslog_lab.client import Client
 from glasslog_reader._lineage_rules_precheck import make_pending_entries
 from glasslog_reader._lookup import Entry, Lookup
@@ -76,7 +77,8 @@ def list_unmatched(
             continue
         if any(_is_queued(digest, node, spool) for algorithm, digest in targets if algorithm == STATEMENT):
             continue
-        fact = f"the withdrawal has no effect: {_explain(targets, lookup, author)}"
+        caveat = ", unless its target still waits for the node's byte budget" if _has_spent_budget(node) else ""
+        fact = f"the withdrawal has no effect{caveat}: {_explain(targets, lookup, author)}"
         waiver = make_waiver("GATE-08", sorted(targets))
         faults.append(Fault("GATE-08", "predicate.target", fact, position, waiver))
     return faults
@@ -114,6 +116,13 @@ def _is_queued(identifier: bytes, node: str | None, spool: Path | None) -> bool:
         return False
     with Client(node, patience=0) as client:
         return client.state(identifier.hex()) is not None
+
+
+def _has_spent_budget(node: str | None) -> bool:
+    if node is None:
+        return False
+    with Client(node, patience=0) as client:
+        return fetch_budget_wait(client) > 0
 
 
 def _explain(targets: set[Key], lookup: Lookup, author: str) -> str:

@@ -34,6 +34,7 @@ from glasslog_host.contexts import ADDRESS_PREFIXES, OPTION, Setting, resolve_po
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.http.submission_client import explain_budget_wait, read_budget_wait
 from glasslog_host.shell_commands import format_command
+from glasslog_lab._submission.budget_wait import fetch_budget_wait
 from glasslog_lab._submission.rejected_keys import skip_rejected
 from glasslog_lab.client import Client, ClientError
 from glasslog_lab.spool import Waiting, pack
@@ -188,14 +189,27 @@ class LogSession:
         self.open()
         while True:
             history = self.own.list_releases(name, version)
-            identity = json.dumps(["release", name, version, [logged.released.release.index for logged in history]])
-            key = self.skip_rejected(sha256(identity.encode()).hexdigest())
+            key = self._find_release_key(name, version, history)
             if key == self._release_key:
                 refuse("PUBLISH-08", f"the node has published a release of {name}@{version} that {self._log} lacks")
             self._release_key = key
             if self._client.state(key) is None:
                 return history
             self._wait([key])
+
+    def _find_release_key(self, name: str, version: str, history: Sequence[LoggedVersion]) -> str:
+        identity = json.dumps(["release", name, version, [logged.released.release.index for logged in history]])
+        return self.skip_rejected(sha256(identity.encode()).hexdigest())
+
+    def read_budget_wait(self) -> int:
+        """Return for how many seconds a member's entries still wait for its byte budget; 0 if that is unknown."""
+        return 0 if self.publisher is not None else fetch_budget_wait(self._client)
+
+    def find_waiting_release(self, name: str, version: str) -> bytes | None:
+        """Return the ID of a version's next release if that waits for the member's byte budget."""
+        state = self._client.state(self._find_release_key(name, version, self.own.list_releases(name, version)))
+        digest = str((state or {}).get("digest"))
+        return bytes.fromhex(digest) if re.fullmatch("[0-9a-f]{64}", digest) else None
 
     def skip_rejected(self, key: str) -> str:
         """Return a key whose submission is not rejected. A publisher's client sends such a submission again itself."""

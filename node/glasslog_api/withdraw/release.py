@@ -23,6 +23,7 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.withdrawal import NOT_FOR_CAUSE, Withdrawal, WithdrawalReason
 from glasslog.rule_versions import NEWEST
+from glasslog.text.durations import format_duration
 from glasslog.text.quoting import quote_name, quote_title
 from glasslog_api.arguments import StrPath, is_text, translate_errors
 from glasslog_api.pin.history import PinHistory
@@ -212,7 +213,7 @@ def withdraw(  # noqa: PLR0913  keyword arguments, one for each option of the co
             refuse("CLIENT-03", "no node is given", "add --node with your node's config.toml, or add a context")
         session = open_session(stack, target, token_file, log, policy, timeout)
         session.open()
-        plan = _plan(AuthorSearch(session.own), os.fspath(release), request)
+        plan = _plan_logged_or_waiting(session, os.fspath(release), request)
         result = plan.result
         if not result.is_new:
             return _repeat(session, result, dry_run=dry_run)
@@ -250,6 +251,38 @@ def _is_released(own: OwnEntries, text: str) -> bool:
     """Return whether an argument is the author's release. That goes before a pin, as a name may look like a URI."""
     name, version = split_name(text)
     return version is not None and bool(list_version(own.claims, name, version))
+
+
+def _plan_logged_or_waiting(session: LogSession, text: str, request: _Request) -> _Plan:
+    """Return the withdrawal of what an argument means, which may be a release that waits for the byte budget (S12)."""
+    search = AuthorSearch(session.own)
+    wait = session.read_budget_wait()
+    name, version = split_name(text)
+    if wait and version and is_text(text) and not _is_released(session.own, text):
+        waiting = session.find_waiting_release(name, version)
+        if waiting is not None:
+            return _plan_waiting_release(search, name, version, waiting, request)
+    try:
+        return _plan(search, text, request)
+    except OperatingError as error:
+        if wait and error.code == "WITHDRAW-02":
+            caveat = f"unless that is among the entries that wait up to {format_duration(wait)} for the byte budget"
+            by_id = "for a waiting attestation, give its id to `glasslog attest withdrawal --target`"
+            error.reword(lambda fact: f"{fact}, {caveat}", lambda step: f"{step}; {by_id}")
+        raise
+
+
+def _plan_waiting_release(search: AuthorSearch, name: str, version: str, release: bytes, request: _Request) -> _Plan:
+    """Return the withdrawal of a release that is not logged yet. The node logs that release first."""
+    title = f"{name}@{version}"
+    if request.weights:
+        fact = f"{quote(title)} still waits for the node's byte budget, so its weights are not known yet"
+        refuse("WITHDRAW-01", fact, "run this command without --weights, which logs the release, and then with it")
+    successor = None if request.successor is None else _find_version(search.own, *_split_title(request.successor))[-1]
+    withdrawal = request.make_withdrawal(release, None if successor is None else successor.release.id)
+    statement = withdrawal.statement(Subject(title, {STATEMENT: release}))
+    result = _start_result(search, request, statement, None, ())  # nobody can have cited it yet
+    return _Plan(statement, replace(result, name=name, version=version, releases=(title,)))
 
 
 def _plan(search: AuthorSearch, text: str, request: _Request) -> _Plan:

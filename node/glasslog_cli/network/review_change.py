@@ -153,7 +153,7 @@ def _describe_readers(file: ChangeFile) -> Iterator[str]:
         yield "Release 0.1.0 will report the log as broken after this change: tell auditors to upgrade first"
     if file.version >= BUDGETS_FROM:
         if not file.present.has_budgets:
-            yield "Under rules version 4, every node, auditor and pipeline that reads the log needs release 0.8.0 or later"
+            yield "Under rules version 4, every node, auditor and pipeline needs release 0.8.0 or later"
     elif file.version >= ONLINE_CHANGES_FROM and file.expires is None:
         yield "Under rules version 3, every node, auditor and pipeline that reads the log needs release 0.6.0 or later"
     lost = {closing.name for closing in file.closings} - _list_kept(
@@ -262,7 +262,7 @@ def change_value(file: ChangeFile) -> dict[str, Any]:
     names = [{member.name for member in before.members}, {*requested}]
     kept = {name: replace(member, waives=before.is_waived) for name, member in requested.items()}
     approvable = None if after is None else file.terms or file.change
-    has_budgets = after is not None and _next_version(file) >= BUDGETS_FROM
+    has_budgets = _next_version(file) >= BUDGETS_FROM
     rate, burst_bytes = _sum_budgets(after) if after is not None and has_budgets else (None, None)
     return {
         "network": file.founded.network,

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from contextlib import ExitStack, closing
-from typing import TYPE_CHECKING, TypeVar
+from collections.abc import Callable, Generator, Mapping
+from contextlib import ExitStack, closing, contextmanager
+from typing import TYPE_CHECKING
 
 from glasslog.gate.rejections_and_waivers import format_query
 from glasslog.rule_versions import FIRST
@@ -20,7 +20,6 @@ from glasslog_host.http.submission_client import (
     RETRY_AFTER_SECONDS_MAX,
     SubmissionClient,
     has_nodes_own_key,
-    keep_trying,
 )
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.on_demand_node import using_node
@@ -31,8 +30,6 @@ if TYPE_CHECKING:
     import httpx
 
     from glasslog_lab._submission.httpx_transport import TransportSender
-
-_T = TypeVar("_T")
 
 
 class NodeConnection(SubmissionClient):
@@ -51,6 +48,7 @@ class NodeConnection(SubmissionClient):
         super().__init__(address.url, address.token, outage_seconds, sleep)
         self._address = address
         self._patience = patience
+        self._full_queue_patience: float | None = None
         self._node_in_use: ExitStack | None = None
         try:
             check_address(address.url)
@@ -84,6 +82,8 @@ class NodeConnection(SubmissionClient):
             raise ClientError("CLIENT-01", fact, cause.next_step) from error
 
     def _find_patience(self, error: ClientError) -> float:
+        if error.code == QUEUE_FULL and self._full_queue_patience is not None:
+            return self._full_queue_patience
         if error.is_offline and error.retry_after <= RETRY_AFTER_SECONDS_MAX:
             return self._patience
         return 0.0
@@ -116,13 +116,14 @@ class NodeConnection(SubmissionClient):
         if answer["submission"] != item.key or (item.ids and answer["count"] != len(item.ids)):
             raise unexpected_response(self.name, 200)
 
-    def keep_trying_while_full(self, send: Callable[[], _T]) -> _T:
-        """Repeat a submission while the node's queue is full, for long enough that the budget pays for a block."""
-        return keep_trying(
-            lambda _failures: send(),
-            lambda error: self._outage_seconds if error.code == QUEUE_FULL else 0.0,
-            self._sleep,
-        )
+    @contextmanager
+    def waiting_for_room(self, *, is_patient: bool) -> Generator[None]:
+        """Retry a submission to a full queue not at all, or for long enough that the byte budget pays for a block."""
+        self._full_queue_patience = self._outage_seconds if is_patient else 0.0
+        try:
+            yield
+        finally:
+            self._full_queue_patience = None
 
     def fetch_rules_version(self) -> int:
         """Return the log's rules version. Nodes too old to report it use the first version."""

@@ -529,6 +529,7 @@ components:
         runs: {type: array, items: {$ref: "#/components/schemas/Run"}, description: "The log indices, once final."}
         checkpoint: {<<: *count_or_null, description: A published size that covers the entries.}
         budget_wait_seconds: {<<: *count, description: "An estimate of how long the last entry must still wait for the author's byte budget. It is absent if there is no such wait."}
+        digest: {type: string, description: "During that wait, the SHA-256 of the request's body in hexadecimal. For a single attestation in CBOR, that is its ID."}
       examples: [{submission: http-example, state: published, count: 1, entries: [[0, 1]], runs: [{number: 0, index: 18, count: 1}], checkpoint: 21}]
     Rejected:
       description: Consecutive items of a submission that a reconfiguration has barred from the log.

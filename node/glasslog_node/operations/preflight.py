@@ -44,6 +44,7 @@ from glasslog_node.scitt.receipt_keys import read_signers
 from glasslog_node.startup import check_keys, find_member, list_peer_keys, read_seed
 from glasslog_store.archive_reader import Archive
 from glasslog_store.lmdb_environment import LOW_BYTES, check_room, free_bytes
+from glasslog_store.operator_requests import OperatorRequests
 from glasslog_store.store import Store, find_state_loss
 
 _ARCHIVE_SECONDS = 10.0  # time spent verifying tiles; the rest are only checked to exist
@@ -80,7 +81,7 @@ async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] |
     else:
         role = member.role.name.lower()
         yield CheckResult("genesis", f"{config.name} ({role}) in {network.genesis.network}, {network.hash.hex()[:16]}…")
-        for finding in (*_check_waived(path, config, network, epochs[-1]), *_check_budgets(path, epochs[-1])):
+        for finding in (*_check_waived(path, config, network, epochs[-1]), *_check_budgets(path, config, epochs[-1])):
             yield finding
         yield (keys := _run_check("keys", partial(_check_keys, config, member, network, epochs[-1])))
         for finding in _list_key_digests(config, member) if keys.code is None else ():
@@ -132,14 +133,18 @@ def _check_waived(path: Path, config: NodeConfig, network: NetworkGenesis, epoch
         yield _as_finding("store", error)
 
 
-def _check_budgets(path: Path, epoch: Epoch) -> Iterator[CheckResult]:
+def _check_budgets(path: Path, config: NodeConfig, epoch: Epoch) -> Iterator[CheckResult]:
     """Tell a consortium what it risks without byte budgets. That is no failure, because its rules are still valid."""
     members = epoch.members
-    if members.has_budgets or members.independence.operator is not None:
+    version = members.version
+    with suppress(OperatingError):  # the node reports an invalid decision when it starts
+        if (founding := OperatorRequests(config.data).founding(members)) is not None:
+            version = founding.decision.change.version
+    if version >= BUDGETS_FROM or members.independence.operator is not None:
         return
     propose = format_command("network", "change", "propose", "--rules", BUDGETS_FROM, "-o", "rules.change", node=path)
     fact = (
-        f"version {members.version} has no byte budget, so one author can fill every node's disk, and one validator "
+        f"version {version} has no byte budget, so one author can fill every node's disk, and one validator "
         f"can halt the log for hours by a flood within its quota. Once all nodes and readers have release 0.8.0, "
         f"adopt version {BUDGETS_FROM}, beginning with `{propose}`"
     )

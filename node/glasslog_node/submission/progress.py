@@ -63,7 +63,8 @@ class SubmissionState:
 
     ``entries`` has the ``(first number, count)`` ranges assigned so far, ``runs`` the log positions once all are final,
     and ``checkpoint`` a published size that covers them. These and ``stage`` leave out the ``rejected`` entries.
-    ``budget_wait_seconds`` estimates how long its last entry must still wait for the author's byte budget.
+    ``budget_wait_seconds`` estimates how long its last entry must still wait for the author's byte budget. Only
+    then is there a ``digest`` of its request, by which a client can withdraw an attestation that it cannot look up yet.
     """
 
     submission: str
@@ -74,6 +75,7 @@ class SubmissionState:
     checkpoint: int | None
     rejected: tuple[RejectedRange, ...] = ()
     budget_wait_seconds: int = 0
+    digest: bytes = b""
 
     def ends_wait_for(self, stage: Stage) -> bool:
         """Return whether the whole submission has reached a stage, or cannot reach it."""
@@ -98,6 +100,9 @@ class SubmissionState:
 def state_value(state: SubmissionState) -> Mapping[str, object]:
     """Return a submission's progress as a JSON object."""
     rejected = [{"position": part.position, "count": part.count, "fact": part.fact} for part in state.rejected]
+    forecast: dict[str, object] = {"budget_wait_seconds": state.budget_wait_seconds}
+    if state.digest:
+        forecast["digest"] = state.digest.hex()
     return {
         "submission": state.submission,
         "state": "rejected" if state.rejected else state.stage.name.lower(),
@@ -106,7 +111,7 @@ def state_value(state: SubmissionState) -> Mapping[str, object]:
         "runs": [{"number": run.number, "index": run.index, "count": run.count} for run in state.runs],
         "checkpoint": state.checkpoint,
         **({"rejected": rejected} if rejected else {}),
-        **({"budget_wait_seconds": state.budget_wait_seconds} if state.budget_wait_seconds else {}),
+        **(forecast if state.budget_wait_seconds else {}),
     }
 
 

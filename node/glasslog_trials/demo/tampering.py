@@ -22,6 +22,7 @@ from glasslog.errors import ProtocolError
 from glasslog.ledger.block_body import Block, build_block
 from glasslog.ledger.entry import number_entry
 from glasslog.ledger.ledger import Tip
+from glasslog.rule_versions import EpochRules
 from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError
 from glasslog_host.keys.key_files import Purpose, read_key
@@ -156,8 +157,9 @@ async def double_history(fleet: Fleet, scene: DemoResult) -> TamperAttempt:
     genesis = scene.testnet.genesis
     with Store.open(lab.config.data, readonly=True) as store:
         tip = store.tip(lab.name)
+        members = store.epochs()[-1].members
     assert tip is not None, "the lab's attestation is final"
-    blocks = [_block(scene, lab, tip, word) for word in ("clean", "scraped")]
+    blocks = [_block(scene, lab, tip, word, members.term) for word in ("clean", "scraped")]
     transport = make_transport(lab.config, genesis.member(lab.name), genesis)
     attempt = f"{lab.name} signs two versions of block {tip.seq + 1}: one calls its data clean, the other scraped"
     async with trio.open_nursery() as nursery:
@@ -174,7 +176,7 @@ async def double_history(fleet: Fleet, scene: DemoResult) -> TamperAttempt:
         evidence = await _evidence(scene)
         nursery.cancel_scope.cancel()
     found = decode_evidence(evidence)
-    verify_evidence(found, genesis.membership, verify_ed25519)
+    verify_evidence(found, members, verify_ed25519)
     says = f"the log now has a verifiable proof of {found.fault.value} by {found.accused}"
     return TamperAttempt("double-history", attempt, "A14", says)
 
@@ -187,7 +189,7 @@ async def _repeat(transport: Libp2pTransport, deliveries: list[tuple[Block, list
         await trio.sleep(1)
 
 
-def _block(scene: DemoResult, lab: TestnetNode, tip: Tip, word: str) -> Block:
+def _block(scene: DemoResult, lab: TestnetNode, tip: Tip, word: str, term: EpochRules) -> Block:
     statement = encode_statement(
         {
             "_type": STATEMENT_TYPE,
@@ -205,6 +207,7 @@ def _block(scene: DemoResult, lab: TestnetNode, tip: Tip, word: str) -> Block:
         first=tip.next_entry,
         time=time.time_ns() // 1_000_000,
         sign=Ed25519Key(read_key(lab.config.keys, Purpose.AUTHOR, lab.name).seed).sign,
+        term=term,
     )
 
 

@@ -174,55 +174,64 @@ def make_item(kind, choice, earlier, publishers):
     return Item(kind, statement, [item for item in earlier if item.publisher is publisher], publisher)
 
 
+class Story:
+    """The steps of a test, and what they have submitted."""
+
+    def __init__(self, lab, steps):
+        self.lab = lab
+        self.todo = list(steps)
+        self.items = []
+        self.batches = {}
+        self.publishers = [FakePublisher(f"{label}@{AUTHOR}", lab.world.genesis_hash) for label in "ab"]
+
+    async def play(self):
+        """Take the steps up to the next one that stops the node, and return the last."""
+        while self.todo and (step := self.todo.pop(0)) not in ("restart", "epoch"):
+            if step == "rest":
+                await self.lab.rest()
+            elif isinstance(step, int):
+                await self.tick(step)
+            else:
+                for kind, choice in step:
+                    self.items.append(make_item(kind, choice, self.items, self.publishers))
+                batch = self.items[-len(step) :]
+                self.batches[await self.lab.submit(*(item.statement for item in batch))] = batch
+        return step
+
+    async def drain(self):
+        while self.lab.office.store.spool_depth().unfinal:
+            await self.tick(100)
+
+    async def tick(self, seconds):
+        lab = self.lab
+        await lab.tick(seconds)
+        logged = lab.logged()
+        if any(item.kind in PROTECTIVE and encode_statement(item.statement) not in logged for item in self.items):
+            assert lab.used_ms() > budget.BURST_MS - budget.PERIOD_MS, "the reserve could have paid for a block"
+        for submission, batch in self.batches.items():
+            is_final = all(encode_statement(item.statement) in logged for item in batch)
+            assert (lab.office.author.state(submission).stage is Stage.FINAL) == is_final
+        assert lab.office.store.count_unfinal() == len(self.items) - len(logged)
+
+
+@pytest.mark.extended
 @settings(max_examples=few(30), deadline=None)
 @given(st.sampled_from([SPENT - 40_000, SPENT, budget.BURST_MS]), st.lists(STEPS, max_size=16))
 @example(SPENT, [[("bulk", 9), ("release", 0), ("bulk", 9), ("withdrawal", 0), ("bulk", 9)], "rest", "epoch", 0])
 @example(SPENT, [[("bulk", 9), ("dataset", 0), ("run", 0), ("envelope", 0)], [("dataset withdrawal", 0)], 0])
 @example(SPENT, [[("bulk", 9), ("envelope", 0), ("suspension", 0)], "rest", "restart", [("notice", 0)], 0])
 def test_every_item_is_logged_once_and_only_what_protects_readers_passes(used_ms, steps):
-    items, batches = [], {}
-
-    async def submit(lab, publishers, step):
-        for kind, choice in step:
-            items.append(make_item(kind, choice, items, publishers))
-        batch = items[-len(step) :]
-        batches[await lab.submit(*(item.statement for item in batch))] = batch
-
-    async def tick(lab, seconds):
-        await lab.tick(seconds)
-        logged = lab.logged()
-        if any(item.kind in PROTECTIVE and encode_statement(item.statement) not in logged for item in items):
-            assert lab.used_ms() > budget.BURST_MS - budget.PERIOD_MS, "the reserve could have paid for a block"
-        for submission, batch in batches.items():
-            is_final = all(encode_statement(item.statement) in logged for item in batch)
-            assert (lab.office.author.state(submission).stage is Stage.FINAL) == is_final
-        assert lab.office.store.count_unfinal() == len(items) - len(logged)
-
-    async def work(lab, publishers, todo):
-        while todo and (step := todo.pop(0)) not in ("restart", "epoch"):
-            if step == "rest":
-                await lab.rest()
-            elif isinstance(step, int):
-                await tick(lab, step)
-            else:
-                await submit(lab, publishers, step)
-        return step
-
     with TemporaryDirectory() as folder, closing(Lab(Path(folder), used_ms)) as lab:
-        publishers = [FakePublisher(f"{label}@{AUTHOR}", lab.world.genesis_hash) for label in "ab"]
-        todo = list(steps)
-        while todo:
-            lab.restart(is_new_epoch=lab.run(lambda: work(lab, publishers, todo)) == "epoch")
+        story = Story(lab, steps)
+        while story.todo:
+            lab.restart(is_new_epoch=lab.run(story.play) == "epoch")
+        lab.run(story.drain)
 
-        async def drain():
-            while lab.office.store.spool_depth().unfinal:
-                await tick(lab, 100)
-
-        lab.run(drain)
+        items = story.items
         assert sorted(lab.logged()) == sorted(encode_statement(item.statement) for item in items)
         assert lab.office.store.spool_depth().bytes == 0
         index = {}
-        for submission, batch in batches.items():
+        for submission, batch in story.batches.items():
             state = lab.office.author.state(submission)
             for position, item in enumerate(batch):
                 index[id(item)] = state.index(position)
@@ -329,6 +338,7 @@ def test_full_queue_takes_a_withdrawal_and_nothing_else(tmp_path):
         lab.run(work)
 
 
+@pytest.mark.extended
 def test_sponsor_relays_a_withdrawal_past_its_bulk_and_tells_the_publisher_of_the_wait(tmp_path):
     with closing(Lab(tmp_path, quota=65_536)) as lab:
 
