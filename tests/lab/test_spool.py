@@ -21,6 +21,8 @@ from hypothesis import strategies as st
 
 from glasslog.crypto.cose import TAG
 from glasslog.encoding.statement import Statement, encode_statement, to_json
+from glasslog.predicates.field_types import STATEMENT
+from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_host.errors import OperatingError
 from glasslog_lab.client import Client, ClientError, Receipt
 from glasslog_lab.spool import BATCH_BYTES_MAX, BATCH_STATEMENTS_MAX, Spool, pack, read_submissions, write_whole
@@ -467,3 +469,29 @@ def test_attestations_in_a_subfolder_get_a_warning(tmp_path):
     done = run_cli("log", "submit", tmp_path, "--dry-run")
     (warning,) = [line for line in done.stderr.splitlines() if line.startswith("Warning")]
     assert str(tmp_path / "rank0" / "deep" / "job.jsonl") in warning
+
+
+@pytest.mark.parametrize("rules", [3, 4])
+def test_a_full_queue_gets_a_withdrawal_and_its_target_before_any_waiting(tmp_path: Path, rules: int) -> None:
+    target = make(1)
+    digest = {STATEMENT: sha256(encode_statement(target)).digest()}
+    withdrawal = make(2) | {"predicateType": Withdrawal.type_uri(), "predicate": {"target": {"digest": digest}}}
+    files = [next(pack([encode_statement(each)])) for each in (make(0), target, make(3), withdrawal)]
+    for second, file in enumerate(files):
+        Spool(tmp_path).put(file)
+        os.utime(tmp_path / f"{file.key}.cbor", (second, second))
+    node = FakeNode(rules)
+    taken_before_pauses: list[list[str]] = []
+
+    def answer(request: httpx.Request) -> httpx.Response:
+        if request.headers.get("idempotency-key") == files[0].key:
+            return httpx.Response(429, json={"code": "SUBMIT-02", "fact": "full", "next": "wait"})
+        return node(request)
+
+    def pause(_seconds: float) -> None:
+        taken_before_pauses.append(list(node.taken))
+
+    client = Client("http://node", spool=tmp_path, transport=httpx.MockTransport(answer), sleep=pause)
+    with client, pytest.raises(ClientError, match="SUBMIT-02"):
+        client.send_spool(as_is=True)
+    assert taken_before_pauses[0] == list(node.taken) == ([files[1].key, files[3].key] if rules == 4 else [])

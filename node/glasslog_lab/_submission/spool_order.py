@@ -14,7 +14,7 @@ from glasslog_lab.spool import Spool, cut_items
 
 
 def send_in_order(node: NodeConnection, spool: Spool, names: Sequence[str], send: Callable[[str], None]) -> None:
-    """Call ``send`` for each file, and raise its errors. It must ignore a file that it has already moved away."""
+    """Call ``send`` for each file, and raise its errors."""
     with node.waiting_for_room(is_patient=False):
         rest = _send_until_full(names, send)
     if not rest:
@@ -25,7 +25,8 @@ def send_in_order(node: NodeConnection, spool: Spool, names: Sequence[str], send
             send(name)
     try:
         for name in rest:
-            send(name)
+            if name not in protective:
+                send(name)
     except ClientError as error:
         if protective and all((spool.folder / "done" / name).exists() for name in protective):
             sent = "the node took the spool's withdrawals and notices, and other files stay queued"
