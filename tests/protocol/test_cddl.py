@@ -17,7 +17,6 @@ from glasslog.consensus import messages as m
 from glasslog.consensus import wire
 from glasslog.consensus.closing_statement import ClosingStatement, decode_closing
 from glasslog.consensus.equivocation_evidence import Evidence, Fault, decode_evidence
-from glasslog.consensus.reconfiguration_file import AdoptedProposal
 from glasslog.crypto import cose
 from glasslog.encoding import codec
 from glasslog.encoding.statement import STATEMENT_TYPE, encode_statement
@@ -49,6 +48,7 @@ from glasslog.reconfiguration.approvals import (
 )
 from glasslog.reconfiguration.bootstrap import Card, founding_bytes
 from glasslog.reconfiguration.messages import NO_NETWORK, Candidate, Change, candidate_bytes
+from glasslog.reconfiguration_file import AdoptedProposal
 from glasslog.rule_versions import KNOWN, NEWEST, Rules
 from support.change_files import EMPTY, PRESENT, decide
 from support.example_counts import few
@@ -103,7 +103,7 @@ signed = st.one_of(
 
 
 ROOTS = {3: "message", 2: "message-2", 1: "message-1"}  # by version of the link
-LEAVES = {3: "leaf-2", 2: "leaf-2", 1: "leaf-1"}  # by version of the rules
+LEAVES = {4: "leaf-2", 3: "leaf-2", 2: "leaf-2", 1: "leaf-1"}  # by version of the rules
 
 
 @settings(max_examples=few(60))

@@ -13,7 +13,6 @@ from typing import Annotated, Any, Literal
 import typer
 
 from glasslog.consensus.closing_statement import list_claims
-from glasslog.consensus.reconfiguration_file import ChangeFile
 from glasslog.errors import AdmissionError
 from glasslog.ledger import budget
 from glasslog.ledger.entry import Member, Role
@@ -21,6 +20,7 @@ from glasslog.ledger.membership import Membership
 from glasslog.ledger.timestamps import format_timestamp
 from glasslog.reconfiguration.approvals import Stopped
 from glasslog.reconfiguration.validation import list_new_keys, list_next_members
+from glasslog.reconfiguration_file import ChangeFile
 from glasslog.rule_versions import BUDGETS_FROM, ONLINE_CHANGES_FROM
 from glasslog.text.durations import format_duration
 from glasslog.trust.policy import make_policy

@@ -182,7 +182,7 @@ MUTANTS = (
         "cannot read the checkpoint of a large network",
         "L15",
         STRATEGIES + "peer_can_verify_the_checkpoint_of_a_large_network[50]",
-        Edit("consensus/cosigning.py", "quorum_size(len(self.validators)) > WHOLE_MAX", "False"),
+        Edit("cosigners.py", "quorum_size(len(self.validators)) > WHOLE_MAX", "False"),
     ),
     _mutant(
         "waits for ever for a block that a recovery reply showed",
@@ -242,7 +242,7 @@ MUTANTS = (
     _mutant(
         "refuses a valid proposal's blocks beyond their author's credit",
         "A26",
-        BUDGET + "later_blocks_do_not_crowd_out_those_of_a_valid_proposal",
+        BUDGET + "validator_whose_credit_went_to_another_fork_takes_the_proposed_one",
         Edit("consensus/block_exchange.py", "block.body_bytes) or self._is_named(ref))", "block.body_bytes))"),
     ),
     _mutant(
