@@ -95,8 +95,8 @@ async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] |
     for finding in _check_ports(config, runs=status is not None):
         yield finding
     yield _run_check("disk", partial(_check_disk, config.data))
-    for error in find_unrepaired(config)[:1]:  # a scrub lists all
-        yield _as_finding("store", error)
+    for damage in find_unrepaired(config)[:1]:  # a scrub lists all
+        yield _as_finding("store", damage)
     for finding in (*_check_archive(config.data), *_check_transitions(config.data), *_check_native_extension()):
         yield finding
     yield _run_check("clock", partial(_check_clock, status))
