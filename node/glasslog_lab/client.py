@@ -33,12 +33,19 @@ from glasslog.rule_versions import FIRST, Rules
 from glasslog.text.plurals import count_of
 from glasslog_host.contexts import resolve_publisher
 from glasslog_host.errors import OperatingError, as_operating
-from glasslog_host.http.client_errors import DAILY_LIMIT, REJECTED, ClientError, check_not_rejected, describe_forgotten
+from glasslog_host.http.client_errors import (
+    DAILY_LIMIT,
+    REJECTED,
+    ClientError,
+    check_not_rejected,
+    describe_forgotten,
+)
 from glasslog_lab._submission.combined_calls import Combiner, Submitted
 from glasslog_lab._submission.node_address import NodeAddress, find_node, format_node_command
 from glasslog_lab._submission.node_connection import NodeConnection, unexpected_response
 from glasslog_lab._submission.receipts import Receipt, Run, State
 from glasslog_lab._submission.spool_files import find_submission, is_confirmed, mark_confirmed
+from glasslog_lab._submission.spool_order import send_in_order
 from glasslog_lab._submission.spool_refusals import list_refusals, set_aside
 from glasslog_lab.spool import BATCH_BYTES_MAX, BATCH_STATEMENTS_MAX, Spool, Waiting, is_ours, pack
 
@@ -353,6 +360,8 @@ class Client:
     ) -> Drained:
         """Send all spooled submissions, oldest first, skipping damaged and rejected ones. Safe to interrupt.
 
+        If the node's queue is full, withdrawals and compromise notices are still sent under rules version 4.
+
         Args:
             wait: Block until everything is published, including submissions sent by earlier calls.
             on_receipt: Called with each receipt as it arrives.
@@ -378,26 +387,24 @@ class Client:
             problems = self.spool.take_in(rules)
         problems += self._review_refusals(self.spool)
         receipts = list[Receipt]()
-        for name in self.spool.names():
-            if not is_ours(self.spool.folder / name):
-                continue  # already reported by take_in
+        spool = self.spool
+
+        def send_file(name: str) -> None:
             try:
-                item = self.spool.read(name)
+                item = spool.read(name)
                 if item is not None:
                     item = replace(item, waivers=item.waivers | waivers)
                     if not as_is:
                         self._check_spooled(item)
                     receipts.append(self._send(item, as_is=as_is))
                     on_receipt(receipts[-1])
-            except ClientError as error:
-                # A submission that needs another scope or another day stays queued, and must not hold up a withdrawal.
-                if not error.is_for_good and error.code not in ("ACCESS-04", DAILY_LIMIT):
-                    raise
-                problems.append(error)
             except OperatingError as error:
-                if error.code == "SPOOL-01":
+                if _stops_sending(error):
                     raise
                 problems.append(error)
+
+        names = [name for name in spool.names() if is_ours(spool.folder / name)]  # take_in has reported the others
+        send_in_order(self._node, spool, names, send_file)
         if wait:
             published = self._await_spool(self.spool, on_receipt)
             return Drained(published.receipts, (*problems, *published.problems))
@@ -551,6 +558,14 @@ class Stream:
             self._items, self._tried = self._items[self._tried :], 0
         self._bytes = 0
         return receipts
+
+
+def _stops_sending(error: OperatingError) -> bool:
+    """Return whether the failure of one spooled file would also hit the next."""
+    if not isinstance(error, ClientError):
+        return error.code == "SPOOL-01"
+    # A submission that needs another scope or another day stays queued, and must not hold up a withdrawal.
+    return not error.is_for_good and error.code not in ("ACCESS-04", DAILY_LIMIT)
 
 
 def _describe_forgotten(spool: Spool, key: str) -> OperatingError:

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from contextlib import ExitStack, closing
+from collections.abc import Callable, Generator, Mapping
+from contextlib import ExitStack, closing, contextmanager
 from typing import TYPE_CHECKING
 
 from glasslog.gate.rejections_and_waivers import format_query
 from glasslog.rule_versions import FIRST
 from glasslog_host.errors import OperatingError
 from glasslog_host.http.admin_socket import prefers_admin_socket, shorten_socket_path
-from glasslog_host.http.client_errors import ClientError
+from glasslog_host.http.client_errors import QUEUE_FULL, ClientError
 from glasslog_host.http.http_client import ConnectionPool
 from glasslog_host.http.http_messages import HttpResponse, NoResponseError
 from glasslog_host.http.http_routes import check_address, hide_login
@@ -48,6 +48,7 @@ class NodeConnection(SubmissionClient):
         super().__init__(address.url, address.token, outage_seconds, sleep)
         self._address = address
         self._patience = patience
+        self._full_queue_patience: float | None = None
         self._node_in_use: ExitStack | None = None
         try:
             check_address(address.url)
@@ -81,6 +82,8 @@ class NodeConnection(SubmissionClient):
             raise ClientError("CLIENT-01", fact, cause.next_step) from error
 
     def _find_patience(self, error: ClientError) -> float:
+        if error.code == QUEUE_FULL and self._full_queue_patience is not None:
+            return self._full_queue_patience
         if error.is_offline and error.retry_after <= RETRY_AFTER_SECONDS_MAX:
             return self._patience
         return 0.0
@@ -112,6 +115,15 @@ class NodeConnection(SubmissionClient):
             raise ClientError("SUBMIT-08", fact, step, status=400)  # a spool sets it aside, and does not repeat it
         if answer["submission"] != item.key or (item.ids and answer["count"] != len(item.ids)):
             raise unexpected_response(self.name, 200)
+
+    @contextmanager
+    def waiting_for_room(self, *, is_patient: bool) -> Generator[None]:
+        """Retry a submission to a full queue not at all, or for long enough that the byte budget pays for a block."""
+        self._full_queue_patience = self._outage_seconds if is_patient else 0.0
+        try:
+            yield
+        finally:
+            self._full_queue_patience = None
 
     def fetch_rules_version(self) -> int:
         """Return the log's rules version. Nodes too old to report it use the first version."""
