@@ -16,7 +16,7 @@ from glasslog.consensus.wire import encode_message
 from system.simulation.oracles.violation import Violation
 
 # Each step has an allowance. What steps need beyond it adds up, and what they leave unused takes that down again.
-WORK_PER_STEP = 5_000
+WORK_PER_STEP = 10_000  # near the tip, a step looks at each of a bounded number of unfinalized views
 WORK_PER_HEIGHT = 2_500  # that the step finalizes,
 HEIGHTS_MAX = 512  # up to this many: two responses
 WORK_PER_BYTE = 4  # of the step's message, unless that is a block, whose entries are validated in slices
