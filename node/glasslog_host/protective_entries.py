@@ -22,7 +22,7 @@ from glasslog.predicates.field_types import HEAD, PUBLISHER, RECORDS
 
 _RELEASES = ("release", "model", "pin")
 _CONTENT = {"dataset": RECORDS, "training-run": HEAD, "training-segment": HEAD}
-_USERS_OF_SOURCES = ("dataset", "training-run")  # readers flag them if they follow the withdrawal of a source
+_SOURCES_OF_DATASET = ("derivedFrom", "generatedBy")
 _OF_PUBLISHERS = ("publisher", "publisher-keys", "relayed")
 _KINDS = "|".join(("withdrawal", "compromise-notice", *_RELEASES, *_CONTENT, *_OF_PUBLISHERS))
 _TYPE = re.compile(f"{re.escape(TYPE_PREFIX)}({_KINDS}):".encode())
@@ -31,13 +31,13 @@ _HEXADECIMAL = re.compile("[0-9A-Fa-f]{64}")
 _MAP = 5  # the CBOR major type of a statement
 _DIGEST_BYTES = 32
 
-_ANY_RELEASE = b"release"
-_USES = b"uses "
+_BEFORE_WITHDRAWALS = b"before withdrawals"
+_WITHDRAWS = b"withdraws "
 _PUBLISHER = b"publisher "
 
 
 class Protection(Enum):
-    """The kinds of item that protect readers. The first go first, because a member's withdrawal may need many items."""
+    """The kinds of item that protect readers. The first begin, because a member's withdrawal may need many items."""
 
     NOTICE = b"notice"  # a compromise notice; a publisher's key set, suspension or withdrawal
     WITHDRAWAL = b"withdrawal"
@@ -127,23 +127,31 @@ def _classify(parsed: _Parsed) -> Protection | None:
 
 def _list_names(parsed: _Parsed) -> Iterator[bytes]:
     """Yield an item's names, apart from its ID."""
-    if parsed.kind in _RELEASES:
-        yield _ANY_RELEASE
+    if parsed.kind in _RELEASES or _has_sources(parsed):
+        yield _BEFORE_WITHDRAWALS
     if parsed.kind in _CONTENT:
         yield from _list_subject_digests(parsed, _CONTENT[parsed.kind])
-    if parsed.kind in _USERS_OF_SOURCES:
-        yield from (_USES + digest for digest in _list_digests(parsed.statement.get("predicate")))
+    if parsed.kind == "withdrawal":
+        yield from (_WITHDRAWS + digest for digest in _list_digests(parsed.statement))
     yield from _list_publishers(parsed)
+
+
+def _has_sources(parsed: _Parsed) -> bool:
+    """Return whether readers may blame an item for following a withdrawal, which can name its source by another ID."""
+    if parsed.kind == "dataset":
+        return any(_get(parsed.statement, "predicate", field) for field in _SOURCES_OF_DATASET)
+    return parsed.kind == "training-run"
 
 
 def _list_needs(parsed: _Parsed) -> Iterator[bytes]:
     """Yield the names of the items that must stay before this one."""
     # Whatever it cites, which includes a withdrawal's target. A result must follow its threshold, for example.
-    digests = list(_list_digests(parsed.statement))
-    yield from digests
+    yield from _list_digests(parsed.statement)
     if parsed.kind == "withdrawal":
-        yield _ANY_RELEASE  # its effect on them depends on the order (Q14, VD2)
-        yield from (_USES + digest for digest in digests)
+        yield _BEFORE_WITHDRAWALS  # its effect on them depends on the order (Q14, VD2)
+    elif parsed.kind in _RELEASES or parsed.kind in _CONTENT:
+        # If it passed the withdrawal of the same digest, that would withdraw this correction too (Q14).
+        yield from (_WITHDRAWS + digest for digest in _list_digests(parsed.statement["subject"]))
     yield from _list_publishers(parsed)  # readers credit a publisher's entries only in their order (PB6)
 
 

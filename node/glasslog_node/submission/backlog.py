@@ -48,6 +48,7 @@ class Backlog:
         self._total = 0
         self._plans = {protection: list[int]() for protection in Protection}
         self._unplanned = set[Protection]()
+        self._turns = list(Protection)  # the kind whose block was closed last comes last, so that none starves
         self._row: dict[int, bytes] = {}  # the items that were read last, by position
 
     async def update(self) -> None:
@@ -103,7 +104,8 @@ class Backlog:
 
     def plan_block(self) -> tuple[list[int], int]:
         """Return the positions for a block that passes the other items, which may be none, and their bytes."""
-        plan = next(filter(None, self._plans.values()), list[int]())
+        kind = self._find_next_kind()
+        plan = [] if kind is None else self._plans[kind]
         positions: list[int] = []
         size = 0
         for position in plan[: self._shape.entries_max]:
@@ -113,8 +115,13 @@ class Backlog:
             size += self._size_of(position)
         return positions, size
 
+    def _find_next_kind(self) -> Protection | None:
+        return next((kind for kind in self._turns if self._plans[kind]), None)
+
     def take(self, positions: Sequence[int]) -> list[bytes]:
         """Return the items of a planned block, which no longer wait."""
+        kind = self._find_next_kind()
+        self._turns.sort(key=lambda each: each is kind)
         items = [item for position in positions for item in self._read(position)]
         for position in positions:
             self._total -= self._size_of(position)

@@ -150,20 +150,26 @@ def make_item(kind, choice, earlier, publishers):
     reference = identify(cited[0].statement if cited else note(0))
     records = bytes([choice % 2 + 1]) * 32
     if kind == "withdrawal":
-        return Item(kind, withdraw(number, reference), cited + releases)
+        # Its target may be a logged release of what a run starts from, and the run must not look as if it ignored that.
+        runs = [item for item in earlier if item.kind == "run"]
+        return Item(kind, withdraw(number, reference), cited + releases + runs)
     if kind == "dataset withdrawal":
-        uses = [item for item in earlier if item.records == records]
-        return Item(kind, withdraw(number, {RECORDS: records}), uses + releases)
+        uses = [item for item in earlier if item.records == records and item.kind != kind]
+        return Item(kind, withdraw(number, {RECORDS: records}), uses + releases, records=records)
     if kind == "dataset":
-        return Item(kind, attest(kind, number, {RECORDS: records}), [], records=records)
+        # An earlier withdrawal must not reach its correction.
+        corrected = [item for item in earlier if item.kind == "dataset withdrawal" and item.records == records]
+        return Item(kind, attest(kind, number, {RECORDS: records}), corrected, records=records)
     if kind == "run":
         return Item(kind, attest("training-run", number, datasets=[{"digest": {RECORDS: records}}]), [], None, records)
     if kind == "result":
         return Item(kind, attest("evaluation", number, bar={"digest": reference}), cited)
     if kind == "bulk":
         return Item(kind, note(number, padding="." * 40 * choice), [])
-    if kind in ("release", "model", "pin", "notice"):
-        return Item(kind, attest("compromise-notice" if kind == "notice" else kind, number), [])
+    if kind == "notice":
+        return Item(kind, attest("compromise-notice", number, about={"digest": reference}), cited)
+    if kind in ("release", "model", "pin"):
+        return Item(kind, attest(kind, number), [])
     publisher = publishers[choice % 2]
     statement = {
         "envelope": lambda: publisher.envelope(note(number)),
@@ -220,6 +226,8 @@ class Story:
 @example(SPENT, [[("bulk", 9), ("release", 0), ("bulk", 9), ("withdrawal", 0), ("bulk", 9)], "rest", "epoch", 0])
 @example(SPENT, [[("bulk", 9), ("dataset", 0), ("run", 0), ("envelope", 0)], [("dataset withdrawal", 0)], 0])
 @example(SPENT, [[("bulk", 9), ("envelope", 0), ("suspension", 0)], "rest", "restart", [("notice", 0)], 0])
+@example(SPENT, [[("bulk", 9), ("run", 0), ("bulk", 9), ("withdrawal", 2)], 0])
+@example(SPENT, [[("bulk", 9), ("dataset withdrawal", 0), ("dataset", 0), ("notice", 2)], 0])
 def test_every_item_is_logged_once_and_only_what_protects_readers_passes(used_ms, steps):
     with TemporaryDirectory() as folder, closing(Lab(Path(folder), used_ms)) as lab:
         story = Story(lab, steps)
@@ -242,6 +250,20 @@ def test_every_item_is_logged_once_and_only_what_protects_readers_passes(used_ms
     for place, item in enumerate(items):
         if item.kind == "bulk" and id(item) not in cited:
             assert all(index[id(before)] < index[id(item)] for before in items[:place]), "bulk passes nothing"
+
+
+def test_a_stream_of_notices_does_not_hold_back_a_withdrawal(tmp_path):
+    withdrawal = withdraw(0, identify(note(9)))
+    with closing(Lab(tmp_path, used_ms=budget.BURST_MS)) as lab:
+
+        async def work():
+            await lab.submit(*make_bulk(10), withdrawal)
+            for number in range(1, 7):
+                await lab.submit(attest("compromise-notice", number))
+                await lab.tick(15)  # pays for one small block
+
+        lab.run(work)
+        assert encode_statement(withdrawal) in lab.logged()
 
 
 # --- pacing -----------------------------------------------------------------------------------------
