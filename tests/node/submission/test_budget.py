@@ -162,15 +162,18 @@ def make_item(kind, choice, earlier, publishers):
         return Item(kind, attest(kind, number, {RECORDS: records}), corrected, records=records)
     if kind == "run":
         return Item(kind, attest("training-run", number, datasets=[{"digest": {RECORDS: records}}]), [], None, records)
-    if kind == "result":
-        return Item(kind, attest("evaluation", number, bar={"digest": reference}), cited)
+    if kind in ("result", "notice"):
+        type_name = "evaluation" if kind == "result" else "compromise-notice"
+        return Item(kind, attest(type_name, number, bar={"digest": reference}), cited)
     if kind == "bulk":
         return Item(kind, note(number, padding="." * 40 * choice), [])
-    if kind == "notice":
-        return Item(kind, attest("compromise-notice", number, about={"digest": reference}), cited)
     if kind in ("release", "model", "pin"):
         return Item(kind, attest(kind, number), [])
-    publisher = publishers[choice % 2]
+    return make_publishers_item(kind, publishers[choice % 2], earlier)
+
+
+def make_publishers_item(kind, publisher, earlier):
+    number = len(earlier)
     statement = {
         "envelope": lambda: publisher.envelope(note(number)),
         "relayed withdrawal": lambda: publisher.envelope(withdraw(number, identify(note(0)))),
