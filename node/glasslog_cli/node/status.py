@@ -22,6 +22,7 @@ REPORTED_CODES = (
     *("AGREE-01", "AGREE-02", "AGREE-03", "AGREE-04"),
     *("CLOCK-01", "CLOCK-02"),
     *("DISK-01", "DISK-02", "DISK-03"),
+    "PKCS11-11",
     *("LAG-01", "LAG-02"),
     *("QUORUM-01", "QUORUM-02", "QUORUM-03", "QUORUM-04", "QUORUM-05", "QUORUM-06", "QUORUM-07"),
     "RULES-01",
