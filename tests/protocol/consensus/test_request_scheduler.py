@@ -66,6 +66,13 @@ def test_peer_that_failed_goes_last_for_a_while():
     assert client.step(VALIDATORS) == ["v1"]
 
 
+def test_block_that_arrives_unrequested_is_held_against_no_peer():
+    client = Client()
+    assert client.wait(2_500, VALIDATORS, size=MEGABYTE, piece=MEGABYTE) == ["v1", "v2"]
+    client.complete()
+    assert not client.scheduler.failed
+
+
 def test_peer_that_answers_promptly_with_little_does_not_keep_the_request():
     client, asked = Client(), []
     for _ in range(20):

@@ -148,7 +148,7 @@ def test_invented_have_does_not_cause_duplicate_downloads():
     copies = record_blocks(network, "v0")
     for _ in range(15):
         network.submit(entries=entries_of_50_kb(2))
-        network.run(1_200)
+        network.run(3_000)  # longer than the wait for further blocks of an author
     assert len(copies) <= 15 + 3
 
 

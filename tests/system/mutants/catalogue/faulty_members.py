@@ -206,7 +206,7 @@ MUTANTS = (
     _mutant(
         "blames the peers that were asked first for a block that arrived otherwise",
         "A23",
-        STRATEGIES + "node_with_slow_links_downloads_few_duplicates[validator]",
+        UNIT + "request_scheduler.py::test_block_that_arrives_unrequested_is_held_against_no_peer",
         Edit("consensus/request_scheduler.py", "attempts = () if need.piece else need", "attempts = need"),
     ),
     _mutant(
