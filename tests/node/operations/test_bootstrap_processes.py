@@ -111,7 +111,7 @@ def test_four_institutes_found_a_network_by_files_alone(tmp_path: Path) -> None:
             wait_until(lambda: {"idle", "3 of 3"} <= set(re.findall("idle|3 of 3", tell(status))))
             ended, printed = ask(hosts, homes[0], check)
             assert ended == 0, printed
-    for expected in ("(validator, DE) in ai-log.example: idle", "3 of 3 peers connected", "rules version 3"):
+    for expected in ("(validator, DE) in ai-log.example: idle", "3 of 3 peers connected", "rules version 4"):
         assert expected in said[-1]
 
 

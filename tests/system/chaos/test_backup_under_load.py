@@ -81,12 +81,12 @@ def test_backup_of_a_node_under_load_is_intact_and_torn_copies_are_not_believed(
     async def judge_torn(copies: list[Path], policy: Path, witness: Node) -> None:
         verdicts: list[int] = []
         for copy in copies:
-            status, _ = await audit(copy, "--policy", policy)
+            status, said = await audit(copy, "--policy", policy)
             verdicts.append(status)
             assert status in {INTACT, BROKEN, UNABLE}
             if status == INTACT:
-                replica = read_replica(copy)
-                assert replica.root == root_at(witness, replica.size)
+                # The log can be whole although the second copy of a node's own row is torn, so ask the audit.
+                assert said["root"] == root_at(witness, said["size"]).hex()
             shutil.rmtree(copy)
         report(
             f"torn copies: {verdicts.count(INTACT)} intact at an earlier height, {verdicts.count(BROKEN)} broken, "
