@@ -68,7 +68,10 @@ class Lab:
         sizes = [block.body_bytes for block in self.sealed[0 if tip is None else tip.seq :]]
         cost = budget.compute_cost(member.quota_bytes, [*sizes, 0])
         earliest = budget.find_earliest_time(durable.paid_until.get(self.name, 0), cost)
-        return RESEND_EVERY if earliest is None else earliest - self._cluster.wall
+        if earliest is None:
+            return RESEND_EVERY
+        # Wrong clocks may have dated the log ahead. Its time never goes back, and a node paces itself by it too.
+        return earliest - max(self._cluster.wall, durable.last_final.time)
 
     def _seal(self) -> None:
         wait = self._find_wait()
