@@ -44,6 +44,7 @@ class BlockDownload:
 
     def __init__(self, replica: ReplicaState) -> None:
         self._r = replica
+        self._validators = frozenset(validator.name for validator in replica.membership.validators)
         self.height = 0
         self._size = 0  # the log's size at that height
         self._tips: dict[str, int] = {}  # by author: the last planned block's number
@@ -129,12 +130,12 @@ class BlockDownload:
     def _list_sources(self, range_: _Range) -> list[str]:
         """Return the peers that report this height. Statuses are up to 2 s old, so validators may have a recent one."""
         r = self._r
-        ahead = sorted(peer for peer, status in r.peers.statuses.items() if status.height >= range_.height)
-        if sum(r.membership.index_of(peer) is not None for peer in ahead) > r.membership.faults:
+        ahead = sorted([peer for peer, status in r.peers.statuses.items() if status.height >= range_.height])
+        if len(self._validators.intersection(ahead)) > r.membership.faults:
             return ahead
         recent = range_.height - r.config.timing.far_behind
-        near = sorted(peer for peer, status in r.peers.statuses.items() if recent <= status.height < range_.height)
-        return ahead + [peer for peer in near if r.membership.index_of(peer) is not None]
+        near = [peer for peer, status in r.peers.statuses.items() if recent <= status.height < range_.height]
+        return ahead + sorted(self._validators.intersection(near))
 
     def _want(self, range_: _Range) -> bool:
         """Declare a range's blocks that have not arrived, and return whether there are any."""

@@ -241,7 +241,7 @@ class SyncClient:
     def _unreached_final(self) -> Certificate | None:
         """Return the highest finalize certificate if some of its ancestors are missing, else None."""
         r = self._r
-        highest = next(r.tally.finals(), None)
+        highest = next(iter(r.tally.finals), None)
         return None if highest is None or r.branches.path_to(highest.digest) else highest
 
     # --- responses --------------------------------------------------------------------------------

@@ -127,7 +127,7 @@ class ChangeProposals:
         if self._is_decided or not self._pool:
             return False
         r = self._r
-        for certificate in r.tally.finals():
+        for certificate in r.tally.finals:
             signed = r.tally.read(certificate.view).find_proposal(certificate.digest)
             if signed is None or signed.support is None:
                 continue

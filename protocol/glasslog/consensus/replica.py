@@ -507,9 +507,7 @@ class Replica(ReplicaState):
             is_news |= self.presence.set_participation(index, participation) | self.transition.heard(
                 index, is_closed=is_closed
             )
-            is_lagging = status.height + self.config.timing.far_behind < self.branches.last_final.height
-            is_news |= is_lagging and index not in self.timer.lagging
-            (self.timer.lagging.add if is_lagging else self.timer.lagging.discard)(index)
+            is_news |= self.timer.note_height(index, status.height)
         if status.epoch != epoch:
             return is_news
         if index is not None:
@@ -576,6 +574,7 @@ class Replica(ReplicaState):
     def count_vote(self, vote: Vote) -> bool:
         """Count a verified or own vote, and return whether it completes a certificate."""
         self.rollback_detector.note(vote)
+        self.timer.note_voters(vote.view, [vote.voter])
         certificate, evidence = self.tally.add_vote(vote)
         if evidence is not None:
             self.accuse(evidence)
@@ -589,6 +588,7 @@ class Replica(ReplicaState):
         if certificate.view <= self.tally.finalized_view:
             return
         self.rollback_detector.note_all(certificate)
+        self.timer.note_voters(certificate.view, certificate.signers)
         for evidence in self.tally.evidence_in(certificate):
             self.accuse(evidence)
         is_new, contradiction = self.tally.add_certificate(certificate)
@@ -905,7 +905,7 @@ class Replica(ReplicaState):
         anchor, best = self.sync.backfill.next_anchor, self.finalize_certificate
         if anchor is None and (best is None or best.view <= self.tally.finalized_view):
             return []
-        finals = [certificate.digest for certificate in self.tally.finals()]
+        finals = [certificate.digest for certificate in self.tally.finals]
         path = self.branches.first_path([*finals, *([anchor.digest] if anchor else [])])
         ends_epoch = bool(path) and self.branches.proposals[path[-1]].change is not None
         return path[:-1] if ends_epoch else path  # the epoch transition appends a reconfiguration (RC6)

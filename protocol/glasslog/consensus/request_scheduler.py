@@ -104,7 +104,8 @@ class RequestScheduler:
     """The replica's outstanding requests. It signs and verifies nothing."""
 
     def __init__(self, membership: Membership, timing: Timing, connected: Collection[str]) -> None:
-        self._membership = membership
+        self._validators = frozenset(validator.name for validator in membership.validators)
+        self._faults = membership.faults
         self._latency = timing.fetch_retry
         self._connected = connected
         self._needs: dict[Key, _Need] = {}
@@ -345,7 +346,7 @@ class RequestScheduler:
         is_untested = not link.is_saturated and not _is_downloading(link)
         rate = max(link.rate, REPLACEMENT_RATE) if is_untested else link.rate
         ahead = link.queued + need.attempts[need.awaited[-1]].queued_behind
-        honest = sum(map(self._is_validator, need.awaited)) - self._membership.faults
+        honest = len(self._validators.intersection(need.awaited)) - self._faults
         factor = 1 + SLACK * max(honest, 0) ** 2 if need.piece else 1
         return factor * self._allow((ahead + need.size) / rate)
 
@@ -359,24 +360,21 @@ class RequestScheduler:
 
     # --- choosing a peer --------------------------------------------------------------------------
 
-    def _is_validator(self, peer: str) -> bool:
-        return self._membership.index_of(peer) is not None
-
     def _list_candidates(self, need: _Need) -> list[str]:
         """Return the most reliable peers that are not yet awaited and have room, fastest first."""
         peers = self._list_most_reliable(need)
         if not need.is_bulk:
             return sorted(peers, key=lambda peer: self._record(peer, need.key[0]).ms_per_byte)
         downloading = [peer for peer, link in self._links.items() if _is_downloading(link)]
-        places = max(BULK_PEERS, self._membership.faults + 1)
+        places = max(BULK_PEERS, self._faults + 1)
         waits: dict[str, float] = {}
         for peer in peers:
             link = self._link(peer)
             wait = link.queued / link.rate
             if peer in downloading:
                 has_room = wait < WINDOW_MS and len(link.in_flight) < WINDOW_REQUESTS
-            elif self._is_validator(peer):
-                has_room = sum(map(self._is_validator, downloading)) < places  # labs cannot take its place
+            elif peer in self._validators:
+                has_room = len(self._validators.intersection(downloading)) < places  # labs cannot take its place
             else:
                 has_room = len(downloading) < places
             if has_room:
@@ -392,8 +390,8 @@ class RequestScheduler:
         peers = list(need.sources)
         if need.for_others is not None:
             peers += sorted(peer for peer in self._connected if peer not in need.sources)
-        validators = set(filter(self._is_validator, peers))
-        has_honest_validator = len(validators.intersection(need.sources or peers)) > self._membership.faults
+        validators = self._validators.intersection(peers)
+        has_honest_validator = len(validators.intersection(need.sources or peers)) > self._faults
         shared_turns = sum(count for peer, count in need.failures.items() if peer not in validators)
         shared_turns += sum(peer not in validators for peer in need.awaited)
         ranks: dict[str, tuple[int, int, int, bool]] = {}

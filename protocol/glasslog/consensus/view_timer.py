@@ -8,6 +8,7 @@ An early timeout is always safe. The conditions of ``list_shortened`` keep it fr
 from __future__ import annotations
 
 from collections import Counter, deque
+from collections.abc import Iterable
 
 from glasslog.consensus.change_proposals import ChangeProposals
 from glasslog.consensus.messages import VoteKind
@@ -37,7 +38,7 @@ class ViewTimer:
         self._durations: deque[tuple[int, int]] = deque(maxlen=recent)  # of notarized views, each with its leader
         self._finalized_views: deque[int] = deque(maxlen=recent)
         self._penalised_until: dict[int, int] = {}  # by leader
-        self.lagging: set[int] = set()  # validators whose last status was far behind
+        self._lagging: set[int] = set()  # validators whose last status was far behind, and who have not voted since
         # Nullified views by leader, with the full timeout or a shortened one. A node moves these counts to its metrics.
         self.failed: Counter[str] = Counter()
         self.shortened: Counter[str] = Counter()
@@ -77,9 +78,25 @@ class ViewTimer:
 
     def _is_absent(self, index: int) -> bool:
         r = self._r
-        # When one certificate finalizes many heights, every status that is in flight looks far behind.
-        is_skipped = index in sorted(self.lagging)[: r.membership.faults]
-        return is_skipped or (index != r.index and r.presence.is_gone(index, r.now.mono))
+        return index in self._lagging or (index != r.index and r.presence.is_gone(index, r.now.mono))
+
+    def note_height(self, index: int, height: int) -> bool:
+        """Record the height in a validator's status. Return whether that validator now begins to count as absent."""
+        r = self._r
+        if height + r.config.timing.far_behind >= r.branches.last_final.height:
+            self._lagging.discard(index)
+            return False
+        is_new = index not in self._lagging
+        self._lagging.add(index)
+        return is_new
+
+    def note_voters(self, view: int, voters: Iterable[int]) -> None:
+        """Record verified votes, which outweigh a status if they are recent.
+
+        When one certificate finalizes many heights, every status that is in flight looks far behind.
+        """
+        if view >= self._r.view - 1:
+            self._lagging.difference_update(voters)
 
     def leave_view(self) -> None:
         """Record how the current view went, before the replica enters a later one."""

@@ -7,7 +7,8 @@ are verified before they count (A14, A15).
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from bisect import insort
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from glasslog.consensus.equivocation_evidence import Evidence, fault_of, of_votes
@@ -99,6 +100,9 @@ class Tally:
         self._verify = verify
         self.finalized_view = finalized_view
         self.rounds: dict[int, Round] = {}
+        # Every step needs these two, so they are kept up to date instead of being derived from the rounds (A27).
+        self.highest_certified_view = finalized_view  # with any certificate, or else the last finalized view (A6)
+        self.finals: list[Certificate] = []  # the finalize certificates of views not yet executed, highest first
 
     def read(self, view: int) -> Round:
         """Return the votes, certificates and proposals of a view. If there are none, the result is not kept (A27)."""
@@ -116,21 +120,12 @@ class Tally:
             found = self.rounds[view] = Round(view)
         return found
 
-    @property
-    def highest_certified_view(self) -> int:
-        """The highest view with a certificate, or the last finalized view if there is none (A6)."""
-        return max((view for view, round_ in self.rounds.items() if round_.certificates), default=self.finalized_view)
-
-    def finals(self) -> Iterator[Certificate]:
-        """Yield the finalize certificates of views not yet executed, highest first."""
-        for _, round_ in sorted(self.rounds.items(), reverse=True):
-            if VoteKind.FINALIZE in round_.certificates:
-                yield round_.certificates[VoteKind.FINALIZE]
-
     def prune(self, finalized_view: int) -> None:
         """Drop the votes of all views up to a newly finalized one, since no rule reads them again (A5)."""
         self.finalized_view = finalized_view
         self.rounds = {view: round_ for view, round_ in self.rounds.items() if view > finalized_view}
+        self.highest_certified_view = max(self.highest_certified_view, finalized_view)
+        self.finals = [certificate for certificate in self.finals if certificate.view > finalized_view]
 
     def is_relevant(self, vote: Vote, view: int) -> bool:
         """Return whether a vote is of this epoch, for an unfinalized view, and not too far ahead of *view*."""
@@ -194,6 +189,9 @@ class Tally:
             clash = known.digest != certificate.digest
             return False, f"two {certificate.kind.name.lower()} certificates" if clash else None
         round_.certificates[certificate.kind] = certificate
+        self.highest_certified_view = max(self.highest_certified_view, certificate.view)
+        if certificate.kind is VoteKind.FINALIZE:
+            insort(self.finals, certificate, key=lambda final: -final.view)
         return True, _contradiction(round_.certificates)
 
     def evidence_in(self, certificate: Certificate) -> list[Evidence]:

@@ -115,6 +115,17 @@ def test_statuses_from_before_a_long_finalized_chain_do_not_skip_every_leader() 
     assert own_kinds(bench.hear("v1", certify(last + 1, VoteKind.NULLIFY))) == []
 
 
+def test_false_claim_to_be_behind_does_not_stop_the_skipping_of_another_leader() -> None:
+    bench = Bench("v3")
+    last = TIMING.far_behind + 4
+    for view in range(1, last + 1):
+        bench.finalize(view)
+    bench.hear("v1", status(0))  # v1 leads the next view
+    bench.hear("v0", status(0))
+    effects = bench.hear("lab", body(ONE)) + bench.hear("v2", Have((ONE.ref,))) + bench.wait(TIMING.delay)
+    assert own_kinds(effects) == [VoteKind.NULLIFY]
+
+
 def test_block_of_a_later_epoch_accuses_nobody() -> None:
     """Gossip brings it from an honest lab whose status a node that is catching up has not heard."""
     block = make_block(GENESIS_HASH, "lab", 1, GENESIS_HASH, 0, 1, term=EpochRules(2, Rules.of(2)))

@@ -154,7 +154,7 @@ MUTANTS = (
         "lets labs take the validators' places in a download",
         "A22",
         SCHEDULER + "labs_do_not_take_the_validators_places_in_a_download",
-        Edit("consensus/request_scheduler.py", "elif self._is_validator(peer):", "elif False:"),
+        Edit("consensus/request_scheduler.py", "elif peer in self._validators:", "elif False:"),
     ),
     _mutant(
         "lets old checkpoints postpone the request for the latest",

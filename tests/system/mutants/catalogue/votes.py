@@ -10,6 +10,11 @@ REPLICA, TALLY = "consensus/replica.py", "consensus/vote_tally.py"
 PROPOSAL_TREE, MESSAGES, PEER_STATE = "consensus/proposal_tree.py", "consensus/messages.py", "consensus/peer_state.py"
 
 NEEDS_LIE = "only a leader that lies tries this rule"
+_STAYS_IN_NOTARIZED_VIEW = Edit(
+    TALLY,
+    "max(self.highest_certified_view, certificate.view)",
+    "max(self.highest_certified_view, 0 if certificate.kind is VoteKind.NOTARIZE else certificate.view)",
+)
 
 
 def signs(name: str, field: str, instead: str) -> Mutant:
@@ -187,7 +192,7 @@ MUTANTS = (
         (
             Edit(TALLY, "return VoteKind.FINALIZE not in self.own", "return True"),
             # An own finalize comes with a certificate to leave the view on. Only who stays can break A4.
-            Edit(TALLY, "if round_.certificates)", "if round_.certificates.keys() - {VoteKind.NOTARIZE})"),
+            _STAYS_IN_NOTARIZED_VIEW,
         ),
         ("A4 ",),
         needs="A6 weakened with it: whoever leaves a view on its notarize certificate is never asked again",
@@ -215,7 +220,7 @@ MUTANTS = (
     Mutant(
         "does not leave a view that was notarized",
         "A6",
-        (Edit(TALLY, "if round_.certificates)", "if round_.certificates.keys() - {VoteKind.NOTARIZE})"),),
+        (_STAYS_IN_NOTARIZED_VIEW,),
         ("LIVENESS",),
     ),
     Mutant(

@@ -16,7 +16,8 @@ from glasslog.consensus.wire import encode_message
 from system.simulation.oracles.violation import Violation
 
 # Each step has an allowance. What steps need beyond it adds up, and what they leave unused takes that down again.
-WORK_PER_STEP = 10_000  # near the tip, a step looks at each of a bounded number of unfinalized views
+# A step may consider each validator as a source for each of its requests, of which A22 allows a fixed number.
+WORK_PER_VALIDATOR = 1_250
 WORK_PER_HEIGHT = 2_500  # that the step finalizes,
 HEIGHTS_MAX = 512  # up to this many: two responses
 WORK_PER_BYTE = 4  # of the step's message, unless that is a block, whose entries are validated in slices
@@ -47,7 +48,7 @@ class WorkMeter:
         finally:
             sys.settrace(previous)
         self.total += work
-        allowed = _compute_allowance(event, effects)
+        allowed = _compute_allowance(len(replica.membership.validators), event, effects)
         self._excess = max(self._excess + work - allowed, 0)
         if self._excess > EXCESS_MAX:
             cause = type(event.message if isinstance(event, fx.PeerMessage) else event).__name__
@@ -56,11 +57,11 @@ class WorkMeter:
         return effects
 
 
-def _compute_allowance(event: fx.Event, effects: list[fx.Effect]) -> int:
+def _compute_allowance(validators: int, event: fx.Event, effects: list[fx.Effect]) -> int:
     records = [record for effect in effects if isinstance(effect, fx.Persist) for record in effect.records]
     heights = sum(isinstance(record, fx.FinalHeight) for record in records)
     heights += sum(len(record.made_final) for record in records if isinstance(record, fx.EpochBegun))
-    allowed = WORK_PER_STEP + WORK_PER_HEIGHT * min(heights, HEIGHTS_MAX)
+    allowed = WORK_PER_VALIDATOR * validators + WORK_PER_HEIGHT * min(heights, HEIGHTS_MAX)
     if isinstance(event, fx.PeerMessage) and not isinstance(event.message, BlockBody):
         allowed += WORK_PER_BYTE * len(encode_message(event.message))
     return allowed
