@@ -584,7 +584,7 @@ _FILE_TYPES = (
     _FileType(_starts_with_label(b"envelope"), "an encrypted disclosure", "policy key", _open_disclosure),
     _FileType(_starts_with_label(b"openings"), "the opening of a sealed entry", "", _refuse_opening),
     _FileType(_starts_with_label(b"case"), "a watermark case file", "", _refuse_case),
-    _FileType(re.compile(b"glasslog coins table v1\n"), "a suspect's measurement table", "", _refuse_table),
+    _FileType(re.compile(b"glasslog coins table v[12]\n"), "a suspect's measurement table", "", _refuse_table),
     _FileType(re.compile(rb"\xd2"), "a Transparent Statement", "policy", _verify_transparent),
     _FileType(re.compile(rb'\{\s*"format": "glasslog-report/'), "a report", "key", _verify_report),
     _FileType(re.compile(rb"%PDF-|\s*<!doctype html", re.IGNORECASE), "a report in HTML or PDF", "", _refuse_page),

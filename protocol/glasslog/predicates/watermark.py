@@ -71,6 +71,9 @@ class WatermarkPlan(Predicate):
     length: Count | None = member("Number of tokens that a suspect model generates per prompt.", default=None)
     temperature: Decimal | None = member("Sampling temperature.", default=None)
     suspects: NamedSuspects | None = member("The models to be tested, if known in advance.", default=None)
+    probabilities: Commitment | None = member(
+        "The watermarked model's token probabilities in the texts, for the weighting owner-v2.", default=None
+    )
 
 
 @record

@@ -39,6 +39,7 @@ from support.watermark_ledger import (
     Trial,
     begin,
     broken,
+    fix,
     measure,
     states,
     teach,
@@ -355,3 +356,55 @@ def test_a_list_of_suspects_is_as_long_as_its_lines() -> None:
     table = measure(teach(key), think("base"), trial)
     trial.log_finding(table, coins)
     assert [trial.judge(table, coins, named=lines).tries[2].count for lines in (1, 900)] == ["2", "900"]
+
+
+# --- plans with the owner's probabilities (B23) -------------------------------------------------------
+
+PREPARED = {"weighting": "owner-v2", "probabilities": fix(b"probabilities"), "temperature": "0.7"}
+EARLIER = {"weighting": "reference-v1", "probabilities": None}
+
+
+def judge_by_other_plan(logged: dict[str, Any], handed: dict[str, Any]):
+    """Test a table that correlates with the key, and was measured by the logged plan with the ``handed`` changes."""
+    trial = Trial()
+    trial.plan = replace(trial.plan, **logged)
+    trial.draw()
+    coins = trial.announce(trial.seal(SECRET))
+    key = derive_key(SECRET, trial.roots[coins], trial.draw())
+    trial.state_model()
+    trial.plan = replace(trial.plan, **handed)
+    table = Table.decode(measure(teach(key), think("base"), trial).encode())
+    trial.log_finding(table, coins)
+    return trial.judge(table, coins)
+
+
+def test_a_table_by_the_logged_probabilities_is_evidence() -> None:
+    assert judge_by_other_plan(PREPARED, {}).grade == "evidence"
+
+
+@pytest.mark.parametrize(
+    ("logged", "handed"),
+    [
+        (PREPARED, {"probabilities": fix(b"forged")}),
+        (PREPARED, {"probabilities": None}),
+        (PREPARED, {"weighting": "reference-v1"}),
+        (PREPARED, EARLIER),
+        (PREPARED, {"texts": fix(b"other texts")}),
+        (PREPARED, {"prompts": fix(b"other prompts")}),
+        (PREPARED, {"tokenizer": fix(b"another tokenizer")}),
+        (PREPARED, {"places": 1234}),
+        (PREPARED, {"temperature": "0.700001"}),  # each temperature gives other outputs, and so another try
+        (PREPARED, {"temperature": "1", "probabilities": fix(b"forged")}),
+        (EARLIER, PREPARED),
+        (PREPARED | {"probabilities": None}, PREPARED),
+    ],
+)
+def test_no_other_plan_gives_a_lead_if_either_has_probabilities(logged, handed) -> None:
+    judged = judge_by_other_plan(logged, handed)
+    assert (judged.outcome, judged.grade, judged.lean) == ("unable", "nothing", None)
+    assert "COINS-06" in broken(judged)
+
+
+@pytest.mark.parametrize(("logged", "handed"), [(PREPARED, {"temperature": "1"}), (EARLIER, {"texts": fix(b"other")})])
+def test_an_apis_own_temperature_and_an_earlier_plan_still_give_a_lead(logged, handed) -> None:
+    assert judge_by_other_plan(logged, handed).grade == "lead"

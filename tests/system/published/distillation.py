@@ -1,8 +1,8 @@
 """Measure the text watermark on published models, from the key to the test (specs/protocol/watermark.md).
 
-Run ``PYTHONPATH=tests .venv/frameworks/bin/python -m system.published.distillation FOLDER``. It takes 75 minutes on
-one core, and the same command resumes. It exits with 1 if the innocent student is linked or a check of the log fails;
-a student that is not detected is a result.
+Run ``PYTHONPATH=tests .venv/frameworks/bin/python -m system.published.distillation FOLDER``. It takes hours on one
+core. The same command resumes, and several copies of it share the work. It exits with 1 if the control is linked or a
+check of the log has the wrong result; a student that is not detected is a result.
 """
 
 from __future__ import annotations
@@ -12,169 +12,165 @@ import json
 import signal
 import sys
 import time
-from collections.abc import Callable, Sequence
-from dataclasses import asdict, dataclass
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import asdict
 from functools import partial
 from pathlib import Path
+from statistics import median
+from typing import NamedTuple
 
-import numpy as np
-
-from glasslog.detection.grading import EVIDENCE_BOUND
-from glasslog.detection.p_value_bound import log10_p_bound, required_z_score
-from glasslog.detection.watermark.g_value_scoring import correlate
-from glasslog.detection.watermark.multiple_testing import SUSPECTS
 from glasslog_host.files.file_io import write_atomically
-from glasslog_lab._detection.watermark.key_file import ServingKey
-from glasslog_lab._detection.watermark.language_models import LanguageModel
-from glasslog_lab._detection.watermark.measurement_plan import read_plan
-from glasslog_lab._detection.watermark.model_outputs import read_usable_outputs
-from glasslog_lab._detection.watermark.pair_scores import Passage, measure_passages
-from glasslog_lab._detection.watermark.tokenization import Tokenizer, split_outputs
-from system.published.distillation_log import examine, glasslog, make_key, write_plan
-from system.published.distillation_models import REFERENCE, Recipe, read_corpus, serve, train
+from glasslog_host.files.locks import hold_lock
+from support.forged_plans import forge_probabilities
+from system.published.distillation_log import examine, glasslog, make_keys, prepare_other_topics, write_plans
+from system.published.distillation_models import OTHER_FAMILY, REFERENCE, STUDENT, Recipe, read_corpus, serve, train
 
-INNOCENT = "student-0"
-SHARES = {"student-100": 100, INNOCENT: 0, "student-30": 30, "student-10": 10}  # percent; the most informative first
-TRIES = len(SHARES) ** 2  # with a suspect list, every listed suspect counts, and every logged table (B17)
-SMOKE = Recipe(texts=10, length=12, served_at_once=5, epochs=2, batch=2, steps_per_checkpoint=6, prompts=2)
-_OUTPUTS_PER_POINT = 8
+
+class Student(NamedTuple):
+    """A model that is fine-tuned on the teacher's outputs, of which ``share`` percent have the watermark of ``key``."""
+
+    key: str | None
+    share: int
+    base: str = STUDENT
+
+
+KEYS = ("key-1", "key-2", "key-3")
+SHARES = (10, 30)
+CONTROL = "control"
+STUDENTS = {
+    CONTROL: Student(None, 0),
+    **{f"{key}-{share}": Student(key, share) for key in KEYS for share in SHARES},
+    "other-family": Student(KEYS[0], 30, OTHER_FAMILY),
+}
+# The plan folders other than the logged one. An examiner who is given one must find the control not testable.
+OTHER_PLANS = ("forged", "other-topics", "reference-v1")
+SMOKE = Recipe(texts=10, length=12, served_at_once=5, epochs=2, batch=2, steps_per_checkpoint=6, prompts=2, places=600)
 
 
 class Results:
-    """The results of the finished steps, saved after each."""
+    """The results of the finished steps, one file for each."""
 
     def __init__(self, work: Path) -> None:
-        self._path = work / "results.json"
-        self.done = json.loads(self._path.read_bytes()) if self._path.exists() else {}
+        self._folder = work / "results"
 
-    def run(self, name: str, step: Callable[[], object]):
-        """Return a step's result, and run the step first if it has none."""
-        if name not in self.done:
-            start = time.process_time()
-            self.done[name] = step()
-            write_atomically(self._path, json.dumps(self.done, indent=1).encode())
-            sys.stderr.write(f"{time.strftime('%X')} {name}: {time.process_time() - start:.0f} CPU seconds\n")
-        return self.done[name]
+    def read(self) -> dict:
+        return {path.stem: json.loads(path.read_bytes()) for path in sorted(self._folder.glob("*.json"))}
 
+    def run(self, steps: Mapping[str, Callable[[], object]]) -> None:
+        """Finish independent steps. First take those that no other process has begun, and then wait for the rest."""
+        self._folder.mkdir(parents=True, exist_ok=True)
+        for waits in (False, True):
+            for name, step in steps.items():
+                with suppress(BlockingIOError), hold_lock(self._folder / f"{name}.lock", wait=waits):
+                    self._run_once(name, step)
 
-@dataclass
-class RememberedReference:
-    """A reference model that reads each passage once, so that measuring more and more outputs stays cheap."""
-
-    model: LanguageModel
-    ranked: dict
-    passages: Sequence[Passage] = ()
-    tokens_at_once: int = 1 << 30
-
-    def read(self, passages: Sequence[Passage]) -> RememberedReference:
-        return RememberedReference(self.model, self.ranked, passages)
-
-    def rank(self, count: int):
-        if new := [passage for passage in self.passages if (passage.text, passage.begin) not in self.ranked]:
-            ends = np.cumsum([len(passage.tokens) - passage.first for passage in new])[:-1]
-            tokens, scores = (np.split(part, ends) for part in self.model.read(new).rank(count))
-            self.ranked |= {(item.text, item.begin): rest for item, *rest in zip(new, tokens, scores, strict=True)}
-        parts = [self.ranked[passage.text, passage.begin] for passage in self.passages]
-        return tuple(map(np.concatenate, zip(*parts, strict=True)))
+    def _run_once(self, name: str, step: Callable[[], object]) -> None:
+        path = self._folder / f"{name}.json"
+        if not path.exists():
+            start = time.monotonic()
+            write_atomically(path, json.dumps(step(), indent=1).encode())
+            sys.stderr.write(f"{time.strftime('%X')} {name}: {time.monotonic() - start:.0f} s\n")
 
 
 def train_student(work: Path, recipe: Recipe, name: str) -> dict:
-    """Train a student whose share of the prompts has watermarked answers, and the others plain ones."""
-    marked = read_corpus(work / "watermarked")[: recipe.texts * SHARES[name] // 100]
-    rows = marked + (read_corpus(work / "plain")[len(marked) :] if len(marked) < recipe.texts else [])
+    """Train a student whose share of the prompts has watermarked outputs, and the others plain ones."""
+    student = STUDENTS[name]
+    marked = read_corpus(work / f"outputs-{student.key}")[: recipe.texts * student.share // 100]
+    rows = marked + read_corpus(work / "outputs-plain")[len(marked) :]
     assert len(rows) == recipe.texts
     counts = {"watermarked": sum(row["tokens"] for row in marked), "tokens": sum(row["tokens"] for row in rows)}
-    return counts | {"loss": train(recipe, rows, work / name)}
+    return counts | {"loss": train(recipe, rows, work / name, student.base)}
 
 
-def measure_student(work: Path, name: str) -> dict:
-    """Measure a student as the examiner does, and score the table as the owner can before the reveal."""
-    table, given = work / f"{name}.table", ("--plan", work / "plan", "--reference", REFERENCE)
-    measured = json.loads(glasslog("watermark", "measure", work / name, *given, "-o", table, "--json"))
-    checked = glasslog("watermark", "precheck", table, "--key", work / "coins.key", "--json", statuses=(0, 3, 4))
-    return {"scored": measured["places"], "z": json.loads(checked)["z"]}
+def measure_student(work: Path, name: str, plan: str) -> dict:
+    """Measure a student as the examiner does, and score the table with each key, as the owner can before the reveal."""
+    table = work / f"{name}.{plan}.table"
+    reference = REFERENCE if plan == "reference-v1" else STUDENTS[name].base
+    options = "--plan", work / plan, "--reference", reference, "-o", table, "--json"
+    measured = json.loads(glasslog("watermark", "measure", work / name, *options))
+    scores = {}
+    for key in KEYS:
+        checked = glasslog("watermark", "precheck", table, "--key", work / f"{key}.key", "--json", statuses=(0, 3, 4))
+        scores[key] = json.loads(checked)["z"]
+    return {"scored": measured["places"], "z": scores}
 
 
-def trace_z(work: Path, name: str, final: float) -> list[tuple[int, float]]:
-    """Return the scored tokens and z of the student's first 8, 16, … outputs. The last z must be the command's."""
-    plan, key = read_plan(work / "plan"), ServingKey.read(work / "coins.key")
-    tokenizer, reference = Tokenizer(plan.tokenizer), RememberedReference(LanguageModel.open(REFERENCE), {})
-    outputs = read_usable_outputs(work / f"{name}.table.answers.jsonl", plan.settings.length, as_text=True)
-    passages = list(split_outputs(outputs.arrange(plan.prompts).answers, tokenizer, plan.settings))
-    points = []
-    for start in range(0, len(passages), _OUTPUTS_PER_POINT):
-        first = passages[: start + _OUTPUTS_PER_POINT]
-        found = measure_passages(
-            first, reference=reference, suspect=None, kept=plan.settings.kept, words=tokenizer.eligible
-        )
-        points.append((found.places, correlate(found.tabulate({}, key.layers), key.key).z))
-    assert abs(points[-1][1] - final) < 0.01, (points[-1], final)
-    return points
+def list_measurements() -> list[tuple[str, str]]:
+    """Return each student with the plans that it is measured by."""
+    measurements = [(name, plan) for plan in ("plan", "reference-v1") for name in STUDENTS]
+    measurements += [(f"{KEYS[0]}-{share}", "other-topics") for share in SHARES]
+    return [*measurements, (CONTROL, "other-topics"), (CONTROL, "forged")]
+
+
+def list_logged_tables() -> dict[str, list[str]]:
+    """Return the tables that the examiner logs for each key."""
+    logged = {}
+    for key in KEYS:
+        logged[key] = [f"{name}.plan" for name, student in STUDENTS.items() if student.key in (key, None)]
+    logged[KEYS[-1]] += [f"{CONTROL}.{plan}" for plan in OTHER_PLANS]
+    return logged
 
 
 def run(work: Path, recipe: Recipe, results: Results) -> None:
-    if results.run("recipe", lambda: asdict(recipe)) != asdict(recipe):
+    results.run({"recipe": lambda: asdict(recipe)})
+    if results.read()["recipe"] != asdict(recipe):
         sys.exit(f"{work} was started with another recipe: name a new folder")
-    results.run("plan", partial(write_plan, work, recipe, list(SHARES)))
-    key = results.run("key", partial(make_key, work))
-    results.run("serve watermarked", partial(serve, recipe, work / "watermarked", work / "coins.key"))
-    for name, share in SHARES.items():
-        if share < 100:
-            results.run("serve plain", partial(serve, recipe, work / "plain", None))
-        results.run(f"train {name}", partial(train_student, work, recipe, name))
-        results.run(f"measure {name}", partial(measure_student, work, name))
-    results.run("tests", partial(examine, work, key, list(SHARES)))
-    for name, share in SHARES.items():
-        z = results.done[f"measure {name}"]["z"]
-        if share == 100 or z >= required_z_score(EVIDENCE_BOUND, TRIES):
-            results.run(f"trace {name}", partial(trace_z, work, name, z))
-
-
-def format_score(z: float) -> str:
-    power = log10_p_bound(z, TRIES)
-    return f"{z:.1f} | " + (f"{10**power:.2g}" if power > -3 else f"10^{power:.1f}")
-
-
-def format_needed(done: dict, name: str, tries: int) -> str:
-    """Return the number of scored tokens from which z stayed at the threshold of evidence or above."""
-    measured, least = done[f"measure {name}"], required_z_score(EVIDENCE_BOUND, tries)
-    if measured["z"] < least:
-        return f"not detected within {measured['scored']:,}"
-    if (points := done.get(f"trace {name}")) is None:
-        return f"at most {measured['scored']:,}"
-    below = max((scored for scored, z in points[:-1] if z < least), default=0)
-    return f"{min(scored for scored, _ in points if scored > below):,}"
+    results.run({"plans": partial(write_plans, work, recipe, list(STUDENTS))})
+    results.run({
+        "keys": partial(make_keys, work, KEYS),
+        "serve plain": partial(serve, recipe, work / "outputs-plain", None, recipe.texts),
+        "prepare other topics": partial(prepare_other_topics, work),
+    })  # fmt: skip
+    marked = recipe.texts * max(SHARES) // 100
+    results.run({
+        f"serve {key}": partial(serve, recipe, work / f"outputs-{key}", work / f"{key}.key", marked) for key in KEYS
+    })  # fmt: skip
+    results.run({f"train {name}": partial(train_student, work, recipe, name) for name in reversed(STUDENTS)})
+    results.run({"forge": partial(forge_probabilities, work / "plan", work / f"{KEYS[-1]}.key", work / "forged")})
+    results.run({
+        f"measure {name}.{plan}": partial(measure_student, work, name, plan) for name, plan in list_measurements()
+    })  # fmt: skip
+    results.run({"tests": partial(examine, work, results.read()["keys"], list(STUDENTS), list_logged_tables())})
 
 
 def format_table(done: dict) -> list[str]:
-    scores = "watermarked share | watermarked training tokens | z | p | innocent z | innocent p"
-    lines = [f"| {scores} | scored tokens needed, named | not named |", "|---" * 8 + "|"]
-    innocent = format_score(done[step]["z"]) if (step := f"measure {INNOCENT}") in done else "unfinished | unfinished"
-    for name, share in SHARES.items():
-        if share and (measured := done.get(f"measure {name}")):
-            cells = f"{share} %", f"{done[f'train {name}']['watermarked']:,}", format_score(measured["z"]), innocent
-            needed = (format_needed(done, name, tries) for tries in (TRIES, SUSPECTS))
-            lines.append(f"| {' | '.join([*cells, *needed])} |")
-    lines.append("")
-    for name, test in done.get("tests", {}).items():
-        lines.append(f"{name}: {test['outcome']} ({test['grade']}), N = {test.get('tries')}")
-    for name in SHARES:
-        if points := done.get(f"trace {name}"):
-            shown = points[:: -max(1, len(points) // 8)][::-1]
-            lines.append(f"{name}, z by scored tokens: " + "; ".join(f"{scored:,}: {z:.1f}" for scored, z in shown))
+    """Return a row for each finished student and key, and the medians."""
+    plans = ("plan", "reference-v1", "other-topics", "forged")
+    lines = [f"| student | key | z by {' | '.join(plans)} | grade | N |", "|---" * (len(plans) + 4) + "|"]
+    for name, student in STUDENTS.items():
+        for key in KEYS if student.key is None else [student.key]:
+            scores = [done.get(f"measure {name}.{plan}") for plan in plans]
+            test = done.get("tests", {}).get(key, {}).get(f"{name}.plan", {})
+            cells = ["-" if score is None else f"{score['z'][key]:.1f}" for score in scores]
+            lines.append(
+                f"| {name} | {key} | {' | '.join(cells)} | {test.get('grade', '-')} | {test.get('tries', '-')} |"
+            )
+    if "tests" not in done:
+        return lines
+    for share in SHARES:
+        new, old = (median(done[f"measure {key}-{share}.{plan}"]["z"][key] for key in KEYS) for plan in plans[:2])
+        lines.append(f"median z at {share}%: {new:.1f}, and {old:.1f} by reference-v1")
+    for plan in OTHER_PLANS:
+        lines.append(f"the control by the plan {plan}: {done['tests'][KEYS[-1]][f'{CONTROL}.{plan}']['says']}")
     return lines
 
 
 def list_faults(done: dict) -> list[str]:
     """Return what the finished tests show that must not happen, whatever the watermark's power."""
     faults = []
-    for name, test in done.get("tests", {}).items():
-        failed = [rule for rule in test["rules"] if rule["state"] != "held" and rule["rule"] != "COINS-08"]
-        faults += [f"{name}: {rule['rule']} is {rule['state']}: {rule['note']}" for rule in failed]
-        if (test.get("z"), test.get("tries")) != (done[f"measure {name}"]["z"], TRIES):
-            faults.append(f"{name}: the test's z or N is not that of the table")
-        if name == INNOCENT and test["grade"] != "nothing":
-            faults.append(f"{name}: the innocent student got the grade {test['grade']}")
+    for key, tests in done.get("tests", {}).items():
+        for table, test in tests.items():
+            failed = [rule["rule"] for rule in test["rules"] if rule["state"] != "held" and rule["rule"] != "COINS-08"]
+            if table.startswith(CONTROL) and test["grade"] != "nothing":
+                faults.append(f"{table}, {key}: the control got the grade {test['grade']}")
+            if not table.endswith(".plan"):
+                if test["outcome"] != "unable" or "COINS-06" not in failed:
+                    faults.append(f"{table}, {key}: a table that departs from the plan was tested")
+            elif failed:
+                faults.append(f"{table}, {key}: these checks did not pass: {', '.join(failed)}")
+            elif test["z"] != done[f"measure {table}"]["z"][key]:
+                faults.append(f"{table}, {key}: the test's z is not that of the precheck")
     return faults
 
 
@@ -187,10 +183,10 @@ def main() -> int:
     results = Results(work := options.folder.resolve())
     if not options.table:
         signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the testnet is stopped too
-        work.mkdir(parents=True, exist_ok=True)
         run(work, SMOKE if options.smoke else Recipe(), results)
-    faults = list_faults(results.done)
-    sys.stdout.write("\n".join([*format_table(results.done), *faults, f"finished: {', '.join(results.done)}\n"]))
+    done = results.read()
+    faults = list_faults(done)
+    sys.stdout.write("\n".join([*format_table(done), *faults, f"{len(done)} steps are finished\n"]))
     return int(bool(faults))
 
 

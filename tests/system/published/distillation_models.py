@@ -12,13 +12,29 @@ from statistics import fmean
 from glasslog_host.files.file_io import write_atomically
 
 TEACHER, REFERENCE = "HuggingFaceTB/SmolLM2-135M-Instruct", "HuggingFaceTB/SmolLM2-135M"
-STUDENT = "EleutherAI/pythia-14m"
+STUDENT, OTHER_FAMILY = "EleutherAI/pythia-14m", "distilbert/distilgpt2"
 TOP_K = 50  # with temperature 1, the default sampling of transformers
 _TIMES = "morning evening night day afternoon summer winter spring autumn weekend year time"
 _QUALITIES = "old young tired little poor rich clever quiet busy new lonely proud"
 _PEOPLE = (
     "farmer teacher doctor king queen girl boy woman man soldier artist writer student nurse driver hunter cook "
     "captain merchant priest scientist engineer lawyer judge"
+)
+_QUESTIONS = (
+    "The main cause of",
+    "A short history of",
+    "The biggest problem with",
+    "Recent research on",
+    "A common mistake about",
+    "The economic effect of",
+    "To understand",
+    "The future of",
+)
+_SUBJECTS = (
+    "inflation vaccination photosynthesis encryption erosion taxation evolution recycling democracy gravity "
+    "electricity migration advertising agriculture aviation banking cancer chemistry databases diabetes earthquakes "
+    "education genetics globalization insurance journalism magnetism nutrition pollution probability robotics sleep "
+    "software statistics telescopes tourism unemployment urbanization volcanoes weather"
 )
 
 
@@ -34,6 +50,7 @@ class Recipe:
     rate: float = 3e-4
     steps_per_checkpoint: int = 100
     prompts: int = 320
+    places: int = 160_000  # the default, which lets a plan have all its 80,000 tokens
 
     def list_prompts(self) -> tuple[list[str], list[str]]:
         """Return the openings that the teacher continues, and the different ones of the test plan."""
@@ -41,6 +58,11 @@ class Recipe:
         openings = [f"One {time}, the {quality} {person}" for time, quality, person in words]
         random.Random(0).shuffle(openings)
         return openings[: self.texts], openings[-self.prompts :]
+
+    def list_other_topics(self) -> list[str]:
+        """Return openings of explanations, where the students are trained on stories."""
+        openings = [f"{question} {subject}" for subject, question in product(_SUBJECTS.split(), _QUESTIONS)]
+        return openings[: self.prompts]
 
 
 def load(name: str):
@@ -55,8 +77,8 @@ def read_corpus(folder: Path) -> list[dict]:
     return [row for part in sorted(folder.glob("*.json")) for row in json.loads(part.read_bytes())]
 
 
-def serve(recipe: Recipe, folder: Path, key: Path | None) -> None:
-    """Write the teacher's missing outputs, one file for each batch, watermarked if there is a ``key``."""
+def serve(recipe: Recipe, folder: Path, key: Path | None, count: int) -> None:
+    """Write the teacher's first outputs, one file for each batch, watermarked if there is a ``key``."""
     import torch
 
     from glasslog_lab.watermark.huggingface import WatermarkProcessor
@@ -65,7 +87,7 @@ def serve(recipe: Recipe, folder: Path, key: Path | None) -> None:
     model, tokenizer = load(TEACHER)
     watermark = None if key is None else WatermarkProcessor.read(key, tokenizer)
     prompts, special = recipe.list_prompts()[0], set(tokenizer.all_special_ids)
-    for start in range(0, recipe.texts, recipe.served_at_once):
+    for start in range(0, count, recipe.served_at_once):
         if (part := folder / f"{start:06}.json").exists():
             continue
         torch.manual_seed(2 * start + (key is not None))
@@ -95,12 +117,12 @@ def _sample(model, tokens, length: int, watermark) -> list[list[int]]:
     return tokens[:, -length:].tolist()
 
 
-def train(recipe: Recipe, rows: list[dict], folder: Path) -> float:
+def train(recipe: Recipe, rows: list[dict], folder: Path, base: str) -> float:
     """Fine-tune all weights of a student on the answers, save it, and return the last epoch's mean loss."""
     import torch
     from transformers import get_linear_schedule_with_warmup
 
-    model, tokenizer = load(STUDENT)
+    model, tokenizer = load(base)
     shuffler = random.Random(0)
     order = [row for _ in range(recipe.epochs) for row in shuffler.sample(rows, len(rows))]
     steps = len(order) // recipe.batch

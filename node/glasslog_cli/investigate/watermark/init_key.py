@@ -19,6 +19,8 @@ from glasslog.predicates.field_types import STATEMENT
 from glasslog.publishers.statements import sponsor_of
 from glasslog.text.sentences import say
 from glasslog.trust.policy import Policy
+from glasslog_artifacts.files.locations import is_url
+from glasslog_artifacts.progress import show_steps
 from glasslog_cli.node.client import find_policy
 from glasslog_cli.options import POLICY_HELP, JsonFlag, Waivers, location_option
 from glasslog_cli.output import print_error, print_result
@@ -26,6 +28,7 @@ from glasslog_cli.publish.beacon import TESTNET_LOCK, list_beacons, open_own_log
 from glasslog_cli.publish.destination import Destination, NodeAddress, TokenFile, check_destination
 from glasslog_host.errors import refuse
 from glasslog_host.files.locks import is_held
+from glasslog_host.install_command_hints import lacks_package
 from glasslog_host.node_address import UNIX_PREFIX
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
@@ -38,8 +41,9 @@ from glasslog_lab._detection.watermark.key_setup import (
     fetch_bundle,
     wait_for_beacon,
 )
-from glasslog_lab._detection.watermark.measurement_plan import Plan, read_plan
+from glasslog_lab._detection.watermark.measurement_plan import PROBABILITIES, TEXTS, Plan, read_plan
 from glasslog_lab._detection.watermark.plan_settings import find_given_model
+from glasslog_lab._detection.watermark.probabilities_file import CANDIDATES, check_prepared
 from glasslog_lab._detection.watermark.randomness_beacon_publisher import PERIOD_MS, BeaconSearch, find_first_beacon
 from glasslog_lab._sealing.vault import Vault
 from glasslog_lab.client import Client
@@ -110,6 +114,9 @@ def init(  # noqa: PLR0913 - a command's options
     sampling is that of SynthID-Text (Dathathri et al., Nature 2024). glasslog adds the commitment: the key, the test
     plan and the number of attempts are in the log before any suspect exists.
 
+    If the plan has the weighting owner-v2, the command first runs the model to write the plan's probabilities, and its
+    texts if it has only prompts. That needs the model's weights, PyTorch and transformers.
+
     The command waits for the institute's next beacon value, usually less than an hour, or seconds on a testnet. You can
     interrupt it: the same command resumes, and logs nothing twice.
     """
@@ -122,6 +129,8 @@ def init(  # noqa: PLR0913 - a command's options
     opened, trusted = Vault.open(vault), load_node_policy(node, policy)
     with Client(node, token_file=token_file) as client:
         require_institute(client, node, institute, policy)
+        if test_plan.needs_probabilities:
+            test_plan = _prepare_plan(test_plan, model, root)
         prepared = KeySetup.begin(opened, request, test_plan, start_again=new_secret)
         if output.exists() and not prepared.announced:  # once announced, the file may hold this same key
             refuse("FILE-10", f"{output} already exists", "name another file for the key with -o")
@@ -133,6 +142,39 @@ def init(  # noqa: PLR0913 - a command's options
     prepared.finish()
     value = {"key": str(output), "written": is_new, **derived.to_value()}
     print_result(value, derived.describe(output, vault, plan, is_new=is_new), json=as_json)
+
+
+def _prepare_plan(plan: Plan, model: str, root: str) -> Plan:
+    """Return the plan with the served model's probabilities, which are computed unless its folder has them."""
+    if plan.probabilities is None:
+        _compute_probabilities(plan, model, root)
+        plan = read_plan(plan.folder)
+    if check_prepared(plan) != root:
+        print_error(
+            f"warning: {plan.folder / PROBABILITIES} was computed with another model, which can weaken the test. For "
+            "this model's own, copy the plan without that file"
+        )
+    return plan
+
+
+def _compute_probabilities(plan: Plan, model: str, root: str) -> None:
+    if not is_url(model) and not Path(model).is_dir():
+        fact = f"{plan.folder} has no {PROBABILITIES} yet, and computing it needs the model's weights"
+        refuse("COINS-10", fact, "give the model's folder or URL as --model")
+    try:
+        from glasslog_lab._detection.watermark.language_models import LanguageModel
+        from glasslog_lab._detection.watermark.plan_preparation import prepare_plan
+    except ImportError as error:
+        raise lacks_package(PROBABILITIES, error.name or "numpy") from None
+
+    missing = PROBABILITIES if plan.texts else f"{TEXTS} and {PROBABILITIES}"
+    print_error(f"running the model to write {missing} in {plan.folder}. If you interrupt it, the same command resumes")
+    with show_steps() as steps:
+        prepare_plan(plan, LanguageModel.open(model), root, steps)
+    print_error(
+        f"the plan is prepared. An examiner will see its texts, and your model's {CANDIDATES} likeliest tokens at each "
+        "position in them"
+    )
 
 
 def require_node(node: str | None) -> str:

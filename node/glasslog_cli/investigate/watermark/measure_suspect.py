@@ -207,13 +207,13 @@ def _print_logging_step(table: Path, plan: Path, watermark_id: str, examiner: st
 
 def _read_table(path: Path) -> Table | None:
     """Return the measurement table in a file, or None if the path is not a table."""
-    from glasslog.detection.watermark.token_pair_score_table import TABLE_BYTES_MAX, TABLE_HEAD, Table
+    from glasslog.detection.watermark.token_pair_score_table import TABLE_BYTES_MAX, TABLE_HEADS, Table
     from glasslog_reader._trust_files import about_file
 
     if not path.is_file():
         return None
     with path.open("rb") as file:
-        if file.read(len(TABLE_HEAD)) != TABLE_HEAD:
+        if file.read(len(TABLE_HEADS[0])) not in TABLE_HEADS:
             return None
     with about_file(path):
         return Table.decode(read_small(path, TABLE_BYTES_MAX))

@@ -31,7 +31,7 @@ from glasslog_host.http.http_messages import REDIRECTS, HttpResponse, NoResponse
 from glasslog_host.http.http_routes import check_address
 from glasslog_host.text_files import in_utf8, quote
 from glasslog_lab._detection.watermark.model_outputs import Output, Problem, count_problems, read_output, read_outputs
-from glasslog_lab._detection.watermark.plan_settings import Settings
+from glasslog_lab._detection.watermark.plan_settings import OWNER_WEIGHTING, Settings
 
 Request: TypeAlias = Mapping[str, Any]
 
@@ -308,7 +308,9 @@ class _Run:
         fact = f"{self._asked['url']} returns no log-probabilities for given text, and the plan has no prompts"
         step = "measure the suspect's weights, or use a plan with prompts"
         if texts and not self._interface.converses and (has_echoes or not written):
-            if self._request_all(texts, _OF_PROMPTS, steps, is_echo=True) is None:
+            # Tokens are matched by their text under the owner's weighting, and the first format gives only IDs.
+            forms = [*_OF_PROMPTS[1:], _OF_PROMPTS[0]] if self._settings.weighting == OWNER_WEIGHTING else _OF_PROMPTS
+            if self._request_all(texts, forms, steps, is_echo=True) is None:
                 return
             if has_echoes:
                 refuse("COINS-23", f"{self._asked['url']} no longer gives log-probabilities of a text", "add --text")

@@ -7,7 +7,7 @@ import os
 import re
 from collections.abc import Generator, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
@@ -15,6 +15,7 @@ from typing import Any, NoReturn, Self, TypeAlias
 from weakref import WeakSet
 
 import numpy as np
+from numpy.typing import NDArray
 
 from glasslog_artifacts.files.digest_cache import Cache
 from glasslog_artifacts.files.file_listing import Place, find_size
@@ -46,7 +47,7 @@ _SERVE = (
     "use a larger machine; or serve the suspect with vLLM or llama.cpp, and measure it at its /v1 address: glasslog "
     "watermark measure ADDRESS --model NAME --plan FOLDER -o TABLE, with your other options"
 )
-_PLAIN = {"num_beams": 1, "top_k": 0, "top_p": 1.0, "repetition_penalty": 1.0, "no_repeat_ngram_size": 0}
+_PLAIN = {"num_beams": 1, "top_p": 1.0, "repetition_penalty": 1.0, "no_repeat_ngram_size": 0}
 """Generation settings that override a model's defaults, so that only the temperature affects sampling."""
 
 
@@ -61,10 +62,9 @@ class LanguageModel:
         self.device: Torch = self._torch.device("cpu") if model.device.type == "meta" else model.device
         self.longest = min(PASSAGE_TOKENS, getattr(model.config, "max_position_embeddings", None) or PASSAGE_TOKENS)
         scores = SCORES_BYTES * (_ON_GPU if model.device.type == "cuda" else 1)
-        self.tokens_at_once = scores // (
-            4 * (model.get_output_embeddings() or model.get_input_embeddings()).weight.shape[0]
-        )
-        self._width = len(tokenizer)  # many models pad the vocabulary, and those logits are meaningless
+        logits: int = (model.get_output_embeddings() or model.get_input_embeddings()).weight.shape[0]
+        self.tokens_at_once = scores // (4 * logits)
+        self.width = min(len(tokenizer), logits)  # many models pad the vocabulary, and those logits are meaningless
 
     @classmethod
     def open(cls, name: str) -> Self:
@@ -122,8 +122,28 @@ class LanguageModel:
         known = self.tokenizer.get_vocab()
         return all(known.get(word) == number for word, number in tokenizer.words.items())
 
-    def read(self, passages: Sequence[Passage]) -> RankedScores:
-        """Return the model's logits at all scored positions of the passages."""
+    def read_tokenizer(self) -> Tokenizer | None:
+        """Return the model's tokenizer, or None if it is of a kind that gives no character offsets."""
+        backend = getattr(self.tokenizer, "backend_tokenizer", None)
+        return None if backend is None else Tokenizer(self.folder, backend.to_str())
+
+    def read(self, passages: Sequence[Passage], width: int | None = None) -> RankedScores:
+        """Return the model's logits at all scored positions of the passages, for the tokens below ``width``."""
+        logits = self._run(passages)
+        return replace(logits, scores=logits.scores[..., :width])
+
+    def read_log_probabilities(
+        self, passages: Sequence[Passage], is_wanted: NDArray[np.bool_], least: float
+    ) -> Iterator[NDArray[np.float32]]:
+        """Yield all log-probabilities, clamped to ``least``, for a few of the wanted scored positions at a time."""
+        if not is_wanted.any():
+            return
+        logits = self._run(passages)
+        wanted = replace(logits, places=logits.places[:, logits.places.new_tensor(np.flatnonzero(is_wanted))])
+        for rows in wanted.list_rows():
+            yield rows.log_softmax(-1).clamp_(min=least).cpu().numpy()
+
+    def _run(self, passages: Sequence[Passage]) -> _BatchLogits:
         torch, longest = self._torch, max(len(passage.tokens) for passage in passages)
         filled = torch.zeros((2, len(passages), longest), dtype=torch.long)
         for number, passage in enumerate(passages):
@@ -137,7 +157,7 @@ class LanguageModel:
             for at, passage in enumerate(passages)
             for place in range(passage.first - 1, len(passage.tokens) - 1)
         ]
-        return _BatchLogits(scores[..., : self._width], torch.tensor(places, device=scores.device).T)
+        return _BatchLogits(scores[..., : self.width], torch.tensor(places, device=scores.device).T)
 
     def weigh(self, before: str, text: str) -> float:
         """Return the log-probability of ``text`` after ``before``, truncated to the context length."""
@@ -150,8 +170,19 @@ class LanguageModel:
             targets = tokens[first - begin :, None]
             return float(scores.log_softmax(-1).gather(1, targets).double().sum())
 
-    def write(self, prompts: Sequence[str], settings: Settings, seed: int = 0) -> Iterator[str]:
-        """Yield a continuation of each prompt, with a fixed seed so that outputs cannot be cherry-picked."""
+    def write(
+        self,
+        prompts: Sequence[str],
+        settings: Settings,
+        seed: int = 0,
+        *,
+        top_k: int = 0,
+        at_once: int = _PROMPTS_AT_ONCE,
+    ) -> Iterator[str]:
+        """Yield a continuation of each prompt, with a fixed seed so that outputs cannot be cherry-picked.
+
+        Tokens are sampled from the ``top_k`` likeliest, or from all if that is 0.
+        """
         torch, transformers = self._torch, import_module("transformers")
         temperature = float(settings.temperature)
         sampled = {"do_sample": True, "temperature": temperature} if temperature else {"do_sample": False}
@@ -159,13 +190,13 @@ class LanguageModel:
         ends: Any = defaults.eos_token_id if defaults.eos_token_id is not None else self.tokenizer.eos_token_id
         padding = int(torch.tensor(ends or 0).flatten()[0])  # some models have several end tokens
         config = transformers.GenerationConfig(
-            max_new_tokens=settings.length, eos_token_id=ends, pad_token_id=padding, **_PLAIN, **sampled
+            max_new_tokens=settings.length, eos_token_id=ends, pad_token_id=padding, top_k=top_k, **_PLAIN, **sampled
         )
         device = self.device
         with torch.random.fork_rng(), torch.inference_mode(), _explain_memory(self.name):
             torch.manual_seed(seed)
-            for start in range(0, len(prompts), _PROMPTS_AT_ONCE):
-                batch = [self.tokenizer(prompt)["input_ids"] for prompt in prompts[start : start + _PROMPTS_AT_ONCE]]
+            for start in range(0, len(prompts), at_once):
+                batch = [self.tokenizer(prompt)["input_ids"] for prompt in prompts[start : start + at_once]]
                 longest = max(map(len, batch))
                 tokens = torch.tensor([[padding] * (longest - len(ids)) + ids for ids in batch], device=device)
                 mask = torch.tensor([[0] * (longest - len(ids)) + [1] * len(ids) for ids in batch], device=device)
@@ -181,19 +212,19 @@ class _BatchLogits:
     places: Torch
 
     def rank(self, count: int) -> tuple[Tokens, Scores]:
-        found = [rows.topk(min(count, rows.shape[1])) for rows in self._rows()]
+        found = [rows.topk(min(count, rows.shape[1])) for rows in self.list_rows()]
         tokens, scores = ([getattr(top, name).cpu().numpy() for top in found] for name in ("indices", "values"))
         return np.concatenate(tokens), np.concatenate(scores).astype(np.float64)
 
     def look_up(self, tokens: Tokens) -> Scores:
         chunks, found = self.places.new_tensor(tokens).split(_PLACES_AT_ONCE), list[Scores]()
-        for rows, chunk in zip(self._rows(), chunks, strict=True):
+        for rows, chunk in zip(self.list_rows(), chunks, strict=True):
             known = chunk < rows.shape[1]
             scores = rows.gather(1, chunk * known).masked_fill(~known, float("nan"))
             found.append(scores.cpu().numpy().astype(np.float64))
         return np.concatenate(found)
 
-    def _rows(self) -> Iterator[Torch]:
+    def list_rows(self) -> Iterator[Torch]:
         """Yield the logits in chunks of positions, because a full copy may not fit in memory."""
         for chunk in self.places.split(_PLACES_AT_ONCE, dim=1):
             yield self.scores[chunk[0], chunk[1]].float()

@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from hashlib import sha256
 from pathlib import Path
 from typing import Any, NamedTuple, NoReturn, TypeVar, cast
@@ -25,15 +25,16 @@ from glasslog_host.files.file_io import cannot_read, read_small
 from glasslog_host.install_command_hints import NAME, read_version
 from glasslog_host.text_files import TextError, decode_text, quote
 from glasslog_lab._detection.watermark.key_file import Use
-from glasslog_lab._detection.watermark.plan_settings import Settings, SuspectList, read_settings
+from glasslog_lab._detection.watermark.plan_settings import OWNER_WEIGHTING, Settings, SuspectList, read_settings
 
 TEXTS, PROMPTS, INPUTS = "texts.jsonl", "prompts.jsonl", "inputs.jsonl"
 TOKENIZER, SETTINGS = "tokenizer.json", "plan.toml"
+PROBABILITIES = "probabilities.safetensors"
 FILE_BYTES_MAX = 256 << 20
 
 T = TypeVar("T")
 _SPACE = re.compile("[ \t\n]*")
-_FILES = {"texts": TEXTS, "prompts": PROMPTS, "inputs": INPUTS, "tokenizer": TOKENIZER}
+_FILES = {"texts": TEXTS, "prompts": PROMPTS, "inputs": INPUTS, "tokenizer": TOKENIZER, "probabilities": PROBABILITIES}
 _SETTINGS = ("window", "layers", "weighting", "skipped", "kept", "places", "length", "temperature")
 
 
@@ -62,6 +63,12 @@ class Plan:
     tokenizer: Path | None
     digests: dict[str, bytes]
     suspects: SuspectList | None = None
+    probabilities: bytes | None = field(default=None, repr=False)
+
+    @property
+    def needs_probabilities(self) -> bool:
+        """Whether suspects are scored with the served model's probabilities (specs/protocol/watermark.md, B20)."""
+        return self.settings.weighting == OWNER_WEIGHTING
 
     def list_gaps(self, use: Use) -> list[str]:
         """Return a warning for each omitted optional part that limits later tests."""
@@ -110,7 +117,8 @@ def read_plan(folder: Path) -> Plan:
         refuse("COINS-10", f"{folder} has no {TOKENIZER}", step)
     config = read_settings(folder / SETTINGS, read(SETTINGS), for_inputs=bool(inputs))
     path = None if tokenizer is None else folder / TOKENIZER
-    return Plan(folder, config.settings, config.references, texts, prompts, inputs, path, digests, config.suspects)
+    plan = Plan(folder, config.settings, config.references, texts, prompts, inputs, path, digests, config.suspects)
+    return replace(plan, probabilities=read(PROBABILITIES)) if plan.needs_probabilities else plan
 
 
 def _list_names(folder: Path) -> set[str]:
@@ -298,8 +306,8 @@ def list_differences(plan: Plan, stated: WatermarkPlan) -> list[str]:
     The program version is ignored, because later versions read the same settings.
     """
     found, here = list[str](), describe_plan(plan)
-    for field, name in _FILES.items():
-        mine, theirs = getattr(here, field), getattr(stated, field)
+    for attribute, name in _FILES.items():
+        mine, theirs = getattr(here, attribute), getattr(stated, attribute)
         if _digests(mine) != _digests(theirs):
             fact = (
                 "is not in the attested plan"
@@ -309,10 +317,10 @@ def list_differences(plan: Plan, stated: WatermarkPlan) -> list[str]:
                 else "differs from the attested file"
             )
             found.append(f"{name} {fact}")
-    for field in _SETTINGS:
-        mine, theirs = getattr(here, field), getattr(stated, field)
+    for setting in _SETTINGS:
+        mine, theirs = getattr(here, setting), getattr(stated, setting)
         if mine != theirs:
-            found.append(f"{field} is {mine}, but {theirs} in the attested plan")
+            found.append(f"{setting} is {mine}, but {theirs} in the attested plan")
     if {*map(_root, here.references)} != {*map(_root, stated.references)}:
         found.append("the references differ")
     if here.suspects != stated.suspects:
@@ -330,6 +338,7 @@ def describe_plan(plan: Plan) -> WatermarkPlan:
         prompts=fixed.get(PROMPTS),
         inputs=fixed.get(INPUTS),
         tokenizer=fixed.get(TOKENIZER),
+        probabilities=fixed.get(PROBABILITIES),
         references=tuple(Resource(digest={TENSORS: bytes.fromhex(root)}) for root in plan.references),
         program=Resource(name=f"{NAME} {read_version()}"),
         window=settings.window,

@@ -98,8 +98,12 @@ def count_problems(problems: Iterable[str]) -> str:
     return ", ".join(f"{count:,} {problem}" for problem, count in Counter(problems).most_common())
 
 
-def read_usable_outputs(path: Path, length: int = 0, *, as_text: bool = False) -> SavedOutputs:
+def read_usable_outputs(
+    path: Path, length: int = 0, *, as_text: bool = False, prefers_echoes: bool = False
+) -> SavedOutputs:
     """Read the outputs that a plan with this output ``length`` can score, and count the others.
+
+    Of a file with both kinds, ``as_text`` selects the generated outputs, and ``prefers_echoes`` the scored prompts.
 
     Raises:
         OperatingError: COINS-22 if none is usable; as ``read_outputs``.
@@ -115,6 +119,8 @@ def read_usable_outputs(path: Path, length: int = 0, *, as_text: bool = False) -
         refuse("COINS-22", f"{quote(str(path))} has no usable output: {counts}", step)
     if as_text:
         usable = [output for output in usable if not output.is_echo] or usable
+    elif prefers_echoes:
+        usable = [output for output in usable if output.is_echo] or usable
     kinds = {output.is_echo for output in usable if output.told or output.request}
     if len(kinds) > 1:
         fact = f"{quote(str(path))} mixes log-probabilities of prompts and of generated text"

@@ -33,6 +33,10 @@ class Passage(NamedTuple):
     text: int = 0
     begin: int = 0
 
+    def list_scored(self) -> range:
+        """Return the indices of the scored tokens in the whole text."""
+        return range(self.begin + self.first, self.begin + len(self.tokens))
+
 
 class TokenScores(Protocol):
     """A model's next-token scores at each position: log-probabilities up to a constant."""
@@ -138,7 +142,7 @@ def measure_passages(
     """
     written, preferred, read, places = PairSums(), PairSums(), 0, 0
     at_once = min(model.tokens_at_once for model in (reference, suspect) if model is not None)
-    for batch in _cut_batches(passages, at_once):
+    for batch in cut_batches(passages, at_once):
         previous = np.array([token for passage in batch for token in passage.tokens[passage.first - 1 : -1]], np.int64)
         actual = np.array([token for passage in batch for token in passage.tokens[passage.first :]], np.int64)
         tokens, expected = reference.read(batch).rank(kept)
@@ -180,7 +184,7 @@ def compare(reference: Scores, suspect: Scores) -> Scores:
     return weights * (log_ratio - mean)
 
 
-def _cut_batches(passages: Iterable[Passage], tokens_at_once: int) -> Iterator[list[Passage]]:
+def cut_batches(passages: Iterable[Passage], tokens_at_once: int) -> Iterator[list[Passage]]:
     """Group passages into batches of at most ``tokens_at_once`` tokens after padding."""
     batch, longest = list[Passage](), 0
     for passage in passages:

@@ -20,6 +20,7 @@ from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import TextError, in_utf8, parse_table, quote
 
 WEIGHTING = "reference-v1"
+OWNER_WEIGHTING = "owner-v2"  # the score that uses the served model's probabilities (B22)
 _ROOT = re.compile(rf"(?:{TENSORS}:)?([0-9a-f]{{64}})", re.IGNORECASE)
 _DIGEST = re.compile("(?:sha256:)?([0-9a-f]{64})", re.IGNORECASE)
 _REFERENCES_MAX = 256
@@ -85,14 +86,18 @@ def read_settings(path: Path, data: bytes | None, *, for_inputs: bool) -> PlanCo
     given = {name: _read_setting(path, name, table[name]) for name in known if name in table}
     if for_inputs and given.get("layers", 1) != 1:
         refuse("COINS-10", f"{path}: layers must be 1 in a plan with inputs")
+    if for_inputs and given.get("weighting") == OWNER_WEIGHTING:
+        fact = f"{path}: the weighting {OWNER_WEIGHTING} is for texts, but this plan has inputs"
+        refuse("COINS-10", fact, "remove the line with weighting")
     settings = Settings(**{**{name: getattr(defaults, name) for name in known}, **given})
     return PlanConfig(settings, _read_references(path, table.get("references", [])), _read_suspects(path, table))
 
 
 def _read_setting(path: Path, name: str, value: Any) -> Any:  # noqa: ANN401 - as TOML has it
     if name == "weighting":
-        if value != WEIGHTING:
-            refuse("COINS-10", f"{path}: weighting is {quote(value)}, but only {WEIGHTING} is supported")
+        if value not in (WEIGHTING, OWNER_WEIGHTING):
+            fact = f"{path}: weighting is {quote(value)}, but only {WEIGHTING} and {OWNER_WEIGHTING} are supported"
+            refuse("COINS-10", fact, f'write weighting = "{OWNER_WEIGHTING}"')
         return value
     if name == "temperature":
         return _read_temperature(path, value)

@@ -35,7 +35,9 @@ from glasslog_lab._detection.watermark.model_outputs import (
     read_output,
     read_usable_outputs,
 )
+from glasslog_lab._detection.watermark.owner_measurement import OwnerExamination, UnmatchedError
 from glasslog_lab._detection.watermark.pair_scores import Passage, Scorer, measure_passages
+from glasslog_lab._detection.watermark.probabilities_file import check_prepared
 from glasslog_lab._detection.watermark.tokenization import PASSAGE_TOKENS, Tokenizer, split_outputs, split_texts
 
 _MODEL_NAME = re.compile(r"\w[\w.-]*(?:/\w[\w.-]*)?")
@@ -167,7 +169,7 @@ class SuspectMeasurement:
             OperatingError: FILE-01 if the suspect does not exist; COINS-21 if this plan cannot measure it; COINS-22 if
                 a file does not match the plan; COINS-23 if an API fails.
         """
-        place, is_address = Path(self.suspect), self.suspect.startswith(("http://", "https://"))
+        place = Path(self.suspect)
         is_model = place.is_dir() or (bool(_MODEL_NAME.fullmatch(self.suspect)) and place.suffix not in _FILES)
         if not (is_url(self.suspect) or place.is_file() or is_model):
             refuse(
@@ -181,7 +183,7 @@ class SuspectMeasurement:
             )
             refuse("COINS-21", f"{quote(self.suspect)} contains weights but no model configuration", step)
         if self.plan.inputs:
-            if is_address:
+            if self._is_address:
                 step = "name the model's folder, or a file with a row for each of the plan's inputs"
                 refuse("COINS-22", "a plan with candidate pairs cannot be measured through an API", step)
             if place.is_file():
@@ -190,21 +192,83 @@ class SuspectMeasurement:
             reference, other = self._open_reference()
             suspect = LanguageModel.open(self.suspect)
             return measure_versions(self.plan, suspect, suspect.find_root(self.cache), reference, other, self.steps)
-        examination = self._prepare()
-        if place.is_file():
-            return self._measure_answers(examination, place, self.root, as_text=self.as_text)
-        if is_address:
-            self._ask(examination)
-            return self._measure_answers(examination, self.kept, self.root, as_text=self.as_text)
-        return self._measure_model(examination)
-
-    def _prepare(self) -> Examination:
-        """Load the reference model, which must use the plan's tokenizer (specs/protocol/watermark.md, B11)."""
+        if self.plan.needs_probabilities:
+            check_prepared(self.plan)
         reference, root = self._open_reference()
+        if self.plan.needs_probabilities and not self.as_text:
+            return self._measure_with_probabilities(reference, root)
+        return self._measure_against_reference(self._prepare(reference, root))
+
+    @property
+    def _is_address(self) -> bool:
+        return self.suspect.startswith(("http://", "https://"))
+
+    @property
+    def _outputs(self) -> Path | None:
+        """The file with the suspect's outputs, or None if the suspect is given by its weights."""
+        if Path(self.suspect).is_file():
+            return Path(self.suspect)
+        return self.kept if self._is_address else None
+
+    def _measure_with_probabilities(self, reference: LanguageModel, root: bytes) -> Table:
+        """Use the owner's probabilities if the suspect allows it, and otherwise score its outputs (B21)."""
+        examination = OwnerExamination(self.plan, reference, root, self.steps, self.note)
+        if self._outputs is None:
+            suspect = LanguageModel.open(self.suspect)
+            try:
+                return examination.measure_weights(suspect, suspect.find_root(self.cache))
+            except UnmatchedError as error:
+                fallback = self._fall_back(str(error), reference, root)
+                return self._measure_generated(fallback, suspect)
+        if self._is_address and self._endpoint.converses:
+            fallback = self._fall_back("a chat API gives no probabilities for the plan's texts", reference, root)
+            return self._measure_outputs(fallback, self._outputs, (), as_text=False)
+        if self._is_address:
+            self._ask(examination.candidates.texts)
+        saved = self._read_outputs(self._outputs, prefers_echoes=True)
+        if not saved.is_echo:
+            fallback = self._fall_back("the suspect gave no probabilities for the plan's texts", reference, root)
+            return fallback.measure_answers(saved, self.root)
+        try:
+            return examination.measure_echoes(saved, self.root)
+        except UnmatchedError as error:
+            if not self._is_address and read_usable_outputs(self._outputs, as_text=True).is_echo:
+                step = "name the API's address as the suspect, so that it can continue the plan's prompts"
+                refuse("COINS-22", f"{error}, and {quote(self.suspect)} has no generated outputs", step)
+            return self._measure_outputs(self._fall_back(str(error), reference, root), self._outputs, (), as_text=True)
+
+    def _fall_back(self, cause: str, reference: LanguageModel, root: bytes) -> Examination:
+        self.note(f"{cause}, so the suspect's own outputs are scored, which gives a weaker signal")
+        if self._outputs != Path(self.suspect):
+            self._require_prompts()
+        return self._prepare(reference, root)
+
+    def _measure_against_reference(self, examination: Examination) -> Table:
+        """Score the suspect without the owner's probabilities (B10 and B12)."""
+        if self._outputs is not None:
+            texts = examination.list_texts() if self._is_address and not self.as_text else ()
+            return self._measure_outputs(examination, self._outputs, texts, as_text=self.as_text)
+        suspect = LanguageModel.open(self.suspect)
+        if self.plan.texts and not self.as_text:
+            if suspect.has_words_of(examination.tokenizer):
+                return examination.measure_weights(suspect, suspect.find_root(self.cache))
+            self.note(f"{self.suspect} has a different tokenizer than the plan, so only its generated text is scored")
+        return self._measure_generated(examination, suspect)
+
+    def _measure_outputs(self, examination: Examination, path: Path, texts: Sequence[str], *, as_text: bool) -> Table:
+        if self._is_address:
+            self._ask(texts)
+        return examination.measure_answers(self._read_outputs(path, as_text=as_text), self.root, as_text=as_text)
+
+    def _prepare(self, reference: LanguageModel, root: bytes) -> Examination:
+        """Check that the reference model uses the plan's tokenizer (specs/protocol/watermark.md, B11)."""
         tokenizer = Tokenizer(self.plan.folder / TOKENIZER)
         if not reference.has_words_of(tokenizer):
             fact = f"the reference {quote(reference.name)} has a different tokenizer than the plan"
-            refuse("COINS-21", fact, "name a reference with the plan's tokenizer; only the suspect may use another")
+            step = "name a reference with the plan's tokenizer; only the suspect may use another"
+            if self.plan.needs_probabilities:
+                step = "to score a suspect's own outputs, name a reference with the plan's tokenizer"
+            refuse("COINS-21", fact, step)
         return Examination(self.plan, tokenizer, reference, root, self.steps, self.note)
 
     def _open_reference(self) -> tuple[LanguageModel, bytes]:
@@ -222,39 +286,39 @@ class SuspectMeasurement:
             )
         return reference, root
 
-    def _measure_model(self, examination: Examination) -> Table:
-        suspect = LanguageModel.open(self.suspect)
+    def _measure_generated(self, examination: Examination, suspect: LanguageModel) -> Table:
         root = suspect.find_root(self.cache)
-        if self.plan.texts and not self.as_text:
-            if suspect.has_words_of(examination.tokenizer):
-                return examination.measure_weights(suspect, root)
-            self.note(f"{self.suspect} has a different tokenizer than the plan, so only its generated text is scored")
-        if not self.plan.prompts:
-            refuse("COINS-21", "the plan has no prompts for the suspect to continue", "use a plan with prompts")
+        self._require_prompts()
         rows, left = list[str](), self.plan.prompts
         for seed in range(SAMPLES_MAX):  # an empty output is sampled again, as from an API
             outputs = [*zip(left, self._count("prompts", suspect.write(left, self.plan.settings, seed)), strict=True)]
             rows += [json.dumps({"prompt": prompt, "answer": text}, ensure_ascii=False) for prompt, text in outputs]
             left = [prompt for prompt, text in outputs if read_output(prompt, text).problem]
         write_atomically(self.kept, "".join(f"{row}\n" for row in rows).encode())
-        return self._measure_answers(examination, self.kept, root, as_text=True)
+        return examination.measure_answers(self._read_outputs(self.kept, as_text=True), root, as_text=True)
 
-    def _measure_answers(self, examination: Examination, path: Path, root: bytes | None, *, as_text: bool) -> Table:
-        gathered = read_usable_outputs(path, self.plan.settings.length, as_text=as_text)
-        for words in gathered.notes:
+    def _require_prompts(self) -> None:
+        if not self.plan.prompts:
+            refuse("COINS-21", "the plan has no prompts for the suspect to continue", "use a plan with prompts")
+
+    def _read_outputs(self, path: Path, *, as_text: bool = False, prefers_echoes: bool = False) -> SavedOutputs:
+        saved = read_usable_outputs(path, self.plan.settings.length, as_text=as_text, prefers_echoes=prefers_echoes)
+        for words in saved.notes:
             self.note(words)
-        return examination.measure_answers(gathered, root, as_text=as_text)
+        return saved
 
-    def _ask(self, examination: Examination) -> None:
+    @property
+    def _endpoint(self) -> ApiEndpoint:
         if self.model is None:
             refuse("COINS-23", "the API needs a model name", "add --model NAME, with the provider's name for the model")
-        interface = ApiEndpoint(self.suspect, self.model, self.token)
+        return ApiEndpoint(self.suspect, self.model, self.token)
+
+    def _ask(self, texts: Sequence[str]) -> None:
+        """Request the log-probabilities of these texts if the API gives them, and otherwise outputs for the prompts."""
+        endpoint, plan = self._endpoint, self.plan
         if self.kept.exists():
             self.note(f"{self.kept} exists, so only missing outputs are requested; delete it to start again")
-        texts = () if self.as_text else examination.list_texts()
-        collect_outputs(
-            interface, texts, self.plan.prompts, self.plan.settings, self.kept, steps=self.steps, note=self.note
-        )
+        collect_outputs(endpoint, texts, plan.prompts, plan.settings, self.kept, steps=self.steps, note=self.note)
 
     def _count(self, what: str, items: Iterable[str]) -> Iterable[str]:
         for done, item in enumerate(items, 1):

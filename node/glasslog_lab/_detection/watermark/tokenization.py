@@ -1,7 +1,8 @@
-"""Tokenize texts and outputs with the plan's tokenizer, and split them into passages of one forward pass."""
+"""Tokenize texts and outputs and split them into passages of one forward pass."""
 
 from __future__ import annotations
 
+import re
 from array import array
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
@@ -22,6 +23,8 @@ from glasslog_lab._detection.watermark.token_eligibility import Vocabulary
 
 PASSAGE_TOKENS = 512  # longer texts are split to save memory; a g-value depends on one previous token only
 _TEXTS_AT_ONCE = 64
+_CONTEXT_SHARE = 4  # a quarter of a later passage repeats the end of the previous one
+_BYTE_TOKEN = re.compile("<0x[0-9A-F]{2}>")  # SentencePiece's fallback for unknown characters
 
 
 class Answer(NamedTuple):
@@ -36,13 +39,27 @@ class TokenizedText(NamedTuple):
 
     tokens: Sequence[int]
     starts: Sequence[int]
+    ends: Sequence[int]
+
+    def find_boundaries(self) -> dict[int, int]:
+        """Return, by the character offset at which a token ends, the index of the next token.
+
+        Ends are compared because tokenizers disagree on whether a token starts at its leading space. There is no
+        boundary within a character, or after a token that covers no text.
+        """
+        boundaries = dict[int, int]()
+        for index in range(1, len(self.tokens)):
+            end = self.ends[index - 1]
+            if self.starts[index - 1] < end <= self.starts[index]:
+                boundaries[end] = index
+        return boundaries
 
 
 class Tokenizer:
-    """The plan's tokenizer. The watermark is defined on its tokens, whatever tokenizer the suspect uses."""
+    """A Hugging Face tokenizer. The watermark is defined on the plan's, whatever tokenizer the suspect uses."""
 
-    def __init__(self, path: Path) -> None:
-        """Load a ``tokenizer.json``.
+    def __init__(self, path: Path, content: str | None = None) -> None:
+        """Load a ``tokenizer.json``, or the ``content`` that transformers has made of the files at ``path``.
 
         Raises:
             OperatingError: EXTRA-01 if the package `tokenizers` is missing; COINS-10 if it rejects the file.
@@ -51,8 +68,12 @@ class Tokenizer:
             tokenizers: Any = import_module("tokenizers")
         except ImportError:
             raise lacks_package(path.name, "tokenizers") from None
+        self._inner: Any
         try:
-            self._inner: Any = tokenizers.Tokenizer.from_file(str(path))
+            if content is None:
+                self._inner = tokenizers.Tokenizer.from_file(str(path))
+            else:
+                self._inner = tokenizers.Tokenizer.from_str(content)
         except Exception as error:  # noqa: BLE001  it raises no narrower one
             fact = f"the package `tokenizers` cannot read {path}: {error}"
             raise OperatingError("COINS-10", fact, "update that package, or copy the file again") from None
@@ -86,17 +107,54 @@ class Tokenizer:
         }
 
     @cached_property
-    def eligible(self) -> NDArray[np.bool_]:
-        """A mask of the tokens that can be watermarked (specs/protocol/watermark.md, B7)."""
+    def token_by_text(self) -> dict[str, int]:
+        """The token that a model would write for each text: never a byte token if an ordinary one has that text."""
+        bytes_only = {token for word, token in self.words.items() if _BYTE_TOKEN.fullmatch(word)}
+        ordinary = sorted(set(self.words.values()) - bytes_only, reverse=True)  # the lowest ID comes last, and stays
+        return {self.texts[token]: token for token in (*bytes_only, *ordinary) if token < self.size}
+
+    @cached_property
+    def vocabulary(self) -> Vocabulary:
+        """The tokens' texts, with those that can be watermarked (specs/protocol/watermark.md, B7)."""
         added = set(range(self.size)) - set(self.words.values())
-        return np.frombuffer(Vocabulary(self.texts, added).words, np.uint8) > 0
+        return Vocabulary(self.texts, added)
+
+    @cached_property
+    def eligible(self) -> NDArray[np.bool_]:
+        """A mask of the tokens that can be watermarked."""
+        return np.frombuffer(self.vocabulary.words, np.uint8) > 0
 
     def cut(self, texts: Iterable[str]) -> Iterator[TokenizedText]:
         """Tokenize texts in batches."""
         rest = iter(texts)
         while batch := list(islice(rest, _TEXTS_AT_ONCE)):
             for encoding in self._inner.encode_batch(batch):
-                yield TokenizedText(array("I", encoding.ids), array("I", [start for start, _ in encoding.offsets]))
+                offsets = encoding.offsets
+                starts = array("I", [start for start, _ in offsets])
+                ends = array("I", [end for _, end in offsets])
+                yield TokenizedText(array("I", encoding.ids), starts, ends)
+
+
+def select_positions(texts: Iterable[TokenizedText], settings: Settings) -> Iterator[tuple[TokenizedText, range]]:
+    """Yield each text with the indices of the tokens that a plan has probabilities for, until it has enough."""
+    left = settings.places
+    first = max(1, settings.skipped)
+    for text in texts:
+        positions = range(first, min(len(text.tokens), first + left))
+        yield text, positions
+        left -= len(positions)
+        if not left:
+            return
+
+
+def cover_tokens(tokens: Sequence[int], scored: range, longest: int, number: int = 0) -> Iterator[Passage]:
+    """Yield passages that score each of these tokens of text ``number`` once. They overlap to give context."""
+    first = scored.start
+    while first < scored.stop:
+        begin = 0 if first < longest else first - max(1, longest // _CONTEXT_SHARE)
+        end = min(begin + longest, scored.stop)
+        yield Passage(tokens[begin:end], first - begin, number, begin)
+        first = end
 
 
 def split_texts(texts: Iterable[TokenizedText], settings: Settings, longest: int = PASSAGE_TOKENS) -> Iterator[Passage]:

@@ -394,6 +394,19 @@ def _list_unplanned(table: Table, case: VerifiedCase) -> list[str]:
     return [name for name in sorted({*fixed, *found} - _IGNORED_FIELDS) if fixed.get(name) != found.get(name)]
 
 
+def _list_replaced_inputs(table: Table, case: VerifiedCase) -> list[str]:
+    """Return the departures from the announced plan that rule out a test, because either plan has probabilities (B23).
+
+    Probabilities that were forged with the key make any suspect correlate with it, and no other check can see that.
+    """
+    if case.text_plan.probabilities is None and not table.has_probabilities:
+        return []
+    unplanned = _list_unplanned(table, case)
+    if unplanned == ["temperature"] and table.about["plan"].get("temperature") == "1":
+        return []  # an API accepted no other temperature, which the owner cannot choose
+    return unplanned
+
+
 def _to_json(value: Value) -> object:
     """Convert a CBOR value to its JSON form."""
     if isinstance(value, dict):
@@ -404,7 +417,9 @@ def _to_json(value: Value) -> object:
 
 
 def _check_texts(table: Table, case: VerifiedCase) -> TestedRule:
-    """Check that the test texts are not watermarked themselves, which would cause a false positive."""
+    """Check that the test's inputs are not watermarked themselves, which would cause a false positive."""
+    if replaced := _list_replaced_inputs(table, case):
+        return _rule("COINS-06", "broken", say("finding.watermark.rule.unplanned", what=", ".join(replaced)))
     if table.texts and case.key is not None:
         z = correlate(table.of_texts(), case.key).z
         state: State = "broken" if z > KEYED_TEXTS else "held"

@@ -1,6 +1,6 @@
 """The score table: a file with one integer per token pair, measured on a suspect model without the key.
 
-The file has the line ``TABLE_HEAD``, a line of JSON, and sorted 12-byte big-endian entries: previous token (uint32),
+The file has one of ``TABLE_HEADS``, a line of JSON, and sorted 12-byte big-endian entries: previous token (uint32),
 candidate token (uint32), score (int32). Only ratios of scores matter, so integers lose nothing and every machine
 computes the same sum. Entries for the test texts may follow, so that a verifier can check them for the watermark.
 """
@@ -20,6 +20,9 @@ from typing import Any, cast
 from glasslog.errors import DecodeError
 
 TABLE_HEAD = b"glasslog coins table v1\n"
+# A table that depends on the owner's probabilities. Earlier releases cannot check those, and must not test it (B23).
+TABLE_HEAD_V2 = b"glasslog coins table v2\n"
+TABLE_HEADS = (TABLE_HEAD, TABLE_HEAD_V2)  # of equal length
 TABLE_BYTES_MAX = 1 << 30
 TOKENS_MAX = 1 << 22  # vocabulary size; the largest in use are about 250,000
 G_VALUES_MAX = 1 << 36  # g-values that testing a table may need: 262,144 tokens squared
@@ -45,6 +48,12 @@ class Table:
     packed: bytes
     texts: bytes = b""
 
+    @property
+    def has_probabilities(self) -> bool:
+        """Whether the plan that was used for measuring has the owner's probabilities."""
+        plan = self.about.get("plan")
+        return isinstance(plan, dict) and "probabilities" in plan
+
     def entries(self) -> Iterator[tuple[int, int, int]]:
         """Yield previous token, candidate token and score for each pair, in order."""
         return _ENTRY.iter_unpack(self.packed)
@@ -61,7 +70,8 @@ class Table:
         """Serialize the table."""
         more = {"texts": len(self.texts) // _ENTRY.size} if self.texts else {}
         line = json.dumps({**self.about, "layers": self.layers, **more}, sort_keys=True, separators=(",", ":"))
-        return TABLE_HEAD + line.encode() + b"\n" + self.packed + self.texts
+        head = TABLE_HEAD_V2 if self.has_probabilities else TABLE_HEAD
+        return head + line.encode() + b"\n" + self.packed + self.texts
 
     @classmethod
     def decode(cls, data: bytes) -> Table:
@@ -70,7 +80,7 @@ class Table:
         Raises:
             DecodeError: COINS-09 if it is malformed, or its entries are unsorted or repeated.
         """
-        if not data.startswith(TABLE_HEAD):
+        if not data.startswith(TABLE_HEADS):
             raise DecodeError("COINS-09", "the file is not a score table")
         ends = data.find(b"\n", len(TABLE_HEAD), len(TABLE_HEAD) + _LINE_BYTES_MAX)
         about = _read_line(data[len(TABLE_HEAD) : ends]) if ends > 0 else {}
