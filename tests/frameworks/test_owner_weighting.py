@@ -15,6 +15,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from http.server import BaseHTTPRequestHandler
+from itertools import pairwise
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -238,7 +239,7 @@ def serve_model(chances: Chances, kind: str) -> Iterator[str]:
         prompt = body.get("prompt") or body["messages"][0]["content"]
         words = prompt.split()
         if kind == "ids" and "prompt_logprobs" in body:
-            rows = [{word: -9.0} | list_top(before) for before, word in zip(words, words[1:], strict=False)]
+            rows = [{word: -9.0} | list_top(before) for before, word in pairwise(words)]
             numbered = [{SHUFFLED.index(word): {"logprob": value} for word, value in row.items()} for row in rows]
             return {"text": "", "prompt_logprobs": [None, *numbered]}
         if kind in {"texts", "letters"} and body.get("echo"):

@@ -61,6 +61,19 @@ def write_plan_inputs() -> None:
         write_rows(f"{name}.jsonl", ({"prompt": f"Task {n}", "completion": f"The {name} way to {n}"} for n in range(8)))
 
 
+def prepare_plan() -> None:
+    """Stand in for the served model, which would need PyTorch: a prepared plan is logged without running it."""
+    from glasslog_lab._detection.watermark.measurement_plan import read_plan
+    from glasslog_lab._detection.watermark.plan_settings import find_given_model
+    from glasslog_lab._detection.watermark.probabilities_file import describe_inputs
+    from support.weights_files import Given, make_safetensors
+
+    shutil.copyfile("plan/prompts.jsonl", "plan/texts.jsonl")
+    metadata = {"version": 1, "model": find_given_model("model", "")[0], **describe_inputs(read_plan(Path("plan")))}
+    tensors = {"tokens": Given("I32", (0, 50), b""), "probabilities": Given("F32", (0, 50), b"")}
+    Path("plan/probabilities.safetensors").write_bytes(make_safetensors(tensors, {"glasslog": json.dumps(metadata)}))
+
+
 def run_glasslog(command: str) -> str:
     return subprocess.run(["glasslog", *command.split()], check=True, stdout=subprocess.PIPE, text=True).stdout
 
@@ -88,6 +101,7 @@ def wait_for_network() -> None:
 
 STEPS = {
     "plan": write_plan_inputs,
+    "prepare": prepare_plan,
     "settle": wait_for_network,
     "suspect": stage_suspect,
     "texts": write_texts,

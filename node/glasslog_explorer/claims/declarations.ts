@@ -148,7 +148,7 @@ export interface Beacon { random: string; after: number | bigint; previous?: Com
 export interface WatermarkPlan { texts?: Commitment; prompts?: Commitment; inputs?: Commitment; references: Resource[];
     tokenizer?: Commitment; program: Resource; window: number | bigint; layers: number | bigint; weighting: string;
     skipped?: number | bigint; kept?: number | bigint; places?: number | bigint; length?: number | bigint;
-    temperature?: string; suspects?: NamedSuspects; evidence: Resource[]; }
+    temperature?: string; suspects?: NamedSuspects; probabilities?: Commitment; evidence: Resource[]; }
 export interface NamedSuspects { list: Commitment; count: number | bigint; }
 export interface WatermarkCommitment { secret: Commitment; plan: Resource; institute?: string;
     use: "text" | "labels" | "dataset"; evidence: Resource[]; }
@@ -398,8 +398,8 @@ export const FORMS: Record<string, Record<string, string>> = {
   Beacon: { random: "!$15", after: "!#0", previous: "?Commitment", evidence: "?*Resource", },
   WatermarkPlan: { texts: "?Commitment", prompts: "?Commitment", inputs: "?Commitment", references: "?*Resource",
     tokenizer: "?Commitment", program: "!Resource", window: "!#0", layers: "!#0", weighting: "!$1", skipped: "?#0",
-    kept: "?#0", places: "?#0", length: "?#0", temperature: "?$12", suspects: "?NamedSuspects", evidence: "?*Resource",
-    },
+    kept: "?#0", places: "?#0", length: "?#0", temperature: "?$12", suspects: "?NamedSuspects",
+    probabilities: "?Commitment", evidence: "?*Resource", },
   NamedSuspects: { list: "!Commitment", count: "!#0", },
   WatermarkCommitment: { secret: "!Commitment", plan: "!Resource", institute: "?$1", use: "!=text|labels|dataset",
     evidence: "?*Resource", },

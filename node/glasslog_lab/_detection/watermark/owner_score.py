@@ -13,7 +13,6 @@ from itertools import combinations_with_replacement
 from typing import NamedTuple
 
 import numpy as np
-from numpy.typing import NDArray
 
 from glasslog_lab._detection.watermark.pair_scores import Scores, Tokens
 
@@ -55,8 +54,8 @@ class ScoredPairs:
         combined = previous[self.position] * len(by_token) + tokens[self.position, self.column]
         pairs, self.pair = np.unique(combined, return_inverse=True)
         self.previous, self.token = np.divmod(pairs, max(len(by_token), 1))
-        self.count: Scores = np.bincount(self.pair, self.probability) * scale
-        self.positions: Scores = np.bincount(self.pair) * scale
+        self.count: Scores = _sum_by(self.pair, self.probability) * scale
+        self.positions: Scores = np.bincount(self.pair).astype(np.float64) * scale
         self.previous_count = _sum_within(self.previous, self.count)
         self.token_count = _sum_within(self.token, self.count)
 
@@ -66,7 +65,7 @@ class ScoredPairs:
 
     def average(self, values: Scores) -> Scores:
         """Return the mean of each pair's candidates' values, weighted by p."""
-        return np.bincount(self.pair, values * self.probability) / np.bincount(self.pair, self.probability)
+        return _sum_by(self.pair, values * self.probability) / _sum_by(self.pair, self.probability)
 
     @property
     def weights(self) -> Scores:
@@ -182,11 +181,16 @@ def _root_mean_square(values: Scores, weights: Scores) -> float:
     return float(np.sqrt(np.average(values**2, weights=weights)))
 
 
-def _sum_within(groups: NDArray[np.integer], values: Scores) -> Scores:
+def _sum_by(groups: Tokens, values: Scores) -> Scores:
+    """Return the sum of each group's values."""
+    return np.asarray(np.bincount(groups, values), np.float64)
+
+
+def _sum_within(groups: Tokens, values: Scores) -> Scores:
     """Return for each value the sum of its group."""
-    return np.bincount(groups, values).astype(np.float64)[groups]
+    return _sum_by(groups, values)[groups]
 
 
-def _average_within(groups: NDArray[np.integer], values: Scores, weights: Scores) -> Scores:
+def _average_within(groups: Tokens, values: Scores, weights: Scores) -> Scores:
     """Return for each value the weighted mean of its group."""
     return _sum_within(groups, values * weights) / _sum_within(groups, weights)

@@ -1,4 +1,4 @@
-"""The score of the weighting owner-v2 finds a watermark that a student's style hides, on the positions that have one."""
+"""The score of the weighting owner-v2 finds a watermark that a student's style hides (B21, B22)."""
 
 from __future__ import annotations
 
