@@ -67,7 +67,7 @@ class Case:
         plan.mkdir()
         shutil.copy(self.folder / "teacher" / "tokenizer.json", plan)
         shutil.copy(self.folder / "listed.json", plan)
-        prompts = [" ".join(Random(number).choices(WORDS[3:], k=3)) + " " for number in range(100)]
+        prompts = [" ".join(Random(number).choices(WORDS[3:], k=3)) for number in range(100)]
         (plan / "prompts.jsonl").write_text("\n".join(map(json.dumps, prompts)))
         (plan / "plan.toml").write_text(f'weighting = "owner-v2"\nplaces = {places}\nreferences = ["listed.json"]\n')
         return plan
@@ -128,6 +128,12 @@ def test_a_prepared_plan_is_reused_unchanged_and_needs_no_weights(case: Case) ->
     assert read_files(plan) == before
 
 
+def test_an_output_keeps_the_space_after_its_prompt(case: Case) -> None:
+    """This tokenizer, like SentencePiece, decodes an output by itself without its leading space."""
+    texts = [json.loads(line) for line in (case.folder / "plan" / "texts.jsonl").read_text().splitlines()]
+    assert {word for text in texts for word in text.split(" ")} <= set(WORDS)
+
+
 def test_a_killed_preparation_resumes_to_the_same_files(case: Case, tmp_path: Path) -> None:
     plan = case.write_plan(tmp_path / "plan")
     words = case.list_init_words(plan, "killed")
@@ -154,6 +160,8 @@ def test_a_killed_preparation_resumes_to_the_same_files(case: Case, tmp_path: Pa
         ("silent model", "ends its output at once"),
         ("edited texts", "was computed before a change of texts.jsonl"),
         ("truncated file", "is damaged or truncated"),
+        ("zeroed block", "is damaged or truncated"),
+        ("no prose", "the watermark would affect no position"),
     ],
 )
 def test_a_plan_that_cannot_be_prepared_logs_nothing(case: Case, tmp_path: Path, fault: str, fact: str) -> None:
@@ -164,6 +172,11 @@ def test_a_plan_that_cannot_be_prepared_logs_nothing(case: Case, tmp_path: Path,
         model = case.folder / "base"
     elif fault == "short texts":
         (plan / "texts.jsonl").write_text('"ba be bi"')
+    elif fault == "no prose":
+        model = save_model(tmp_path / "certain", [[float(word == "ba") for word in WORDS]] * SIZE)
+    elif fault == "zeroed block":
+        shutil.copytree(case.folder / "plan", plan, dirs_exist_ok=True)
+        (plan / FINISHED[1]).write_bytes((plan / FINISHED[1]).read_bytes()[:-4096] + bytes(4096))
     elif fault == "silent model":
         model = save_model(tmp_path / "silent", [[float(word == "[END]") for word in WORDS]] * SIZE)
     else:
@@ -202,7 +215,36 @@ def test_measuring_opens_neither_the_key_nor_the_vault(case: Case, tmp_path: Pat
 
 def test_a_reference_needs_the_suspects_tokenizer_or_a_place_in_the_plan(case: Case, tmp_path: Path) -> None:
     done = case.measure(case.folder / "student", tmp_path / "table", reference="teacher", status=2)
-    assert "is not in the plan, and lacks the suspect's tokenizer" in done.stderr
+    assert "lacks the suspect's tokenizer, and is not listed" in done.stderr
+
+
+def hide_candidates(model: Path, copy: Path) -> Path:
+    """Copy a model with the same weights and vocabulary, but a decoder that misspells some words."""
+    shutil.copytree(model, copy)
+    tokenizer = tokenizers.Tokenizer.from_file(str(copy / "tokenizer.json"))
+    hidden = [tokenizers.decoders.Replace(word, word.upper()) for word in WORDS[3::4]]
+    spaces = tokenizers.decoders.Replace(tokenizers.Regex("^"), " ")
+    tokenizer.decoder = tokenizers.decoders.Sequence([*hidden, spaces])
+    tokenizer.save(str(copy / "tokenizer.json"))
+    return copy
+
+
+def test_an_edited_tokenizer_does_not_choose_the_candidates(case: Case, tmp_path: Path) -> None:
+    """A content root covers only weights, so an owner could hide the candidates that speak against its key."""
+    edited = {name: hide_candidates(case.folder / name, tmp_path / name) for name in ("listed", "base", "control")}
+    case.measure(case.folder / "control", tmp_path / "honest", reference="listed")
+    case.measure(case.folder / "control", tmp_path / "handed", reference=edited["listed"])
+    assert (tmp_path / "handed").read_bytes() == (tmp_path / "honest").read_bytes()
+    for suspect, reference in ((edited["control"], "base"), (case.folder / "control", edited["base"])):
+        refused = case.measure(suspect, tmp_path / "table", reference=reference, status=2)
+        assert "lacks the suspect's tokenizer" in refused.stderr
+
+
+def test_outputs_for_only_some_prompts_are_refused_before_they_can_be_logged(case: Case, tmp_path: Path) -> None:
+    prompt = json.loads((case.folder / "plan" / "prompts.jsonl").read_text().splitlines()[0])
+    (tmp_path / "part.jsonl").write_text(json.dumps({"prompt": prompt, "answer": " ba be bi" * 9}))
+    refused = case.measure(tmp_path / "part.jsonl", tmp_path / "table", reference="listed", status=2)
+    assert "lack 99 of the plan's 100 prompts" in refused.stderr
 
 
 def write_earlier_plan(case: Case, plan: Path) -> Path:
@@ -250,7 +292,7 @@ def serve_model(chances: Chances, kind: str) -> Iterator[str]:
         random, written = Random(prompt), [words[-1]]
         for _ in range(body["max_tokens"]):
             written += random.choices(WORDS, chances[WORDS.index(written[-1])])
-        text = " ".join(written[1:])
+        text = "".join(f" {word}" for word in written[1:])
         return {"message": {"content": text}} if kind == "chat" else {"text": text}
 
     class Handler(BaseHTTPRequestHandler):

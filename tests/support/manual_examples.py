@@ -12,6 +12,7 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Iterable
+from hashlib import sha256
 from pathlib import Path
 
 import numpy as np
@@ -70,6 +71,7 @@ def prepare_plan() -> None:
 
     shutil.copyfile("plan/prompts.jsonl", "plan/texts.jsonl")
     metadata = {"version": 1, "model": find_given_model("model", "")[0], **describe_inputs(read_plan(Path("plan")))}
+    metadata["checksum"] = sha256(b"").hexdigest()
     tensors = {"tokens": Given("I32", (0, 50), b""), "probabilities": Given("F32", (0, 50), b"")}
     Path("plan/probabilities.safetensors").write_bytes(make_safetensors(tensors, {"glasslog": json.dumps(metadata)}))
 

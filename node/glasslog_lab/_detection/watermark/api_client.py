@@ -379,7 +379,9 @@ class _Run:
 
     def _give_up(self, prompts: str, problems: Sequence[Problem]) -> NoReturn:
         fact = f"{self._asked['url']} gives no usable output for {prompts}: {count_problems(problems)}"
-        step = f"read the responses in {self._path} and {_REPEAT}; or name that file as the suspect to score the rest"
+        step = f"read the responses in {self._path} and {_REPEAT}"
+        if self._settings.weighting != OWNER_WEIGHTING:  # whose test needs every prompt to have been sent
+            step += "; or name that file as the suspect to score the rest"
         refuse("COINS-23", fact, step)
 
     def _probe(self, prompts: Sequence[str], forms: Sequence[Request], *, is_echo: bool) -> _Sample:

@@ -84,7 +84,7 @@ class LanguageModel:
             path = transformers.utils.cached_file(source, "config.json")
             if not on_gpu:
                 _require_memory(name, source)
-            with _explain_memory(name):
+            with _explain_failure(name):
                 model, loading_info = transformers.AutoModelForCausalLM.from_pretrained(
                     source,
                     dtype="auto" if on_gpu else torch.float32,
@@ -105,7 +105,7 @@ class LanguageModel:
 
     def _is_bidirectional(self) -> bool:
         torch = self._torch
-        with torch.inference_mode(), _explain_memory(self.name):
+        with torch.inference_mode(), _explain_failure(self.name):
             first, second = (self.model(torch.tensor([[1, 2, last]], device=self.device)).logits for last in (1, 2))
         return not torch.allclose(first[0, 0], second[0, 0], rtol=1e-5, atol=1e-6)
 
@@ -150,7 +150,7 @@ class LanguageModel:
             filled[0, number, : len(passage.tokens)] = torch.tensor(passage.tokens)
             filled[1, number, : len(passage.tokens)] = 1
         tokens, mask = filled.to(self.device)
-        with torch.inference_mode(), _explain_memory(self.name):
+        with torch.inference_mode(), _explain_failure(self.name):
             scores = self.model(input_ids=tokens, attention_mask=mask, use_cache=False).logits
         places = [
             (at, place)
@@ -165,21 +165,20 @@ class LanguageModel:
         first = max(1, sum(end <= len(before) for _, end in encoded["offset_mapping"]))
         begin = max(0, min(len(encoded["input_ids"]) - self.longest, first - 1))
         tokens = torch.tensor(encoded["input_ids"][begin : begin + self.longest], device=self.device)
-        with torch.inference_mode(), _explain_memory(self.name):
+        with torch.inference_mode(), _explain_failure(self.name):
             scores = self.model(input_ids=tokens[None], use_cache=False).logits[0, first - begin - 1 : -1].float()
             targets = tokens[first - begin :, None]
             return float(scores.log_softmax(-1).gather(1, targets).double().sum())
 
-    def write(
-        self,
-        prompts: Sequence[str],
-        settings: Settings,
-        seed: int = 0,
-        *,
-        top_k: int = 0,
-        at_once: int = _PROMPTS_AT_ONCE,
-    ) -> Iterator[str]:
-        """Yield a continuation of each prompt, with a fixed seed so that outputs cannot be cherry-picked.
+    def write(self, prompts: Sequence[str], settings: Settings, seed: int = 0) -> Iterator[str]:
+        """Yield a continuation of each prompt, with a fixed seed so that outputs cannot be cherry-picked."""
+        for tokens in self.sample(prompts, settings, seed, top_k=0, at_once=_PROMPTS_AT_ONCE):
+            yield self.tokenizer.decode(tokens, skip_special_tokens=True)
+
+    def sample(
+        self, prompts: Sequence[str], settings: Settings, seed: int, *, top_k: int, at_once: int
+    ) -> Iterator[list[int]]:
+        """Yield the tokens that continue each prompt, padded with its end token.
 
         Tokens are sampled from the ``top_k`` likeliest, or from all if that is 0.
         """
@@ -193,7 +192,7 @@ class LanguageModel:
             max_new_tokens=settings.length, eos_token_id=ends, pad_token_id=padding, top_k=top_k, **_PLAIN, **sampled
         )
         device = self.device
-        with torch.random.fork_rng(), torch.inference_mode(), _explain_memory(self.name):
+        with torch.random.fork_rng(), torch.inference_mode(), _explain_failure(self.name):
             torch.manual_seed(seed)
             for start in range(0, len(prompts), at_once):
                 batch = [self.tokenizer(prompt)["input_ids"] for prompt in prompts[start : start + at_once]]
@@ -201,7 +200,7 @@ class LanguageModel:
                 tokens = torch.tensor([[padding] * (longest - len(ids)) + ids for ids in batch], device=device)
                 mask = torch.tensor([[0] * (longest - len(ids)) + [1] * len(ids) for ids in batch], device=device)
                 written = self.model.generate(input_ids=tokens, attention_mask=mask, generation_config=config)
-                yield from self.tokenizer.batch_decode(written[:, longest:], skip_special_tokens=True)
+                yield from written[:, longest:].tolist()
 
 
 @dataclass(frozen=True, slots=True)
@@ -253,10 +252,15 @@ def _require_memory(name: str, source: str) -> None:
 
 
 @contextmanager
-def _explain_memory(name: str) -> Generator[None]:
-    """Turn an allocation failure on any device into an error that names the alternatives."""
+def _explain_failure(name: str) -> Generator[None]:
+    """Explain a failed lookup in the model's embeddings, or an allocation failure on any device."""
     try:
         yield
+    except IndexError as error:
+        if "out of range in self" not in str(error):
+            raise
+        fact = f"{quote(name)} has no embedding for a token, or a prompt with its output exceeds the model's context"
+        refuse("COINS-21", fact, "use shorter prompts, and check that the tokenizer belongs to these weights")
     except (MemoryError, RuntimeError, ValueError, OSError) as error:
         if not isinstance(error, MemoryError) and not _NO_MEMORY.search(str(error)):
             raise

@@ -92,6 +92,18 @@ class SavedOutputs:
         missing, problems = Counter(prompts) - Counter(answer.prompt for answer in self.answers), dict(self.unusable)
         return [(prompt, problems[prompt]) for prompt in missing.elements() if prompt in problems]
 
+    def require_exactly(self, prompts: Sequence[str], kind: str) -> None:
+        """Raise COINS-22 unless each of a plan's texts or prompts was sent once, and nothing else (B23)."""
+        asked = Counter(answer.prompt for answer in self.answers)
+        asked.update(prompt for prompt, _ in self.list_unscored(prompts))
+        missing, others = (Counter(prompts) - asked).total(), (asked - Counter(prompts)).total()
+        if missing or others:
+            fact = (
+                f"the responses lack {missing:,} of the plan's {len(prompts):,} {kind}, and have {others:,} others, so "
+                "their table could not be tested"
+            )
+            refuse("COINS-22", fact, f"request one response for each of the plan's {kind}")
+
 
 def count_problems(problems: Iterable[str]) -> str:
     """Format problem counts, such as ``2 refused, 1 empty``."""

@@ -9,8 +9,9 @@ from typing import Self
 import numpy as np
 from numpy.typing import NDArray
 
+from glasslog_host.errors import refuse
 from glasslog_lab._detection.watermark.logits_update import LEAST
-from glasslog_lab._detection.watermark.measurement_plan import Plan
+from glasslog_lab._detection.watermark.measurement_plan import TEXTS, Plan
 from glasslog_lab._detection.watermark.pair_scores import PairSums, Scores, Tokens
 from glasslog_lab._detection.watermark.probabilities_file import read_probabilities
 from glasslog_lab._detection.watermark.token_eligibility import SequenceState, Vocabulary
@@ -47,7 +48,7 @@ class OwnerCandidates:
 
     @classmethod
     def read(cls, plan: Plan, tokenizer: Tokenizer) -> Self:
-        """Read a prepared plan's probabilities. Raises as ``read_probabilities``."""
+        """Read a prepared plan's probabilities. Raises COINS-10 if they are invalid, or leave no position."""
         selected = list(select_positions(tokenizer.cut(plan.texts), plan.settings))
         positions = _describe_positions(selected, tokenizer.vocabulary)
         rows = read_probabilities(plan, len(positions), tokenizer.size)
@@ -57,6 +58,11 @@ class OwnerCandidates:
         is_eligible = np.where(positions["in_name"][:, None], begins_word, is_word)
         probabilities *= find_watermarked(probabilities, is_eligible)
         is_open = probabilities.any(axis=1) & ~positions["is_closed"]
+        if not is_open.any():
+            fact = f"the watermark would affect no position in {plan.folder / TEXTS}"
+            refuse(
+                "COINS-10", fact, f"replace {TEXTS} with prose, because code and structured data are not watermarked"
+            )
         positions = positions[is_open]
         return cls(
             texts=plan.texts[: len(selected)],

@@ -15,12 +15,12 @@ from glasslog_artifacts.progress_steps import Steps, count_steps
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.watermark.language_models import LanguageModel
-from glasslog_lab._detection.watermark.measurement_plan import TEXTS, TOKENIZER, Plan, describe_plan, make_table_header
+from glasslog_lab._detection.watermark.measurement_plan import TOKENIZER, Plan, describe_plan, make_table_header
 from glasslog_lab._detection.watermark.model_outputs import SavedOutputs, count_problems
 from glasslog_lab._detection.watermark.owner_candidates import OwnerCandidates
 from glasslog_lab._detection.watermark.owner_score import Preferences, ScoredPairs, score_pairs
 from glasslog_lab._detection.watermark.pair_scores import PairMeasurement, PairSums
-from glasslog_lab._detection.watermark.token_matching import MatchedModel, match_logprobs
+from glasslog_lab._detection.watermark.token_matching import MatchedModel, match_logprobs, match_vocabularies
 from glasslog_lab._detection.watermark.tokenization import Tokenizer
 
 _MATCHED_SHARE_MIN = 0.5  # of the positions that the watermark would affect
@@ -35,7 +35,7 @@ class OwnerExamination:
     """A prepared plan with a loaded reference model, whose content root is ``root``.
 
     Raises:
-        OperatingError: COINS-10 if the plan's probabilities are invalid; COINS-21 if they leave nothing to measure.
+        OperatingError: COINS-10 if the plan's probabilities are invalid, or leave nothing to measure.
     """
 
     def __init__(
@@ -48,9 +48,6 @@ class OwnerExamination:
         self._note = note
         self._tokenizer = Tokenizer(plan.folder / TOKENIZER)
         self.candidates = OwnerCandidates.read(plan, self._tokenizer)
-        if not len(self.candidates.tokens):
-            fact = f"the watermark would affect no position in {plan.folder / TEXTS}"
-            refuse("COINS-21", fact, "add --text to score the suspect's generated text; a plan's texts must be prose")
 
     def measure_weights(self, suspect: LanguageModel, root: bytes) -> Table:
         """Build the score table of a local model.
@@ -64,10 +61,7 @@ class OwnerExamination:
             raise UnmatchedError(f"the tokenizer of {suspect.name} gives no character offsets")
         matched = MatchedModel(suspect, tokenizer, self._tokenizer, self.candidates)
         self._require_matches(matched.known)
-        if self._root.hex() not in self._plan.references and not self._reference.has_words_of(tokenizer):
-            fact = f"the reference {quote(self._reference.name)} is not in the plan, and lacks the suspect's tokenizer"
-            refuse("COINS-21", fact, _OTHER_REFERENCE)
-        reference, pairs = self._match_reference(self._read_reference_tokenizer(), matched.known)
+        reference, pairs = self._match_reference(self._choose_reference_tokenizer(tokenizer), matched.known)
         on_positions = count_steps(self._steps, "places", 2 * _count_positions(pairs))
         preferences = matched.read(pairs, on_positions), reference.read(pairs, on_positions)
         return self._tabulate(pairs, *preferences, self._describe({TENSORS: root}, "weights"))
@@ -84,7 +78,7 @@ class OwnerExamination:
         digests = {"sha256": saved.sha256} if root is None else {TENSORS: root}
         about = self._describe(digests, "logits") | self._count_unscored(saved)
         told = {answer.prompt: logprobs for answer, logprobs in zip(saved.answers, saved.told, strict=True)}
-        tokenizer = self._read_reference_tokenizer()
+        tokenizer = self._choose_reference_tokenizer(None)
         logprobs = match_logprobs(told, self._tokenizer, self.candidates, tokenizer)
         known = np.isfinite(logprobs)
         self._require_matches(known)
@@ -94,14 +88,10 @@ class OwnerExamination:
         return self._tabulate(pairs, suspect, reference.read(pairs, on_positions), about)
 
     def _count_unscored(self, saved: SavedOutputs) -> dict[str, Any]:
-        """Return the header's field for the texts without a usable response. Every text must have been sent once."""
+        """Return the header's field for the texts without a usable response."""
         texts = self.candidates.texts
+        saved.require_exactly(texts, "texts")
         unscored = saved.list_unscored(texts)
-        asked = Counter([*(answer.prompt for answer in saved.answers), *(text for text, _ in unscored)])
-        if asked != Counter(texts):
-            missing, others = (Counter(texts) - asked).total(), (asked - Counter(texts)).total()
-            fact = f"the responses lack {missing:,} of the plan's {len(texts):,} texts, and have {others:,} others"
-            refuse("COINS-22", fact, "name the API's address as the suspect, with a new name for the table")
         if not unscored:
             return {}
         problems = [problem for _, problem in unscored]
@@ -111,12 +101,28 @@ class OwnerExamination:
         )
         return {"unscored": dict(sorted(Counter(problems).items()))}
 
-    def _read_reference_tokenizer(self) -> Tokenizer:
-        tokenizer = self._reference.read_tokenizer()
-        if tokenizer is None:
-            fact = f"the tokenizer of the reference {quote(self._reference.name)} gives no character offsets"
-            refuse("COINS-21", fact, "name a reference that the plan lists")
-        return tokenizer
+    def _choose_reference_tokenizer(self, suspect: Tokenizer | None) -> Tokenizer:
+        """Return the tokenizer with which to read the reference. ``suspect`` is None for an API.
+
+        A tokenizer decides which candidates are scored, and no content root covers it. An owner that supplied one could
+        hide the candidates that speak against its key, so a listed reference's own tokenizer is never used.
+        """
+        is_listed = self._root.hex() in self._plan.references
+        if is_listed and self._reference.has_words_of(self._tokenizer):
+            return self._tokenizer
+        own = self._reference.read_tokenizer()
+        if own is not None and suspect is None and not is_listed:
+            return own
+        if own is not None and suspect is not None:
+            expected = match_vocabularies(self._tokenizer, suspect)
+            if np.array_equal(match_vocabularies(self._tokenizer, own), expected):
+                return suspect
+        name = quote(self._reference.name)
+        if suspect is None:
+            fact = f"the reference {name} lacks the plan's tokenizer, and its own cannot be used"
+            refuse("COINS-21", fact, "name a reference with the plan's tokenizer, or one that the plan does not list")
+        fact = f"the reference {name} lacks the suspect's tokenizer, and is not listed in the plan with the plan's"
+        refuse("COINS-21", fact, _OTHER_REFERENCE)
 
     def _match_reference(self, tokenizer: Tokenizer, known: NDArray[np.bool_]) -> tuple[MatchedModel, ScoredPairs]:
         """Return the reference, and the candidates that both it and the suspect can score."""

@@ -31,6 +31,7 @@ from glasslog_lab._detection.watermark.measurement_plan import (
     Plan,
     read_plan,
 )
+from glasslog_lab._detection.watermark.owner_candidates import OwnerCandidates
 from glasslog_lab._detection.watermark.pair_scores import Passage, cut_batches, softmax
 from glasslog_lab._detection.watermark.probabilities_file import (
     CANDIDATES,
@@ -63,7 +64,9 @@ def prepare_plan(plan: Plan, served: LanguageModel, root: str, steps: Steps = ig
         _write_once(plan.folder / TEXTS, "".join(f"{json.dumps(text)}\n" for text in texts).encode())
         plan = read_plan(plan.folder)
     rows = _Preparation(plan, tokenizer, served, root, steps).compute_probabilities()
-    _write_once(plan.folder / PROBABILITIES, encode_probabilities(rows, plan, root))
+    encoded = encode_probabilities(rows, plan, root)
+    OwnerCandidates.read(replace(plan, probabilities=encoded), tokenizer)  # no key for a plan that measures nothing
+    _write_once(plan.folder / PROBABILITIES, encoded)
     shutil.rmtree(plan.folder / _BATCHES, ignore_errors=True)
 
 
@@ -106,8 +109,8 @@ class _Preparation:
 
     def _sample(self, prompts: Sequence[str], seed: int) -> bytes:
         settings = replace(self.plan.settings, temperature="1")  # as for the probabilities
-        outputs = self.served.write(prompts, settings, seed, top_k=CANDIDATES, at_once=_PROMPTS_AT_ONCE)
-        return json.dumps(list(outputs)).encode()
+        outputs = self.served.sample(prompts, settings, seed, top_k=CANDIDATES, at_once=_PROMPTS_AT_ONCE)
+        return json.dumps([*map(self.tokenizer.decode_continuation, outputs)]).encode()
 
     def compute_probabilities(self) -> OwnerProbabilities:
         """Return the served model's likeliest tokens at each position of the plan."""

@@ -7,6 +7,7 @@ says what it was computed from. Checking that needs no optional package, so a pr
 from __future__ import annotations
 
 import json
+from hashlib import sha256
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
 
@@ -43,8 +44,16 @@ def describe_inputs(plan: Plan) -> dict[str, str | int]:
 
 def encode_probabilities(rows: OwnerProbabilities, plan: Plan, model: str) -> bytes:
     """Serialize the rows that the model with this hexadecimal content root gave for a plan."""
-    metadata = json.dumps({"version": 1, "model": model, **describe_inputs(plan)})
-    return bytes(_import_safetensors().save(rows._asdict(), {_METADATA: metadata}))
+    save = _import_safetensors().save
+    checksum = sha256(_split_file(save(rows._asdict()))[1]).hexdigest()
+    metadata = json.dumps({"version": 1, "model": model, "checksum": checksum, **describe_inputs(plan)})
+    return bytes(save(rows._asdict(), {_METADATA: metadata}))
+
+
+def _split_file(file: bytes) -> tuple[bytes, memoryview]:
+    """Return the header of a safetensors file, and the data of its tensors."""
+    end = _LENGTH_BYTES + int.from_bytes(file[:_LENGTH_BYTES], "little")
+    return file[_LENGTH_BYTES:end], memoryview(file)[end:]
 
 
 def check_prepared(plan: Plan) -> str:
@@ -56,18 +65,15 @@ def check_prepared(plan: Plan) -> str:
     if plan.probabilities is None:
         step = "ask the watermark's owner for the complete folder, in which `glasslog watermark init` wrote that file"
         refuse("COINS-10", f"{plan.folder} has no {PROBABILITIES}, which its weighting needs", step)
-    length = int.from_bytes(plan.probabilities[:_LENGTH_BYTES], "little")
+    header, data = _split_file(plan.probabilities)
     try:
-        header = json.loads(plan.probabilities[_LENGTH_BYTES : _LENGTH_BYTES + length])
-        metadata = json.loads(header["__metadata__"][_METADATA])
+        metadata = json.loads(json.loads(header)["__metadata__"][_METADATA])
         version, model = metadata["version"], str(metadata["model"])
-        data_bytes = max(header[name]["data_offsets"][1] for name in OwnerProbabilities._fields)
-        is_complete = len(plan.probabilities) == _LENGTH_BYTES + length + data_bytes
     except (ValueError, RecursionError, TypeError, LookupError):
         _refuse_file(plan, "is damaged, or was not written by `glasslog watermark init`")
     if version != 1:
         refuse("COINS-10", f"{plan.folder / PROBABILITIES} was written by a later release", "upgrade glasslog")
-    if not is_complete:
+    if metadata.get("checksum") != sha256(data).hexdigest():
         _refuse_file(plan, "is damaged or truncated")
     changed = [name for name, value in describe_inputs(plan).items() if metadata.get(name) != value]
     if changed:

@@ -90,6 +90,8 @@ class Examination:
         is_echo = gathered.is_echo and not as_text
         expected = self.list_texts() if is_echo else self.plan.prompts
         gathered = gathered.arrange(expected)
+        if self.plan.needs_probabilities:
+            gathered.require_exactly(expected, "prompts")
         asked, unscored = [output.prompt for output in gathered.answers], gathered.list_unscored(expected)
         if Counter([*asked, *(prompt for prompt, _ in unscored)]) != Counter(expected):
             other = _digest_texts(asked)
@@ -121,7 +123,9 @@ class Examination:
         settings, read = self.plan.settings, [*passages]
         total = sum(len(passage.tokens) - passage.first for passage in read)
         if not total:
-            fact = f"no text is longer than the {settings.skipped} initial tokens that the plan skips"
+            fact = (
+                f"no text or generated output is longer than the {settings.skipped} initial tokens that the plan skips"
+            )
             refuse("COINS-21", fact, "measure with longer texts or outputs")
 
         def on_progress(places: int) -> None:

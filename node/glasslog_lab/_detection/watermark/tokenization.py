@@ -124,6 +124,11 @@ class Tokenizer:
         """A mask of the tokens that can be watermarked."""
         return np.frombuffer(self.vocabulary.words, np.uint8) > 0
 
+    def decode_continuation(self, tokens: Sequence[int]) -> str:
+        """Return the text of tokens that follow others. By themselves, some tokenizers drop their leading space."""
+        start = self._inner.encode("a", add_special_tokens=False).ids
+        return str(self._inner.decode([*start, *tokens])[len(self._inner.decode(start)) :])
+
     def cut(self, texts: Iterable[str]) -> Iterator[TokenizedText]:
         """Tokenize texts in batches."""
         rest = iter(texts)
