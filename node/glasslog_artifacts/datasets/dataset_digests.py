@@ -32,7 +32,9 @@ from glasslog_artifacts.datasets.index.index_file import (
     total_files,
     write_index,
 )
-from glasslog_artifacts.datasets.index.record_key_storage import KeysWriter, RecordRoots, hash_bucket_keys
+from glasslog_artifacts.datasets.index.key_proofs import RecordRoots
+from glasslog_artifacts.datasets.index.record_key_storage import KeysWriter
+from glasslog_artifacts.datasets.index.tree_hashing import hash_bucket_keys
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadOptions, ReadPlan
 from glasslog_artifacts.datasets.readers.source_files import OnRead, find_files, find_objects, name_sources
 from glasslog_artifacts.files.digest_cache import Cache, flush_writes, is_reusable

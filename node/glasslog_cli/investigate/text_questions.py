@@ -28,7 +28,7 @@ from glasslog.text.plurals import count_of
 from glasslog_artifacts.datasets.attestation import read_dataset
 from glasslog_artifacts.datasets.dataset_digests import open_blinding
 from glasslog_artifacts.datasets.index.index_file import RecordsIndex, find_answerable_index
-from glasslog_artifacts.datasets.index.record_key_storage import KeysReader
+from glasslog_artifacts.datasets.index.key_proofs import KeyProver
 from glasslog_artifacts.datasets.ngrams.ngram_index import OverlapIndex, blind_index
 from glasslog_artifacts.datasets.passage_lookup import Lookup, find_answerable
 from glasslog_artifacts.datasets.text_lookup import find_indexed_scope
@@ -132,7 +132,7 @@ def _answer(
             refuse("DATA-07", fact, "give the index of one of the datasets that the question lists")
         is_blinded = roots.keys_root is not None or secret is not None
         blinding = open_blinding(secret or _find_secret(index)) if is_blinded else None
-        levels: dict[str, tuple[KeysReader, Blinding | None]] = {"exact": (opened.exact, blinding)}
+        levels: dict[str, tuple[KeyProver, Blinding | None]] = {"exact": (opened.exact, blinding)}
         if opened.normal is not None:
             levels["normal"] = opened.normal, blinding
         wants_ngrams = any(level == "ngram" for level, _ in question.digests)

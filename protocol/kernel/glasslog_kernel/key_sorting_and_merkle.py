@@ -22,6 +22,11 @@ def blind(digests: Bytes, secret: bytes) -> bytes:
     return call("blind", digests, secret)[0]
 
 
+def key_sequences(hashes: Bytes, prefix: bytes, secret: bytes) -> bytes:
+    """Return the keys of 8-byte n-gram hashes in the machine's byte order, whose digests begin with ``prefix``."""
+    return call("key_sequences", hashes, prefix, secret)[0]
+
+
 def list_bucket_keys(secret: bytes) -> bytes:
     """Derive the blinding keys of all digest buckets from a secret, and return them concatenated."""
     return call("list_bucket_keys", secret)[0]

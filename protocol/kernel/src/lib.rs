@@ -35,6 +35,7 @@ fn find(name: &str) -> Option<boundary::Function> {
         "hash_subtrees" => blake3::hash_subtrees,
         "merge_subtrees" => blake3::merge_subtrees,
         "blind" => records::blind,
+        "key_sequences" => records::key_sequences,
         "list_bucket_keys" => records::list_bucket_keys,
         "describe_files" => files::describe_files,
         "fold_entries" => folding::fold_entries,

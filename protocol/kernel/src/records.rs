@@ -103,18 +103,23 @@ pub struct Blinding {
 }
 
 impl Blinding {
-    /// Returns that of a secret, and none for an empty one. The last is kept, for the next piece needs it again.
+    /// Returns the keys of a secret, and none for an empty one.
+    ///
+    /// The last two are kept, because the secrets of a dataset's records and of its n-grams alternate.
     pub fn of(secret: &[u8]) -> Result<Option<Arc<Self>>, Misuse> {
-        static LAST: Mutex<Option<Arc<Blinding>>> = Mutex::new(None);
+        static RECENT: Mutex<Vec<Arc<Blinding>>> = Mutex::new(Vec::new());
         if secret.is_empty() {
             return Ok(None);
         }
         let secret = secret.try_into().or(Err("a secret is not of 32 bytes"))?;
-        let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
-        if !last.as_ref().is_some_and(|last| last.secret == secret) {
-            *last = Some(Arc::new(Self::new(secret)));
-        }
-        Ok(last.clone())
+        let mut recent = RECENT.lock().unwrap_or_else(PoisonError::into_inner);
+        let blinding = match recent.iter().position(|kept| kept.secret == secret) {
+            Some(at) => recent.remove(at),
+            None => Arc::new(Self::new(secret)),
+        };
+        recent.insert(0, blinding.clone());
+        recent.truncate(2);
+        Ok(Some(blinding))
     }
 
     fn new(secret: Digest) -> Self {
@@ -146,6 +151,17 @@ pub fn blind(arguments: &mut Arguments) -> Result<Parts, Misuse> {
         blinding.blind(&mut digests);
     }
     Ok(vec![digests.concat()])
+}
+
+/// Takes n-gram hashes in the machine's byte order, what is hashed before each, and a secret; answers with their keys.
+pub fn key_sequences(arguments: &mut Arguments) -> Result<Parts, Misuse> {
+    let (hashes, prefix) = (arguments.bytes()?, arguments.bytes()?);
+    let mut keys = Keys::new(arguments.bytes()?)?;
+    for hash in hashes.chunks(8) {
+        let number = u64::from_ne_bytes(hash.try_into().or(Err("an n-gram hash is not of 8 bytes"))?);
+        keys.batch.push(&[prefix, &number.to_be_bytes()]);
+    }
+    Ok(vec![keys.finish()])
 }
 
 fn make_bucket_keys(secret: &Digest) -> Vec<Digest> {

@@ -166,7 +166,7 @@ def test_samples_are_neighbours_of_one_key(data: Path, form: int, *, compressed:
         samples.append({"txt": part[f"{long}.txt"]})
     expected = [record_digest("sample", sample_content(sample)) for sample in samples]
     with RecordsIndex(data.parent / "x.index") as index:
-        assert index.exact.keys(0, 9) == expected
+        assert index.exact._read_keys(0, index.exact.roots.total) == b"".join(expected)
     assert measured.record_form == "tar:sample"
 
 

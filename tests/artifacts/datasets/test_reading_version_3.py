@@ -106,7 +106,9 @@ def test_warc_records_are_the_payloads(tmp_path: Path, compress: Callable[[bytes
     measure(tmp_path, {"crawl": write_warc(crawl, compress)})
     payloads = [b"first page\n", b"second page\n", b"plain page", b"packed page", large]
     with RecordsIndex(tmp_path / "index") as index:
-        assert index.exact.keys(0, 9) == [record_digest("bytes", payload) for payload in payloads]
+        assert index.exact._read_keys(0, index.exact.roots.total) == b"".join(
+            record_digest("bytes", payload) for payload in payloads
+        )
 
 
 @pytest.mark.parametrize("name", ["a.wet", "part-00000"])

@@ -8,7 +8,7 @@ from random import Random
 import pytest
 
 from glasslog.records import Blinding
-from glasslog_artifacts.datasets.index.record_key_storage import hash_bucket_keys
+from glasslog_artifacts.datasets.index.tree_hashing import hash_bucket_keys
 from support.native_switch import needs_kernel
 
 pytestmark = needs_kernel

@@ -29,7 +29,8 @@ from glasslog.encoding.codec import ArrayReader
 from glasslog.errors import DecodeError
 from glasslog.records import Blinding
 from glasslog_artifacts.datasets.index import record_key_storage
-from glasslog_artifacts.datasets.index.record_key_storage import IndexSection, KeysReader, KeysWriter, RecordRoots
+from glasslog_artifacts.datasets.index.key_proofs import KeyProver, RecordRoots
+from glasslog_artifacts.datasets.index.record_key_storage import IndexSection, KeysReader, KeysWriter
 from glasslog_artifacts.datasets.record_schema import RecordShape, RecordShapes
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_read
@@ -132,7 +133,8 @@ class RecordsIndex:
     def __init__(self, path: Path) -> None:
         """Open an index; raises OperatingError FILE-01 if it is unreadable, DATA-26 if it is invalid or damaged."""
         self._path = path
-        self.normal: KeysReader | None = None
+        self.exact: KeyProver
+        self.normal: KeyProver | None = None
         self.about: IndexMetadata | None = None
         self._files: IndexSection | None = None
         try:

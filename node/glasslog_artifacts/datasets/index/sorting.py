@@ -37,6 +37,11 @@ def cut(packed: bytes, size: int) -> list[bytes]:
     return [*map(itemgetter(0), iter_unpack(f"{size}s", packed))]
 
 
+def read_prefix(key: bytes, bits: int) -> int:
+    """Return the number that the first ``bits`` bits of a key or an entry spell, at most 64."""
+    return int.from_bytes(key[:8], "big") >> (64 - bits)
+
+
 def sort_keys(keys: bytes) -> bytes:
     """Return sorted entries for keys: each distinct key with its count."""
     if has_native_extension():

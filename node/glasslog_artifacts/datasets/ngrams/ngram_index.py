@@ -22,7 +22,8 @@ from glasslog.predicates.field_types import RECORDS
 from glasslog.records import Blinding, Exclusion, Inclusion
 from glasslog.records.unicode import PINNED_READING
 from glasslog_artifacts.datasets.facts import Facts
-from glasslog_artifacts.datasets.index.record_key_storage import IndexSection, KeysReader, KeysWriter, hash_bucket_keys
+from glasslog_artifacts.datasets.index.record_key_storage import IndexSection, KeysReader, KeysWriter
+from glasslog_artifacts.datasets.index.tree_hashing import hash_bucket_keys
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import cannot_read, cannot_write
 

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from glasslog.detection.overlap.challenge_file_formats import DisclosedRecord, Part, sequence_digest
+from glasslog.detection.overlap.challenge_file_formats import SEQUENCE_DOMAIN, DisclosedRecord, Part, sequence_digest
 from glasslog.detection.overlap.ngrams import decode_texts, find_texts, largest_kept, list_texts
 from glasslog.detection.overlap.text_sampling import URL_CHARACTERS_MAX, normalise_url, url_digest
 from glasslog.records import Blinding
@@ -129,20 +129,23 @@ class SequenceKeying:
         reader = SequenceReader(self.epoch, self.one_in, self.reading)
         texts, _ = reader.list_texts(records)
         numbers = reader.hasher.find(texts).numbers.tolist()
-        return self._key(numbers, texts, reader.sequences, reader.without_text)
+        keys = blind_digests([sequence_digest(number, self.epoch) for number in numbers], self.blinding)
+        return self._add_urls(keys, texts, reader.sequences, reader.without_text)
 
     def key_packed(self, texts: bytes, without_text: int) -> SequenceKeys:
         """Return the n-gram keys of texts that the native extension extracted from records."""
+        from glasslog_kernel.key_sorting_and_merkle import key_sequences
+
         texts = decode_packed(texts, self.reading)
         found = find_packed(texts, self.epoch, largest_kept(self.one_in), self.reading)
-        numbers = memoryview(found.numbers).cast("Q").tolist()
-        return self._key(numbers, _unpack_possible_urls(texts), found.seen, without_text)
+        secret = b"" if self.blinding is None else self.blinding.secret
+        keys = key_sequences(found.numbers, SEQUENCE_DOMAIN + self.epoch, secret)
+        return self._add_urls(keys, _unpack_possible_urls(texts), found.seen, without_text)
 
-    def _key(self, numbers: Sequence[int], texts: Iterable[str], seen: int, without_text: int) -> SequenceKeys:
+    def _add_urls(self, keys: bytes, texts: Iterable[str], seen: int, without_text: int) -> SequenceKeys:
         urls = [url for url in map(normalise_url, texts) if url] if self.answerable else []
-        digests = [sequence_digest(number, self.epoch) for number in numbers]
-        digests += [url_digest(url, self.epoch) for url in urls]
-        return SequenceKeys(blind_digests(digests, self.blinding), seen, without_text, len(urls))
+        url_keys = blind_digests([url_digest(url, self.epoch) for url in urls], self.blinding)
+        return SequenceKeys(keys + url_keys, seen, without_text, len(urls))
 
 
 def _unpack_possible_urls(texts: bytes) -> Iterator[str]:

@@ -44,7 +44,7 @@ QUESTIONS_USUAL = 400
 CONTENT_BYTES_MAX = 16 << 20  # per record
 _QUESTIONS = "glasslog/overlap-questions/v1"
 _ANSWERS = "glasslog/overlap-answers/v1"
-_SEQUENCE = b"glasslog/overlap-sequence/v1\0"
+SEQUENCE_DOMAIN = b"glasslog/overlap-sequence/v1\0"
 _NAME_BYTES_MAX = 4_096
 _PARTS_MAX = 4_096
 _PUBLIC_MAX = 1_000
@@ -52,7 +52,7 @@ _PUBLIC_MAX = 1_000
 
 def sequence_digest(number: int, epoch: bytes) -> bytes:
     """Return the digest of an n-gram in an index, the counterpart of a record digest (H4)."""
-    return sha256(_SEQUENCE + epoch + number.to_bytes(8, "big")).digest()
+    return sha256(SEQUENCE_DOMAIN + epoch + number.to_bytes(8, "big")).digest()
 
 
 def rank(number: int, draw: bytes) -> int:

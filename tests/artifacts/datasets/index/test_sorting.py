@@ -13,9 +13,8 @@ from random import Random
 import pytest
 
 from glasslog.crypto import merkle
-from glasslog.records import Inclusion, fold, hash_entry
-from glasslog_artifacts.datasets.index import record_key_storage as tree_hashing
-from glasslog_artifacts.datasets.index import sorting
+from glasslog.records import Inclusion, fold, hash_entry, walk
+from glasslog_artifacts.datasets.index import sorting, tree_hashing, tree_paths
 from glasslog_artifacts.datasets.index.record_key_storage import IndexSection, KeysReader, KeysWriter
 from glasslog_artifacts.datasets.index.sorting import ENTRY_BYTES, Runs, sort_keys
 from glasslog_host.task_executors import InlineExecutor
@@ -58,7 +57,7 @@ def test_any_keys_in_runs_of_any_size_give_one_index(
     monkeypatch.setattr(sorting, "RUN_KEYS", run)
     data, index = write(keys, order=False)
     assert data == in_one_run
-    assert index.entries(0, len(counted)) == [key + times.to_bytes(8, "big") for key, times in counted]
+    assert index._read_entries(0, len(counted)) == b"".join(key + times.to_bytes(8, "big") for key, times in counted)
     assert index.roots.tree == fold((key, hash_entry(key, times)) for key, times in counted)
     assert all(isinstance(index.prove(key, None), Inclusion) for key in keys[:3])
 
@@ -70,7 +69,7 @@ def test_order_tree_is_that_of_rfc_9162(count: int, monkeypatch: pytest.MonkeyPa
     keys = make_keys("spread", count)
     _, index = write(keys, order=True)
     assert index.roots.order_tree == merkle.root(merkle.hash_leaves(keys))
-    assert index.keys(0, count) == keys
+    assert index._read_keys(0, count) == b"".join(keys)
 
 
 @pytest.mark.parametrize("kind", ["spread", "repeated", "alike"])
@@ -83,3 +82,31 @@ def test_no_shard_is_larger_than_a_run_however_keys_begin(kind: str, monkeypatch
     runs.close()
     assert max(sizes) <= 2 * 100  # a run that is merged of others may have up to twice as many
     assert sum(sizes) >= len(set(keys))
+
+
+@pytest.mark.parametrize("kind", ["spread", "repeated", "alike"])
+@pytest.mark.parametrize("at_once", [3, 1 << 17])
+def test_paths_are_those_through_all_entries(kind: str, at_once: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(tree_paths, "_ENTRIES_AT_ONCE", at_once)
+    keys = make_keys(kind, 700)
+    leaves = [(key, hash_entry(key, times)) for key, times in sorted(Counter(keys).items())]
+    _, index = write(keys, order=False)
+    for key in [*keys[:10], *make_keys(kind, 10), bytes(32), b"\xff" * 32]:
+        assert list(index.prove(key, None).branches) == walk(leaves, key)[1]
+
+
+def test_a_further_proof_reads_only_the_entries_under_one_prefix() -> None:
+    keys = make_keys("spread", 100_000)
+    data, _ = write(keys, order=False)
+    sizes = list[int]()
+
+    class CountingFile(io.BytesIO):
+        def read(self, size):
+            sizes.append(size)
+            return super().read(size)
+
+    index = KeysReader(IndexSection("index", CountingFile(data), 0, len(data)))
+    index.prove(keys[0], None)
+    sizes.clear()
+    index.prove(keys[1], None)
+    assert sum(sizes) < 200 * ENTRY_BYTES
