@@ -1,8 +1,6 @@
 """One interface for running tasks in parallel: inline, on threads, or on a Dask cluster.
 
 ``process_pool`` implements the same interface for local processes.
-
-
 """
 
 from __future__ import annotations
@@ -14,7 +12,9 @@ from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from importlib import import_module
+from itertools import filterfalse
 from typing import TYPE_CHECKING, Any, NoReturn, Protocol, TypeAlias, TypeVar, TypeVarTuple
+from urllib.parse import urlsplit
 
 from glasslog_host.errors import OperatingError, refuse
 
@@ -27,6 +27,7 @@ POLL_SECONDS = 5.0  # interval at which a cluster's workers are counted
 NO_WORKERS_SECONDS = 60.0  # a cluster without workers may be about to replace its last one
 RESUBMIT_SECONDS = 600.0  # a worker may hang, and Dask may lose a result
 _PREFETCH_MAX = 512
+_ENCRYPTED = ("tls://", "wss://")
 _SCHEDULER = re.compile(r"(?:tcp|tls|ws|wss)://[^\s/]+:[0-9]{1,5}")
 
 _T = TypeVar("_T")
@@ -76,6 +77,9 @@ class InlineExecutor:
     """An executor that runs each task in the thread that asks for its result."""
 
     prefetch = 0
+
+    def close(self) -> None:
+        """Do nothing, as no task is running."""
 
     def start(self, function: Callable[[*_Arguments], _T], *arguments: *_Arguments) -> Task[_T]:
         """Defer a task until its result is needed."""
@@ -167,12 +171,16 @@ def _refuse_lost_cluster() -> NoReturn:
 
 
 @contextmanager
-def open_cluster(address: str, *, patience: float | None = None) -> Generator[ClusterExecutor]:
+def open_cluster(
+    address: str, *, patience: float | None = None, sends_secret: bool = False
+) -> Generator[ClusterExecutor]:
     """Connect to a Dask scheduler. ``patience`` is how long to wait without any worker; the default is a minute.
+
+    With ``sends_secret``, tasks travel only over TLS, or to a scheduler and workers on the loopback interface.
 
     Raises:
         OperatingError: EXTRA-01 if dask.distributed is not installed; CLUSTER-02 if the scheduler does not answer or
-            has no workers.
+            has no workers, or if a secret would cross a network in the clear.
     """
     try:
         distributed: Any = import_module("distributed")  # only partly typed
@@ -183,16 +191,42 @@ def open_cluster(address: str, *, patience: float | None = None) -> Generator[Cl
         raise OperatingError("EXTRA-01", fact, advise_extra("cluster")) from error
     if not _SCHEDULER.fullmatch(address):  # the client would print a traceback
         refuse("CLUSTER-02", f"{address!r} is not a scheduler address")
+    is_local_only = sends_secret and not address.startswith(_ENCRYPTED)
+    if is_local_only and not _is_loopback(address):
+        _refuse_cleartext(address)
     try:
         client = distributed.Client(address, timeout=CONNECT_SECONDS, set_as_default=False)
     except (OSError, TimeoutError, ValueError) as error:
         raise OperatingError("CLUSTER-02", f"no Dask scheduler answers at {address}", "check --scheduler") from error
     with client:
+        if not (workers := client.nthreads()):
+            refuse("CLUSTER-02", f"the cluster at {address} has no workers", "start some: dask worker")
+        hosts = None
+        if is_local_only:
+            for worker in filterfalse(_is_loopback, workers):
+                _refuse_cleartext(worker)
+            hosts = sorted({str(urlsplit(worker).hostname) for worker in workers})  # also binds those that join later
 
         def count_threads() -> int:
-            return sum(client.nthreads().values())
+            threads: dict[str, int] = client.nthreads()
+            return sum(
+                count for worker, count in threads.items() if hosts is None or urlsplit(worker).hostname in hosts
+            )
 
-        if not count_threads():
-            refuse("CLUSTER-02", f"the cluster at {address} has no workers", "start some: dask worker")
-        dask = client.get_executor(pure=False, retries=2)
+        dask = client.get_executor(pure=False, retries=2, workers=hosts)
         yield ClusterExecutor(dask, count_threads, NO_WORKERS_SECONDS if patience is None else patience)
+
+
+def _is_loopback(address: str) -> bool:
+    from ipaddress import ip_address
+
+    try:
+        host = urlsplit(address).hostname
+        return host == "localhost" or ip_address(host or "").is_loopback
+    except ValueError:
+        return False
+
+
+def _refuse_cleartext(address: str) -> NoReturn:
+    fact = f"the workers need the dataset's secret or the store's credentials, and {address} is not encrypted"
+    refuse("CLUSTER-02", fact, "start the cluster with TLS, and give its tls:// address as --scheduler")

@@ -190,6 +190,11 @@ def test_a_folder_is_found_with_its_index_inside(labs):
     assert labs.refusal(folder / "part").code == "WITHDRAW-02"
 
 
+def test_a_dataset_is_found_by_the_url_of_its_index(labs, tmp_path):
+    data = labs.attest(labs.write("stored"), index=f"local://{tmp_path}/bucket/{labs.label}.records")
+    assert list_roots(labs.plan(data.index).datasets) == [data.records_root]
+
+
 def test_a_publisher_withdraws_its_dataset(labs, tmp_path):
     acme, path = Machine.admitted(tmp_path / "acme", labs.network, labs.label), labs.write("web")
     sponsor = next(iter(labs.network.relays))

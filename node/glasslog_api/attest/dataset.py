@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Generator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -45,17 +45,27 @@ from glasslog_artifacts.datasets.dataset_digests import (
 )
 from glasslog_artifacts.datasets.facts import Facts, read_contact, read_facts, read_size
 from glasslog_artifacts.datasets.index.index_file import (
+    RecordsIndex,
     find_answerable_index,
     find_work_folder,
     keep_manifest,
     list_ngram_indexes,
+)
+from glasslog_artifacts.datasets.index.index_location import (
+    IndexLocation,
+    StoreUrl,
+    add_suffix,
+    exists,
+    find_default_secret,
+    find_local_name,
+    locate_index,
 )
 from glasslog_artifacts.datasets.options import ReadOptions
 from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
 from glasslog_artifacts.files.file_listing import reduced_gc
 from glasslog_artifacts.files.locations import Location, as_location, is_url
 from glasslog_host.advice import python_interface
-from glasslog_host.errors import as_operating, refuse
+from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.native_extension import describe_native_extension
 from glasslog_host.shell_commands import format_command
 
@@ -73,7 +83,7 @@ class DatasetAttestation(Attestation):
     Attributes:
         records_root: The Merkle root over the records, in hexadecimal.
         records: The number of records.
-        index: The path of the index file, from which inclusion proofs are made.
+        index: The path or URL of the index, from which inclusion proofs are made.
         secret: The path of the secret that keys the root; None for a plain root.
     """
 
@@ -93,7 +103,7 @@ class IndexedDataset:
     """A hashed dataset with its index file. ``secret`` is None if the Merkle root is not keyed."""
 
     measured: DatasetMeasurement = field(repr=False)
-    index: Path
+    index: IndexLocation
     secret: Path | None
     blinding: Blinding | None = field(repr=False)
     overlap: IndexSummary | None = None
@@ -178,7 +188,7 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
         generated_by: The models whose outputs it has: locations, attestation files, content roots, URIs or names.
         facts, croissant: A TOML file with more fields, which arguments override; a Croissant file to check against.
         options, exclude: A ``glasslog.ReadOptions`` for splitting files into records; files to leave out.
-        index, from_index: Where to write the index (default: ``NAME.records``); an index to attest instead of data.
+        index, from_index: The index's path or URL (default: ``NAME.records``); an index to attest instead of data.
         plain, secret: Use no secret, so that anyone can compute the root; the secret (default: ``INDEX.secret``).
         overlap, one_in, case: Also write an n-gram index; keep one n-gram in this many; the bundles that select them.
         answerable, contact: Index passages and URLs for "Is my text in it?"; the email or web address for questions.
@@ -201,7 +211,7 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
     notes = NoteCollector(on_note)
     places = make_sources(log, policy, node, token_file, spool, notes)
     submitter = Submitter(places, wait, as_is, dry_run, waive)
-    facts, croissant, index, secret, case = map(optional_path, (facts, croissant, index, secret, case))
+    facts, croissant, secret, case = map(optional_path, (facts, croissant, secret, case))
     with translate_errors(), reduced_gc():
         _check_outputs(submitter, secret, plain=plain)
         ngrams = _plan_overlap(case, places, one_in, from_index, overlap=overlap, answerable=answerable)
@@ -224,11 +234,11 @@ def attest_dataset(  # noqa: D417, PLR0913  one keyword for each option; related
         described, description = _read_description(croissant)
         if from_index is not None:
             has_reading = plain or (dataset, index) != (None, None) or options not in (None, ReadOptions())
-            indexed = _open_index(Path(from_index), secret, described, has_reading=has_reading)
+            indexed = _open_index(locate_index(from_index), secret, described, has_reading=has_reading)
         else:
             indexed = index_dataset(
                 dataset,
-                index=index,
+                index=None if index is None else locate_index(index),
                 secret=secret,
                 plain=plain,
                 options=options,
@@ -272,7 +282,7 @@ def _finish(
 def index_dataset(  # noqa: PLR0913  optional keyword arguments
     dataset: StrPath | Location | None,
     *,
-    index: Path | None = None,
+    index: IndexLocation | None = None,
     secret: Path | None = None,
     plain: bool = False,
     options: ReadOptions | None = None,
@@ -295,7 +305,9 @@ def index_dataset(  # noqa: PLR0913  optional keyword arguments
     location = as_location(dataset, "dataset")
     is_local = not is_url(location.text)
     index = index or Path(f"{Path(location.text).resolve().name if is_local else location.name}.records")
-    secret = None if plain else secret or _default_secret(index)
+    secret = None if plain else secret or find_default_secret(index)
+    if isinstance(index, StoreUrl) and secret is not None and not secret.exists():
+        _refuse_second_secret(index, secret)
     means = ExecutionOptions(
         jobs=jobs,
         scheduler=scheduler,
@@ -303,12 +315,14 @@ def index_dataset(  # noqa: PLR0913  optional keyword arguments
         on_steps=on_progress or ignore_progress,
         report=on_note or ignore_note,
     )
-    created = [file for file in (secret, index) if file is not None and not file.exists()]
+    # A stored index can always be resumed, and only with the same secret.
+    created = [] if isinstance(index, StoreUrl) else [file for file in (secret, index) if file and not file.exists()]
     blinding = None if secret is None else open_blinding(secret, create=True)
+    local = find_local_name(index)
     apart = [
-        Path(file) for file in (f"{index}.files", secret, *exclude, *list_ngram_indexes(index)) if file is not None
+        Path(file) for file in (f"{local}.files", secret, *exclude, *list_ngram_indexes(local)) if file is not None
     ]
-    with _removing_on_failure(created, index):
+    with _removing_on_failure(created, local):
         maker = None if ngrams is None else ngrams.prepare(location, index, blinding, options or ReadOptions())
         measured = measure_dataset(
             location,
@@ -339,15 +353,23 @@ def _read_description(path: Path | None) -> tuple[Croissant | None, tuple[Facts 
     return croissant, read_croissant_facts(croissant)
 
 
-def _default_secret(index: Path) -> Path:
-    return Path(f"{index}.secret")
+def _refuse_second_secret(index: StoreUrl, secret: Path) -> None:
+    """Refuse to replace a stored index because the command runs in another folder than the one with its secret."""
+    with suppress(OperatingError), RecordsIndex(index) as stored:
+        if stored.exact.roots.keys_root is None:
+            return
+    if exists(index):
+        fact = f"{index} already exists, and there is no {secret} here: a new secret would give another root"
+        refuse("DATA-30", fact, "name its secret with --secret, or name another --index")
 
 
-def _open_index(index: Path, secret: Path | None, croissant: Croissant | None, *, has_reading: bool) -> IndexedDataset:
+def _open_index(
+    index: IndexLocation, secret: Path | None, croissant: Croissant | None, *, has_reading: bool
+) -> IndexedDataset:
     """Open an existing index. ``has_reading`` says that reading options were given too, which is an error."""
     if has_reading:
         refuse("DATA-34", "--from-index reads no data, but a dataset or reading options are also given")
-    secret = secret or _default_secret(index)
+    secret = secret or find_default_secret(index)
     measured, blinding = load_measurement(index, secret, croissant=croissant)
     return IndexedDataset(measured, index, None if blinding is None else secret, blinding)
 
@@ -361,13 +383,15 @@ class _OverlapPlan:
     case: OverlapCase | None
     answerable: bool = False
 
-    def prepare(self, location: Location, index: Path, blinding: Blinding | None, options: ReadOptions) -> IndexMaker:
+    def prepare(
+        self, location: Location, index: IndexLocation, blinding: Blinding | None, options: ReadOptions
+    ) -> IndexMaker:
         """Return the n-gram index's writer. Each sampling seed (epoch) has its own file beside the records index."""
         from glasslog_artifacts.datasets.ngrams.ngram_index import IndexMaker
         from glasslog_lab._detection.overlap.challenge_sampling import find_owner
 
         case, path = self.case, location.path or Path(location.name)
-        place = Path(f"{index}.overlap" + ("" if case is None else f"-{self.epoch.hex()[:8]}"))
+        place = add_suffix(index, ".overlap" + ("" if case is None else f"-{self.epoch.hex()[:8]}"))
         return IndexMaker(
             find_answerable_index(index) if self.answerable else place,
             self.epoch,
@@ -437,7 +461,7 @@ def _finish_index(indexed: IndexedDataset, remarks: Sequence[str], named_secret:
     if measured.records >= _MANY_RECORDS or sum(file.size for file in measured.files) >= _MANY_BYTES:
         note(f"the native extension, which hashes faster, is {describe_native_extension()}")
     if needs_manifest(measured):
-        manifest = Path(f"{indexed.index}.files")
+        manifest = add_suffix(find_local_name(indexed.index), ".files")
         keep_manifest(manifest, measured.manifest, measured.files, indexed.blinding)
         note(f"the dataset's files are listed in {manifest}: keep it")
     if indexed.secret is not None:

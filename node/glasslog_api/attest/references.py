@@ -29,6 +29,7 @@ from glasslog_api.attest.attestation_lookup import (
     is_envelope,
     is_id,
 )
+from glasslog_artifacts.datasets.index.index_location import IndexLocation, is_index_url, locate_index
 from glasslog_artifacts.files.locations import as_location, mask_credentials
 from glasslog_artifacts.files.placeholder_files import POINTER_BYTES_MAX, recognise_pointer
 from glasslog_host.contexts import resolve_node
@@ -43,7 +44,7 @@ if TYPE_CHECKING:
 
 Facts: TypeAlias = dict[str, Any]  # a record's fields as JSON values, by their names in a statement
 
-_INDEX = b"glasslog-records-index/"
+_INDEXES = (b"glasslog-records-index/", b"glasslog-stored-index/")
 _INHERITED_FROM_MODEL = ("version", "license", "runs")  # the fields that a release copies from its model
 _FIELDS_ABOUT_RELEASE = frozenset({"model", "evaluations", "content_summary"})
 _DIGITS = re.compile("[0-9a-fA-F]{20,}")  # a truncated id, not a name
@@ -256,6 +257,8 @@ def _resolve_resource(word: str, accepted: ReferenceTarget, field: str, places: 
     if _DIGITS.fullmatch(word):
         fact = f"{word} has {len(word)} hexadecimal digits, and an id has 64"
         raise OperatingError("ATTEST-07", fact, "copy the complete id, or give a digest as ALGORITHM:HEX")
+    if Dataset in accepted.kinds and is_index_url(word) and not word.lower().startswith(("http", "hf:")):
+        return _cite_stored_index(word, places)
     if Model in accepted.kinds and _read_digest(word) is None:
         is_hub_model = word.lower().startswith("hf://") and not word[5:].startswith("datasets/")
         if is_hub_model or (Dataset not in accepted.kinds and word.lower().startswith(_OBJECT_STORES)):
@@ -279,6 +282,16 @@ def _resolve_resource(word: str, accepted: ReferenceTarget, field: str, places: 
             "If it is an attested dataset, give that attestation instead."
         )
     return parse_resource(word)
+
+
+def _cite_stored_index(word: str, places: LookupSources) -> Resource:
+    """Cite a dataset by the root in its index, or only by the URL if that cannot be read."""
+    try:
+        root = read_stored_root(word)
+    except OperatingError as error:
+        places.on_note(f"Warning: {mask_credentials(word)} is cited by its URL only, which links no lineage: {error}")
+        return parse_resource(word)
+    return Resource(name=locate_index(word).name.removesuffix(".records"), digest={RECORDS: root})
 
 
 def _cite_model(word: str, field: str, places: LookupSources) -> Resource:
@@ -323,9 +336,15 @@ def _is_weights_file(path: Path) -> bool:
 def read_index_root(path: Path) -> bytes | None:
     """Return the records root of a dataset index, or None if the file is not one."""
     with path.open("rb") as file:
-        if file.read(len(_INDEX)) != _INDEX:
+        if not file.read(max(map(len, _INDEXES))).startswith(_INDEXES):
             return None
     with _open_index(path) as index:
+        return index.exact.roots.records
+
+
+def read_stored_root(url: str) -> bytes:
+    """Return the records root of the dataset index at a URL; raises as ``RecordsIndex``."""
+    with _open_index(locate_index(url)) as index:
         return index.exact.roots.records
 
 
@@ -335,7 +354,7 @@ def list_indexed_files(path: Path) -> list[bytes]:
         return [file.sha256 for file in index.files()]
 
 
-def _open_index(path: Path) -> RecordsIndex:
+def _open_index(path: IndexLocation) -> RecordsIndex:
     from glasslog_artifacts.datasets.index.index_file import RecordsIndex
 
     return RecordsIndex(path)

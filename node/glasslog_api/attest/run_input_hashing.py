@@ -122,7 +122,7 @@ def index_input(where: Where, records: Path, on_progress: OnProgress, on_note: O
                 folder / f"{indexed.records_root.hex()[:16]}.records"
             )  # kept even if the data changes before a later run
             if not index.exists():
-                _link_or_copy(indexed.index, index)
+                _link_or_copy(folder / "latest.records", index)
     except OSError as error:
         raise cannot_write(folder, error) from error
     for line in indexed.measured.notes:

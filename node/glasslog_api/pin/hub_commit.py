@@ -14,7 +14,7 @@ from glasslog.predicates.pin import HUB_PREFIX
 from glasslog.text.plurals import count_of
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.pin.targets import is_selected
-from glasslog_api.publish.file_selection import format_size
+from glasslog_artifacts.byte_sizes import format_size
 from glasslog_artifacts.file_names import escapes_folder
 from glasslog_artifacts.hub import hub_cache as cache
 from glasslog_artifacts.hub.hub_addresses import HUB_WEBSITE, HubPin

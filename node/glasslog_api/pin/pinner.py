@@ -46,11 +46,11 @@ from glasslog_api.pin.result import FileChange, Outcome, PinnedModel, Relative, 
 from glasslog_api.pin.source_files import SourceFiles
 from glasslog_api.pin.targets import Target, is_selected
 from glasslog_api.pin.unrecorded_names import describe_unrecorded
-from glasslog_api.publish.file_selection import format_size
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.publish.submission import LogSession, PlannedAttestation
 from glasslog_api.verify.files.model_files import digest_manifest
 from glasslog_api.verify.result import Reason
+from glasslog_artifacts.byte_sizes import format_size
 from glasslog_artifacts.files.locations import Location, resolve
 from glasslog_artifacts.hub.hub_errors import is_gone
 from glasslog_artifacts.weights.loader_references import format_address

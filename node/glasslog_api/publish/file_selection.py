@@ -20,6 +20,7 @@ from glasslog_api.publish.unintended_files import (
 )
 from glasslog_api.publish.weights_choice import find_step
 from glasslog_api.verify.result import Reason
+from glasslog_artifacts.byte_sizes import format_size
 from glasslog_artifacts.files.file_listing import Place, find_size
 from glasslog_artifacts.files.locations import Location
 from glasslog_artifacts.model_layout import is_metadata
@@ -30,7 +31,6 @@ from glasslog_host.shell_commands import quote_word
 from glasslog_host.text_files import quote
 
 _ANSWERS = ("yes", "no", "stop")
-_UNITS = ((10**12, "TB"), (10**9, "GB"), (10**6, "MB"), (10**3, "kB"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,8 +176,3 @@ def _refuse_private(location: Location, names: Collection[str]) -> None:
     if (name := min(filter(is_private_record, names), default=None)) is not None:
         fact = f"{location} contains {quote(name)}, a private file of the recorder or of a dataset"
         refuse("PUBLISH-01", fact, "save the model into a folder of its own, and publish that")
-
-
-def format_size(size: int) -> str:
-    """Return a number of bytes in the largest decimal unit that fits."""
-    return next((f"{size / unit:,.1f} {name}" for unit, name in _UNITS if size >= unit), f"{size} bytes")

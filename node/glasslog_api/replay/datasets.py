@@ -14,6 +14,7 @@ from pathlib import Path
 from glasslog_api.arguments import OnNote
 from glasslog_artifacts.datasets.dataset_digests import DatasetMeasurement, measure_dataset, open_blinding
 from glasslog_artifacts.datasets.index.index_file import RecordsIndex
+from glasslog_artifacts.datasets.index.index_location import IndexLocation, find_local_name
 from glasslog_artifacts.datasets.options import FORMATS, READING, ReadOptions, RecordFormat
 from glasslog_artifacts.datasets.readers.format_detection import RECORD_FORMS
 from glasslog_host.errors import OperatingError, refuse
@@ -42,7 +43,7 @@ class RunDataset:
     name: str
     root: bytes
     secret: Path | None
-    index: Path | None = None
+    index: IndexLocation | None = None
     reading: int = READING
     record_form: str = ""
 
@@ -60,24 +61,32 @@ class RunDatasets:
     """The datasets of a run whose roots can be recomputed.
 
     The index of a dataset that ``record --dataset`` named is recognised by its root. It is looked for in the records
-    folder, beside that folder, in the current folder, and in ``folders``.
+    folder, beside that folder, in the current folder, and in ``folders``. ``stored`` are indexes in an object store,
+    whose secrets are looked for in the same folders.
 
     Raises:
         OperatingError: As ``read_inputs``.
     """
 
-    def __init__(self, journal_path: Path, folders: Iterable[Path]) -> None:
+    def __init__(self, journal_path: Path, folders: Iterable[Path], stored: Sequence[IndexLocation] = ()) -> None:
         self._records = records = journal_path.resolve().parent
         self._known = list[RunDataset]()
+        for named in stored:
+            with RecordsIndex(named):  # the user named it, so an error is not passed over as for those that are found
+                pass
         for hashed in read_inputs(journal_path).datasets:
             secret = hashed.secret  # the lab chose the path
             is_inside = secret is not None and secret.resolve().is_relative_to(records) and secret.is_file()
             self._known.append(RunDataset(Path(hashed.location).name, hashed.root, secret if is_inside else None))
         self._unknown = set(list_dataset_roots(read_start(journal_path))) - {known.root for known in self._known}
-        stored = records / "datasets"
-        for folder in dict.fromkeys([stored, *stored.glob("*/"), records.parent, Path.cwd(), *folders]):
-            for index in sorted(folder.glob("*.records")) if self._unknown else ():
-                if (found := _open_index(index)) is not None and found.root in self._unknown:
+        kept = records / "datasets"
+        for folder in dict.fromkeys([kept, *kept.glob("*/"), records.parent, Path.cwd(), *folders]):
+            if not self._unknown:
+                break
+            indexes: list[IndexLocation] = [*filter(Path.is_file, sorted(folder.glob("*.records"))), *stored]
+            for index in indexes:
+                found = _open_index(index, folder / f"{index.name}.secret")
+                if found is not None and found.root in self._unknown:
                     self._known.append(found)
                     self._unknown.remove(found.root)
 
@@ -96,7 +105,8 @@ class RunDatasets:
             fact = f"the index of dataset {min(self._unknown).hex()[:16]} was not found with its secret"
             step = (
                 "copy NAME.records and NAME.records.secret, which the lab's `glasslog attest dataset` wrote, into the"
-                f" folder {self._records / 'datasets'}"
+                f" folder {self._records / 'datasets'}; for an index in an object store, copy only the secret, and add "
+                "--data with the index's URL"
             )
             refuse("REPLAY-11", fact, step)
         return found
@@ -118,10 +128,14 @@ class RunDatasets:
 
 
 def match_datasets(
-    journal_path: Path, data: Sequence[Path], on_note: OnNote, files: Collection[Path] | None = None
+    journal_path: Path,
+    data: Sequence[Path],
+    on_note: OnNote,
+    files: Collection[Path] | None = None,
+    stored: Sequence[IndexLocation] = (),
 ) -> tuple[bytes, ...]:
     """Return the records roots of the datasets that ``find_copies`` finds, with the same arguments."""
-    return list_roots(find_copies(journal_path, data, on_note, files))
+    return list_roots(find_copies(journal_path, data, on_note, files, stored))
 
 
 def list_roots(copies: Iterable[DatasetCopy]) -> tuple[bytes, ...]:
@@ -130,7 +144,11 @@ def list_roots(copies: Iterable[DatasetCopy]) -> tuple[bytes, ...]:
 
 
 def find_copies(
-    journal_path: Path, data: Sequence[Path], on_note: OnNote, files: Collection[Path] | None = None
+    journal_path: Path,
+    data: Sequence[Path],
+    on_note: OnNote,
+    files: Collection[Path] | None = None,
+    stored: Sequence[IndexLocation] = (),
 ) -> list[DatasetCopy]:
     """Return the run's datasets that hold the replay's data, or nothing if any data is left over.
 
@@ -139,9 +157,10 @@ def find_copies(
         data: The examiner's copies of the datasets, each a file or a folder.
         on_note: Receives the result in words.
         files: The resolved paths of the data files that the replay can read. By default, it reads all of ``data``.
+        stored: The indexes that are in an object store.
     """
     try:
-        copies = _match(RunDatasets(journal_path, [place.parent for place in data]), data, files)
+        copies = _match(RunDatasets(journal_path, [place.parent for place in data], stored), data, files)
     except OperatingError as error:
         fact = f"the replay will not show which datasets the run used: {error.fact}"
         on_note(str(OperatingError("REPLAY-11", fact, error.next_step)))
@@ -172,13 +191,11 @@ def _list_files(place: Path) -> set[Path]:
     return {path.resolve() for path in (place, *place.rglob("*"))}
 
 
-def _open_index(index: Path) -> RunDataset | None:
-    """Return the dataset of an index; None if the file is no index, or if its secret is not beside it."""
-    if not index.is_file():
-        return None
+def _open_index(index: IndexLocation, secret_file: Path) -> RunDataset | None:
+    """Return the dataset of an index; None if it is no index, or if it needs a secret and that file is missing."""
     with suppress(OperatingError), RecordsIndex(index) as opened:
         roots, about = opened.exact.roots, opened.about
-        secret = None if roots.keys_root is None else Path(f"{index}.secret")
+        secret = None if roots.keys_root is None else secret_file
         if about is not None and 1 <= about.reading <= READING and (secret is None or secret.is_file()):
             return RunDataset(about.name, roots.records, secret, index, about.reading, about.record_form)
     return None
@@ -188,7 +205,8 @@ def _measure(place: Path, dataset: RunDataset) -> Iterator[tuple[RecordFormat, D
     """Read a copy with the detected formats, and then with the format of the dataset's index, if it has only one."""
     blinding = None if dataset.secret is None else open_blinding(dataset.secret)
     stated: list[RecordFormat] = [form for form in FORMATS if RECORD_FORMS.get(form) == dataset.record_form]
-    apart = [Path(f"{dataset.index}{suffix}") for suffix in ("", ".secret", ".files") if dataset.index is not None]
+    local = None if dataset.index is None else find_local_name(dataset.index)
+    apart = [Path(f"{local}{suffix}") for suffix in ("", ".secret", ".files") if local is not None]
     forms: list[RecordFormat] = ["auto", *stated]
     for form in forms:
         options = ReadOptions(format=form, reading=dataset.reading, normal=False)

@@ -16,6 +16,8 @@ from glasslog.custody import Event
 from glasslog.gate.secret_scan import search, search_text
 from glasslog_api.arguments import OnNote
 from glasslog_api.replay.datasets import RunDatasets
+from glasslog_artifacts.datasets.index.index_location import IndexLocation
+from glasslog_artifacts.datasets.index.stored_index import open_index_file
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_read, cannot_write
 from glasslog_host.files.temporary_files import temporary_folder
@@ -55,6 +57,7 @@ class _Contents:
     """
 
     copies: dict[Path, Path] = field(default_factory=dict[Path, Path])
+    indexes: dict[Path, IndexLocation] = field(default_factory=dict[Path, IndexLocation])
     datasets: list[DatasetInput] = field(default_factory=list[DatasetInput])
     steps: set[int] = field(default_factory=set[int])
     outputs: list[str] = field(default_factory=list[str])
@@ -75,7 +78,7 @@ class _Contents:
         return [source for name, source in self.copies.items() if name.is_relative_to(target)]
 
 
-def pack_run(
+def pack_run(  # noqa: PLR0913  the options of `replay --pack`
     path: Path,
     folder: Path,
     *,
@@ -85,6 +88,7 @@ def pack_run(
     checkpoints: Sequence[Path],
     as_is: bool,
     on_note: OnNote,
+    stored_indexes: Sequence[IndexLocation] = (),
 ) -> PackedRun:
     """Write the pack of the journal at ``path`` into a new ``folder``, which only its owner can read.
 
@@ -101,7 +105,8 @@ def pack_run(
     try:
         read = _find_read_files(kits, [*models, *data], on_note)
         packed_models = [_add_model(contents, number, place, read) for number, place in enumerate(models, 1)]
-        datasets = RunDatasets(path, [*map(Path, read_inputs(path).index_folders), *(place.parent for place in data)])
+        folders = [*map(Path, read_inputs(path).index_folders), *(place.parent for place in data)]
+        datasets = RunDatasets(path, folders, stored_indexes)
         packed_data = [
             _add_data(contents, datasets, number, place, read, on_note) for number, place in enumerate(data, 1)
         ]
@@ -165,7 +170,7 @@ def _add_data(
     if dataset.index is None:
         contents.datasets.append(DatasetInput(target.as_posix(), dataset.root, secret=secret))
     else:
-        contents.copies[folder / "index.records"] = dataset.index
+        contents.indexes[folder / "index.records"] = dataset.index
     return target
 
 
@@ -239,6 +244,10 @@ def _write(folder: Path, contents: _Contents, path: Path, kits: JobKits) -> list
             for name, source in contents.copies.items():
                 (pack / name).parent.mkdir(parents=True, exist_ok=True)
                 shutil.copyfile(source, pack / name)
+            for name, index in contents.indexes.items():  # of a stored index, a replay needs only the head
+                (pack / name).parent.mkdir(parents=True, exist_ok=True)
+                with open_index_file(index) as original, (pack / name).open("wb") as copy:
+                    shutil.copyfileobj(original, copy)
             for secret in pack.glob("datasets/*/*secret"):
                 secret.chmod(0o600)
             for place, kit in kits.kits.items():

@@ -23,10 +23,12 @@ from glasslog.predicates.model import Model
 from glasslog.publishers.statements import unwrap
 from glasslog.text.quoting import quote_title
 from glasslog_api.attest.attestation_lookup import is_envelope, read_file
-from glasslog_api.attest.references import list_indexed_files, read_index_root
+from glasslog_api.attest.references import list_indexed_files, read_index_root, read_stored_root
 from glasslog_api.publish.author_search import AuthorSearch
 from glasslog_api.publish.base_citation import is_log_index
+from glasslog_artifacts.datasets.index.index_location import is_index_url
 from glasslog_artifacts.files.file_listing import walk
+from glasslog_artifacts.files.locations import mask_credentials
 from glasslog_artifacts.model_layout import RECORDS_FOLDER
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import digest_file
@@ -116,6 +118,9 @@ class OwnDatasets:
         text = self._text
         if text and _exists(self._path):
             return self._find_by_path()
+        if is_index_url(text):
+            unknown = f"the records root of the index {mask_credentials(text)}"
+            return self._select([read_stored_root(text)]) or self._refuse_unknown(unknown)
         if (digits := _DIGEST.fullmatch(text)) is not None:
             digest = bytes.fromhex(digits[1])
             return self._select([digest]) or self._refuse_unknown(f"the records root or id {digest.hex()}")

@@ -24,19 +24,23 @@ from glasslog.records import SECRET_BYTES, Blinding
 from glasslog_artifacts.datasets.chunks import FILE_OPENING_BYTES, DigestOptions, Job, digest_job
 from glasslog_artifacts.datasets.croissant import Croissant, DeclaredFile, DigestCheck
 from glasslog_artifacts.datasets.index.index_file import (
+    FILES_PART,
     DatasetFile,
     FileTotals,
     IndexMetadata,
     RecordsIndex,
+    encode_stored_fields,
     list_leftovers,
     total_files,
     write_index,
 )
+from glasslog_artifacts.datasets.index.index_location import IndexLocation, StoreUrl, add_suffix
 from glasslog_artifacts.datasets.index.key_proofs import RecordRoots
 from glasslog_artifacts.datasets.index.record_key_storage import KeysWriter
+from glasslog_artifacts.datasets.index.stored_index import RECORDS_HEAD
 from glasslog_artifacts.datasets.index.tree_hashing import hash_bucket_keys
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadOptions, ReadPlan
-from glasslog_artifacts.datasets.readers.source_files import OnRead, find_files, find_objects, name_sources
+from glasslog_artifacts.datasets.readers.source_files import OnRead, SourceFile, find_files, find_objects, name_sources
 from glasslog_artifacts.files.digest_cache import Cache, flush_writes, is_reusable
 from glasslog_artifacts.files.file_listing import (
     Listing,
@@ -54,8 +58,10 @@ from glasslog_host.files.file_permissions import advise_privacy, is_private
 from glasslog_host.text_files import in_utf8, quote
 
 if TYPE_CHECKING:
-    from glasslog_artifacts.datasets.execution.resume import RunSummary, WorkFolder
+    from glasslog_artifacts.datasets.execution.resume import WorkFolder
+    from glasslog_artifacts.datasets.execution.run_summary import RunSummary
     from glasslog_artifacts.datasets.execution.scheduler import OnRecords, Scheduler
+    from glasslog_artifacts.datasets.execution.stored_build import StoredBuild
     from glasslog_artifacts.datasets.ngrams.record_texts import SequenceKeying
 
 
@@ -209,10 +215,14 @@ class NgramConsumer(Protocol):
         """Receive the n-grams' digests, after the dataset's own index is written."""
         ...
 
+    def take_stored(self, records_root: bytes, found: RunSummary, build: StoredBuild) -> None:
+        """Do the same for an index in an object store, before it is published."""
+        ...
+
 
 def measure_dataset(  # noqa: PLR0913  all but two are optional keywords
     path: Where,
-    index: Path,
+    index: IndexLocation,
     *,
     options: ReadOptions | None = None,
     blinding: Blinding | None = None,
@@ -223,19 +233,21 @@ def measure_dataset(  # noqa: PLR0913  all but two are optional keywords
     sequences: NgramConsumer | None = None,
     execution: ExecutionOptions | None = None,
 ) -> DatasetMeasurement:
-    """Read a dataset and write its index, resuming an interrupted identical call (D25).
+    """Read a dataset and write its index, resuming an interrupted identical call (D25, D37).
 
     ``croissant`` selects the files next to it and declares digests to check. Files in ``apart``, such as the secret,
     are excluded from the dataset. ``on_records`` gets all records in batches; they are then read in this thread, from
-    the start.
+    the start, and the index must be a file.
 
     Raises:
         OperatingError: DATA-nn, which leaves no index behind; CLUSTER-nn; LOCATION-nn.
     """
     path = as_location(path, "dataset")
     options, notes = options or ReadOptions(), ReaderNotes()
-    execution = _adapt_execution(execution or ExecutionOptions(), path)
-    others = [index, *list_leftovers(index), *apart, *([] if croissant is None else [croissant.path])]
+    execution = _adapt_execution(execution or ExecutionOptions(), path, index)
+    others = [*apart, *([] if croissant is None else [croissant.path])]
+    if isinstance(index, Path):
+        others += [index, *list_leftovers(index)]
     storage = path.storage
     files = find_files(storage, others, croissant) if isinstance(storage, Path) else find_objects(storage, croissant)
     if not files and not options.empty:
@@ -243,6 +255,10 @@ def measure_dataset(  # noqa: PLR0913  all but two are optional keywords
             refuse("DATA-35", f"{path} holds none of the files that its Croissant description names")
         refuse("DATA-35", f"{path} holds no file")
     job, name, last = _make_job(options, blinding, croissant, sequences), path.name, None
+    if isinstance(index, StoreUrl):
+        assert on_records is None, "workers send no records"
+        sources = files if isinstance(files, list) else name_sources(files)
+        return _measure_stored(path, sources, index, job, croissant, sequences, execution)
     is_cacheable = on_records is None and sequences is None and not job.wants_md5
     if execution.cache is not None and is_cacheable and not isinstance(files, list):
         last = IndexCache(execution.cache, index, files, job, (name, None if croissant is None else croissant.data))
@@ -258,8 +274,7 @@ def measure_dataset(  # noqa: PLR0913  all but two are optional keywords
     with opened as reader, open_work_folder(index, job, planned, execution.report) as work:
         keys_root = reader.machine.keying.start(_hash_bucket_keys, job)  # in parallel, and never on a cluster
         found = _read(reader, work, execution, on_read)
-        if not found.records and not options.empty and options.reading != 1:
-            refuse("DATA-35", f"{path} holds no records")
+        _require_records(path, options, found)
         declared = _check_declared(croissant, found.files, found.md5)
         about = _make_metadata(name, options, planned, found)
         writer = KeysWriter(
@@ -281,10 +296,53 @@ def measure_dataset(  # noqa: PLR0913  all but two are optional keywords
     return _describe(indexed, declared, croissant)
 
 
-def _adapt_execution(execution: ExecutionOptions, location: Location) -> ExecutionOptions:
+def _measure_stored(
+    path: Location,
+    sources: Sequence[SourceFile],
+    index: StoreUrl,
+    job: Job,
+    croissant: Croissant | None,
+    sequences: NgramConsumer | None,
+    execution: ExecutionOptions,
+) -> DatasetMeasurement:
+    """Have workers build the index in an object store (D37)."""
+    from glasslog_artifacts.datasets.execution.stored_build import StoredBuild
+    from glasslog_artifacts.datasets.readers.format_detection import plan
+
+    options, blinding, notes = job.options, job.keying.blinding, ReaderNotes()
+    planned = plan(sources, options, croissant, notes)
+    build = StoredBuild(job, planned, path, index, execution)
+    with build.running():
+        found = build.read()
+        _require_records(path, options, found)
+        declared = _check_declared(croissant, found.files, found.md5)
+        keys_root = hash_bucket_keys(blinding)
+        exact = build.merge(index, "exact", keys_root, order=options.order)
+        normal = build.merge(index, "normal", keys_root) if options.normal else None
+        if sequences is not None:
+            sequences.take_stored(exact.roots.records, found, build)
+    about = _make_metadata(path.name, options, planned, found)
+    fields, listed_files = encode_stored_fields(about, found.files)
+    add_suffix(build.find_parts(index), f"/{FILES_PART}").write(listed_files)
+    build.add_head(index, RECORDS_HEAD, [exact] if normal is None else [exact, normal], fields)
+    build.publish()
+    notes.merge(found.notes)
+    totals = total_files(found.files, blinding)
+    normal_roots = None if normal is None else normal.roots
+    indexed = IndexContents(about, tuple(found.files), totals, exact.roots, normal_roots, tuple(notes.lines()))
+    return _describe(indexed, declared, croissant)
+
+
+def _require_records(path: Location, options: ReadOptions, found: RunSummary) -> None:
+    if not found.records and not options.empty and options.reading != 1:
+        refuse("DATA-35", f"{path} holds no records")
+
+
+def _adapt_execution(execution: ExecutionOptions, location: Location, index: IndexLocation) -> ExecutionOptions:
     """Adapt the options to a location: a store that allows one connection is read by one process."""
-    if execution.scheduler is not None:
-        location.require_path("the workers of --scheduler read a shared file system")
+    if execution.scheduler is not None and isinstance(index, Path) and location.path is None:
+        fact = f"{location} is not on a local disk, and with a local index the workers of --scheduler read only those"
+        refuse("LOCATION-05", fact, f"keep the index in the store too: --index {location.text.rstrip('/')}.records")
     return (
         replace(execution, jobs=1)
         if location.objects is not None and location.objects.store.connections == 1
@@ -362,7 +420,7 @@ def _read(reader: Scheduler, work: WorkFolder, execution: ExecutionOptions, on_r
 
 
 def load_measurement(
-    index: Path, secret: Path, *, croissant: Croissant | None = None
+    index: IndexLocation, secret: Path, *, croissant: Croissant | None = None
 ) -> tuple[DatasetMeasurement, Blinding | None]:
     """Load a measurement from its index, with the secret that it was blinded with.
 

@@ -74,6 +74,12 @@ class Store:
     text: str
     has_credentials: bool
     versions: dict[str, object] = field(default_factory=dict[str, object], repr=False)  # by path, as first seen
+    url: str = field(default="", repr=False)  # as it was given, so that another process can connect
+
+    @property
+    def is_s3(self) -> bool:
+        """Whether the store speaks the S3 protocol."""
+        return self.scheme in _S3
 
     @property
     def connections(self) -> int:
@@ -108,7 +114,10 @@ class Store:
 
 
 class StoredObject(NamedTuple):
-    """An object in a store listing. Only S3 sets ``etag``, ``preload`` sets ``content``, and links are not regular."""
+    """An object in a store listing. Only S3 sets ``etag``, ``preload`` sets ``content``, and links are not regular.
+
+    ``version`` is what the listing says about its content; it is empty if the store gives only a size.
+    """
 
     store: Store
     path: str
@@ -117,6 +126,7 @@ class StoredObject(NamedTuple):
     etag: str | None
     is_regular: bool = True
     content: bytes | None = None
+    version: str = ""
 
     def __str__(self) -> str:
         return f"{quote(self.name)} in {self.store.text}"
@@ -396,18 +406,37 @@ class ObjectTree:
         return path.rstrip("/") + "/" if self.single is None else path[: path.rfind("/") + 1]
 
 
+def connect(url: str, text: str) -> tuple[Store, str]:
+    """Return a URL's store and its path there, without a request; ``text`` is the URL with credentials masked.
+
+    Raises:
+        OperatingError: LOCATION-nn; EXTRA-01 the package for its scheme is missing.
+    """
+    scheme, _, rest = url.partition("://")
+    has_credentials = text.partition("://")[2] != rest
+    _check_url(scheme, text, has_credentials=has_credentials)
+    store = Store(None, scheme, text, has_credentials, url=url)
+    with store.explaining("read"):
+        store.system, path = _connect(url, scheme, text)
+    return store, path
+
+
+def open_object(store: Store, path: str) -> ObjectReader:
+    """Open one object for reading; raises OperatingError FILE-01 or LOCATION-nn."""
+    name = path.partition("?")[0].rpartition("/")[2]
+    with store.explaining("read", name):
+        return ObjectReader(_describe(store, path, name, store.system.info(path)))
+
+
 def open_tree(url: str, text: str) -> ObjectTree:
     """Connect to an object store and return the objects at a URL; ``text`` is the URL with credentials masked.
 
     Raises:
         OperatingError: FILE-01 not found; LOCATION-nn; EXTRA-01 the package for its scheme is missing.
     """
-    scheme, _, rest = url.partition("://")
-    has_credentials = text.partition("://")[2] != rest
-    _check_url(scheme, text, has_credentials=has_credentials)
-    store = Store(None, scheme, text, has_credentials)
+    store, path = connect(url, text)
+    scheme = store.scheme
     with store.explaining("read"):
-        store.system, path = _connect(url, scheme, text)
         try:
             info = store.system.info(path)
         except PermissionError:
@@ -477,7 +506,8 @@ def _refuse_missing(scheme: str, text: str, error: ImportError) -> NoReturn:
 def _describe(store: Store, path: str, name: str, info: Mapping[str, Any]) -> StoredObject:
     etag = (info.get("ETag") or None) if store.scheme in _S3 else None
     is_regular = info["type"] == "file" and not info.get("islink") and info["size"] is not None
-    return StoredObject(store, path, name, int(info["size"] or 0), etag, is_regular)
+    version = etag or " ".join(str(info[key]) for key in _VERSION_FIELDS if key != "size" and info.get(key))
+    return StoredObject(store, path, name, int(info["size"] or 0), etag, is_regular, version=version)
 
 
 def _find_status(error: BaseException) -> int | None:

@@ -27,6 +27,7 @@ from glasslog.text.plurals import count_of
 from glasslog_api.attest.overlap_case_reader import list_files, read_case
 from glasslog_artifacts.datasets.dataset_digests import open_blinding
 from glasslog_artifacts.datasets.index.index_file import list_ngram_indexes
+from glasslog_artifacts.datasets.index.index_location import IndexLocation, find_local_name, locate_index
 from glasslog_artifacts.datasets.ngrams.ngram_index import OverlapIndex, blind_index
 from glasslog_artifacts.datasets.ngrams.record_texts import SequenceSet
 from glasslog_artifacts.datasets.options import READING
@@ -52,7 +53,9 @@ from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_lab._detection.overlap.challenge_sampling import DataFiles, measure_texts, sample_challenge
 
-IndexFile = Annotated[Path, typer.Option("--index", help="The n-gram index that `attest dataset --overlap` wrote.")]
+IndexFile = Annotated[
+    str, typer.Option("--index", metavar="PATH|URL", help="The n-gram index that `attest dataset --overlap` wrote.")
+]
 
 
 @with_data_options
@@ -156,14 +159,15 @@ def respond(
     with as_operating():
         challenge = Challenge.decode(data)
         numbers = challenge.verify(find_parties(read, challenge).index.reading)
-    with OverlapIndex(index) as opened:
+    location = locate_index(index)
+    with OverlapIndex(location) as opened:
         if opened.root != challenge.index:
             fact = (
-                f"{index} is the wrong index: it has the root {opened.root.hex()}, but the challenge is for "
+                f"{location} is the wrong index: it has the root {opened.root.hex()}, but the challenge is for "
                 f"{challenge.index.hex()}"
             )
             refuse("OVERLAP-03", fact, "give the index whose root is in the attestation that you logged")
-        blinding = _open_secret(opened, index, secret)
+        blinding = _open_secret(opened, location, secret)
         proofs = [opened.prove(number, blinding) for number in numbers]
     write_output(output, ChallengeResponse(sha256(data).digest(), tuple(map(encode_proof, proofs))).encode())
     found = sum(isinstance(proof, Inclusion) for proof in proofs)
@@ -241,8 +245,9 @@ def count(
     """Count how many n-grams of a sample text are in a dataset's index."""
     files = DataFiles(path=as_location(sample, "dataset"), options=read_as.read(), croissant=read_as.croissant)
     sample = str(files.path)  # with credentials masked
-    with OverlapIndex(index) as opened:
-        blinding = _open_secret(opened, index, secret)
+    location = locate_index(index)
+    with OverlapIndex(location) as opened:
+        blinding = _open_secret(opened, location, secret)
         found = SequenceSet(opened.epoch, opened.one_in, opened.reading)
         with show_stages() as on_steps:
             measure_texts(replace(files, on_steps=on_steps), found.add)
@@ -287,10 +292,11 @@ def count(
     print_line("Text that is not in the index may still be in the data: this covers only what was indexed")
 
 
-def _open_secret(index: OverlapIndex, path: Path, secret: Path | None) -> Blinding | None:
+def _open_secret(index: OverlapIndex, location: IndexLocation, secret: Path | None) -> Blinding | None:
     """Load an n-gram index's secret. By default it is stored beside the dataset's records index."""
     if not index.is_blinded:
         return None
+    path = find_local_name(location)
     usual = Path(f"{str(path).rpartition('.overlap')[0] or path}.secret")
     return blind_index(open_blinding(secret or usual), index.epoch)
 

@@ -32,6 +32,7 @@ from glasslog_artifacts.datasets.attestation import read_dataset
 from glasslog_artifacts.datasets.canonical_json import JsonError
 from glasslog_artifacts.datasets.dataset_digests import open_blinding
 from glasslog_artifacts.datasets.index.index_file import IndexMetadata, RecordsIndex
+from glasslog_artifacts.datasets.index.index_location import IndexLocation, find_default_secret, locate_index
 from glasslog_artifacts.datasets.options import READING
 from glasslog_artifacts.datasets.readers.content_kinds import choose_field, classify_lines, classify_values
 from glasslog_artifacts.datasets.record_digests import Record, digest_asked
@@ -68,10 +69,10 @@ Files = Annotated[
     list[str] | None, location_argument("The record's file. Several files are the parts of one sample.", dataset=True)
 ]
 Index = Annotated[
-    Path | None,
+    str | None,
     typer.Argument(
-        help="The dataset's index, written by `glasslog attest dataset`. With --question, also a folder of indexes; "
-        "by default the current one and its glasslog-records."
+        help="The path or URL of the dataset's index, written by `glasslog attest dataset`. With --question, also a "
+        "folder of indexes; by default the current one and its glasslog-records."
     ),
 ]
 Output = Annotated[
@@ -170,6 +171,7 @@ def prove_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
     json: JsonFlag = False,
 ) -> None:
     """Write a proof that a record is, or is not, in a dataset."""
+    location = None if index is None else locate_index(index)
     if question is not None:
         if record or normal or any_form or (kind, value, digest, place) != ("bytes", None, None, None):
             step = "leave out the record, --as, --value, --digest, --position, --normal and --any-form"
@@ -177,31 +179,33 @@ def prove_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
         from glasslog_cli.investigate.text_questions import answer_question
 
         source = context.get_parameter_source("output")
-        answer_question(index, question, secret, output if source and source.name != "DEFAULT" else None, json=json)
+        answer_question(location, question, secret, output if source and source.name != "DEFAULT" else None, json=json)
         return
-    if index is None:
+    if location is None:
         refuse("DATA-31", "no index is given", "name the dataset's index, or a question with --question")
     if normal and place is not None:
         fact = "--position applies to exact records, not to normal forms"
         refuse("DATA-31", fact, "leave out --position or --normal")
     query = _RecordQuery(_read_record(record, kind, value, digest), record or [], normal)
-    with RecordsIndex(index) as opened:
+    with RecordsIndex(location) as opened:
         keys = opened.normal if normal else opened.exact
         if keys is None:
-            refuse("DATA-26", f"{index} has no normal forms", "attest the dataset again without --no-normal")
+            refuse("DATA-26", f"{location} has no normal forms", "attest the dataset again without --no-normal")
         if opened.about is not None:
             query = replace(query, fields=opened.about.normal_fields, reading=opened.about.reading)
-        key = secret or Path(f"{index}.secret")
+        key = secret or find_default_secret(location)
         blinding = open_blinding(key) if keys.roots.keys_root is not None or secret is not None else None
         present = (found for found in query.list_digests() if isinstance(keys.prove(found, blinding), Inclusion))
         found = next(present, query.digest) if _may_round(opened.about) else query.digest
         proof: RecordProof = keys.prove(found, blinding) if place is None else keys.prove_place(place, found, blinding)
         if isinstance(proof, Exclusion) and isinstance(query.record, Record) and not any_form:
             if normal and isinstance(opened.exact.prove(query.record.digest, blinding), Inclusion):
-                refuse("DATA-33", f"{index} has exactly this record, but its reader computed a different normal form")
+                refuse(
+                    "DATA-33", f"{location} has exactly this record, but its reader computed a different normal form"
+                )
             if opened.about is not None:
-                _check_form(index, query.record, opened.about, normal=normal)
-                _check_contents(index, query, opened, opened.about)
+                _check_form(location, query.record, opened.about, normal=normal)
+                _check_contents(location, query, opened, opened.about)
         root = keys.roots.records if place is None else keys.roots.order
     write_output(output, encode_proof(proof))
     _print_result(proof, found, root or b"", query, json=json)
@@ -218,7 +222,7 @@ def prove_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
         print_line(f"Next: {format_command('verify', output, *files, **options)}")
 
 
-def _check_form(index: Path, query: Record, about: IndexMetadata, *, normal: bool) -> None:
+def _check_form(index: IndexLocation, query: Record, about: IndexMetadata, *, normal: bool) -> None:
     """Refuse an exclusion proof for a record whose form could never be in the dataset (D1)."""
     if normal and about.normal_fields and (isinstance(query.meaning, dict) or len(about.normal_fields) == 1):
         return  # a row with those fields, or the value of the single field
@@ -226,7 +230,7 @@ def _check_form(index: Path, query: Record, about: IndexMetadata, *, normal: boo
         refuse("DATA-33", f"{index} cannot have this record: {why}")
 
 
-def _check_contents(index: Path, query: _RecordQuery, opened: RecordsIndex, about: IndexMetadata) -> None:
+def _check_contents(index: IndexLocation, query: _RecordQuery, opened: RecordsIndex, about: IndexMetadata) -> None:
     """Refuse an exclusion proof for content that could be inside the dataset's records in another form (D29)."""
     files = [] if about.contents else opened.files()
     reach = find_indexed_scope(about, files, opened.exact.roots.total, normal=query.normal)

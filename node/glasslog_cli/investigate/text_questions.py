@@ -28,6 +28,7 @@ from glasslog.text.plurals import count_of
 from glasslog_artifacts.datasets.attestation import read_dataset
 from glasslog_artifacts.datasets.dataset_digests import open_blinding
 from glasslog_artifacts.datasets.index.index_file import RecordsIndex, find_answerable_index
+from glasslog_artifacts.datasets.index.index_location import IndexLocation, exists, find_default_secret
 from glasslog_artifacts.datasets.index.key_proofs import KeyProver
 from glasslog_artifacts.datasets.ngrams.ngram_index import OverlapIndex, blind_index
 from glasslog_artifacts.datasets.passage_lookup import Lookup, find_answerable
@@ -81,14 +82,17 @@ def write_question(
         print_line(f"Next: {check}")
 
 
-def answer_question(index: Path | None, path: Path, secret: Path | None, output: Path | None, *, json: bool) -> None:
+def answer_question(
+    index: IndexLocation | None, path: Path, secret: Path | None, output: Path | None, *, json: bool
+) -> None:
     """Answer a question file from one index, or from each index in a folder that the question names."""
     try:
         question = parse_question(read_small(path, FILE_BYTES_MAX))
     except DecodeError as error:
         raise OperatingError(error.code, f"{path} {error.fact}", error.next_step) from error
-    is_one = index is not None and not index.is_dir()
-    indexes = [index] if index and is_one else _find_indexes(index or Path(), question, path)
+    folder = index or Path()
+    is_one = not (isinstance(folder, Path) and folder.is_dir())
+    indexes = _find_indexes(folder, question, path) if isinstance(folder, Path) and not is_one else [folder]
     if len(indexes) > 1 and (output or secret):
         fact = f"{path} asks about {len(indexes)} of your datasets, and each has its own answer and secret"
         refuse("DATA-31", fact, "leave out --output and --secret, or name one index")
@@ -115,13 +119,15 @@ def _find_indexes(folder: Path, question: TextQuestion, path: Path) -> list[Path
     return list(found.values())
 
 
-def _find_secret(index: Path) -> Path:
+def _find_secret(index: IndexLocation) -> Path:
+    if not isinstance(index, Path):
+        return find_default_secret(index)
     own, shared = Path(f"{index}.secret"), index.with_name("secret")  # the second in glasslog-records
     return shared if not own.exists() and index.resolve().parents[1].name == "datasets" and shared.exists() else own
 
 
 def _answer(
-    index: Path, question: TextQuestion, path: Path, secret: Path | None, output: Path | None, *, json: bool
+    index: IndexLocation, question: TextQuestion, path: Path, secret: Path | None, output: Path | None, *, json: bool
 ) -> dict[str, Any]:
     """Prove inclusion or exclusion of each digest (D21), and print what the answer discloses."""
     with ExitStack() as stack:
@@ -136,7 +142,7 @@ def _answer(
         if opened.normal is not None:
             levels["normal"] = opened.normal, blinding
         wants_ngrams = any(level == "ngram" for level, _ in question.digests)
-        if wants_ngrams and find_answerable_index(index).exists():
+        if wants_ngrams and exists(find_answerable_index(index)):
             ngrams = stack.enter_context(OverlapIndex(find_answerable_index(index)))
             if ngrams.records_root == roots.records:  # otherwise it is left from earlier data
                 levels["ngram"] = ngrams.keys, blind_index(blinding, ngrams.epoch)

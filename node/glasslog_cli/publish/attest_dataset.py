@@ -27,10 +27,16 @@ from glasslog_cli.publish.destination import Destination, check_destination, emi
 from glasslog_host.errors import refuse
 
 IndexFile = Annotated[
-    Path | None,
-    typer.Option(help="Where to write the index, from which proofs are made later. Default: ./NAME.records."),
+    str | None,
+    typer.Option(
+        metavar="PATH|URL",
+        help="Where to write the index, from which proofs are made later: a file, or an object store's URL. Default: "
+        "./NAME.records.",
+    ),
 ]
-FromIndex = Annotated[Path | None, typer.Option(help="Attest an existing index instead of reading the dataset.")]
+FromIndex = Annotated[
+    str | None, typer.Option(metavar="PATH|URL", help="Attest an existing index instead of reading the dataset.")
+]
 NormalFields = Annotated[
     list[str] | None,
     typer.Option(
@@ -71,7 +77,11 @@ Jobs = Annotated[
     int | None, typer.Option(min=1, max=1_024, help="The number of worker processes. Default: one per processor.")
 ]
 Scheduler = Annotated[
-    str | None, typer.Option(metavar="tcp://HOST:PORT", help="A Dask cluster whose workers see the same files.")
+    str | None,
+    typer.Option(
+        metavar="tcp://HOST:PORT",
+        help="A Dask cluster whose workers see the same files. For an object store, --index must be a URL too.",
+    ),
 ]
 UseCache = Annotated[bool, typer.Option("--cache/--no-cache", help="Reuse the existing index if no file has changed.")]
 OneIn = Annotated[

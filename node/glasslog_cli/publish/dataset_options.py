@@ -15,7 +15,11 @@ from glasslog_cli.options import with_headings, with_options
 from glasslog_host.errors import refuse
 
 Secret = Annotated[
-    Path | None, typer.Option("--secret", help="The file with the dataset's secret. Default: INDEX.secret.")
+    Path | None,
+    typer.Option(
+        "--secret",
+        help="The file with the dataset's secret. Default: INDEX.secret, or ./NAME.secret for a URL that ends in NAME.",
+    ),
 ]
 Contact = Annotated[
     str | None, typer.Option(metavar="EMAIL|URL", help="Where people send questions about the data. It is published.")

@@ -323,7 +323,7 @@ def _find_other_policy(node: str | None) -> Path | None:
 def _describe_next(publication: Publication, model: str, policy: Path | None, *, follow_links: bool) -> Iterator[str]:
     """Yield what was written, and the command that verifies it."""
     from glasslog.bundle.model_proof import PROOF_NAME
-    from glasslog_api.publish.file_selection import format_size
+    from glasslog_artifacts.byte_sizes import format_size
     from glasslog_artifacts.files.locations import mask_credentials
 
     files = f"{count_of(len(publication.files), 'file')} ({format_size(publication.size)})"

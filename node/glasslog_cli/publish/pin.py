@@ -186,7 +186,7 @@ def _describe(model: PinnedModel, *, dry_run: bool) -> Iterator[str]:
 
 
 def _describe_contents(model: PinnedModel) -> Iterator[str]:
-    from glasslog_api.publish.file_selection import format_size
+    from glasslog_artifacts.byte_sizes import format_size
 
     root = "no content root" if model.content_root is None else f"content root {model.content_root[:16]}"
     yield _row("files", f"{count_of(model.files or 0, 'file')}, {format_size(model.size or 0)}, {root}")

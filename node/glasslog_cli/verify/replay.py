@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 import typer
 
 from glasslog.text.plurals import count_of
+from glasslog_artifacts.datasets.index.index_location import IndexLocation, is_index_url, locate_index
 from glasslog_cli.options import location_option, with_headings, with_options
 from glasslog_cli.output import print_error, print_result
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
@@ -66,7 +67,10 @@ class _Options:
         list[str] | None,
         location_option("The base model, or another model that the run loaded. Default: your Hugging Face cache."),
     ] = None
-    data: Annotated[list[str] | None, location_option("A training dataset, or another input.", dataset=True)] = None
+    data: Annotated[
+        list[str] | None,
+        location_option("A training dataset, another input, or the URL of a dataset's index.", dataset=True),
+    ] = None
     checkpoints: Annotated[
         list[Path] | None, typer.Option(help="A folder with the lab's checkpoints. Default: where the run saved them.")
     ] = None
@@ -137,7 +141,8 @@ def _replay(
             fact = f"--{unused[0].replace('_', '-')} does not apply to a replay function, which runs in this process"
             refuse("REPLAY-08", fact, "leave out the option or the function")
         beacon = _choose_beacon(journal, given, options, to, is_strict=given is None)
-        roots = match_datasets(path, _resolve_data(options), print_error) if options.data else ()
+        data, stored = _resolve_data(options), _list_stored_indexes(options)
+        roots = match_datasets(path, data, print_error, stored=stored) if options.data else ()
         outcome = replay_run(
             journal, load_function(function), beacon=beacon, count=options.count, tolerance=options.tolerance
         )
@@ -164,6 +169,7 @@ def _pack(path: Path, folder: Path, options: _Options, to: Destination) -> None:
         kit_folder=options.kit,
         models=_resolve_models(options),
         data=_resolve_data(options),
+        stored_indexes=_list_stored_indexes(options),
         checkpoints=options.checkpoints or (),
         as_is=to.as_is,
         on_note=print_error,
@@ -234,7 +240,7 @@ def _replay_command(
     models, data = _resolve_models(options), _resolve_data(options)
     found = kits.find_inputs([*models, *data], print_error)
     data_files = list_data_files(found, models, data)
-    copies = find_copies(path, data, print_error, data_files)
+    copies = find_copies(path, data, print_error, data_files, _list_stored_indexes(options))
     model_files = list_model_files(((name, copy) for name, copy in found if copy not in data_files), models)
     list_named = partial(
         list_named_models, journal, log=options.log, policy=options.policy, node=to.node, publisher=options.publisher
@@ -280,7 +286,12 @@ def _resolve_models(options: _Options) -> list[Path]:
 def _resolve_data(options: _Options) -> list[Path]:
     from glasslog_artifacts.files.locations import resolve
 
-    return [resolve(where, "dataset").require_path(_NEEDS_FILES) for where in options.data or ()]
+    inputs = [where for where in options.data or () if not is_index_url(where)]
+    return [resolve(where, "dataset").require_path(_NEEDS_FILES) for where in inputs]
+
+
+def _list_stored_indexes(options: _Options) -> list[IndexLocation]:
+    return [locate_index(where) for where in options.data or () if is_index_url(where)]
 
 
 def _format_next(path: Path, digest: str, options: _Options, to: Destination) -> str:

@@ -102,3 +102,30 @@ def test_an_incomplete_or_unwanted_pack_is_not_written() -> None:
     assert not Path("pack").exists()
     Path("pack").mkdir()
     assert "FILE-10" in run_cli(*PACK).stderr
+
+
+def test_an_index_in_an_object_store_is_named_by_its_url_and_packed(tmp_path: Path) -> None:
+    Path("train.jsonl").write_text('{"a": 1}\n')
+    url = f"local://{tmp_path}/bucket/train.records"
+    attested = run_cli("attest", "dataset", "train.jsonl", "--index", url, "--source", "synthetic").json
+    root = bytes.fromhex(attested["predicate"]["recordsRoot"]["digest"]["glasslogRecordsV1"])
+    inputs = {"/lab/train.jsonl": hash_file(Path("train.jsonl"))}
+    kit = Kit(
+        "00", ("python", "train.py"), "/lab", "/lab/bin/python", (), {"/lab/train.py": b""}, inputs, {}, {}, (1, 1)
+    )
+    with Recorder(JOURNAL.parent, strict=True, dataset=root, environment={"kit": kit.digest}).begin(
+        state(0)
+    ) as recorder:
+        recorder.step(state(1))
+    write_kit(kit, JOURNAL)
+    confirmed = f"the data is the run's dataset {root.hex()[:16]}"
+    replay = "replay", JOURNAL, "--data", "train.jsonl"
+    assert "add --data with the index's URL" in run_cli(*replay, *BEACON).stderr
+    assert confirmed in run_cli(*replay, "--data", url, *BEACON).stderr
+    assert (
+        "other.records: it does not exist" in run_cli(*replay, "--data", url.replace("train", "other"), *BEACON).stderr
+    )
+    packed = run_cli(*replay, "--data", url, "--pack", "pack", "--json")
+    shutil.rmtree("bucket")
+    Path("train.records.secret").unlink()
+    assert confirmed in run_cli(*shlex.split(packed.json["replay"])[1:], *BEACON).stderr

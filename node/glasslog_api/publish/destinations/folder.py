@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from glasslog_api.publish.destinations.base import ReleaseCopy, check_none_overwritten, find_copied
-from glasslog_api.publish.file_selection import format_size
+from glasslog_artifacts.byte_sizes import format_size
 from glasslog_artifacts.files.file_listing import FileKey
 from glasslog_artifacts.files.locations import Location, as_location
 from glasslog_artifacts.weights.model_files import Progress

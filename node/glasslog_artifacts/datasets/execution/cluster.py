@@ -1,39 +1,33 @@
 """Digest a dataset on a Dask cluster whose workers read the files from a shared file system (D26).
 
-File names and byte ranges go out, and record digests come back. The secret and the blinding stay on this machine, which
+File names go out, and record digests come back. The secret and the blinding stay on this machine, which
 also hashes every file and rejects results from a worker that read different bytes.
 """
 
 from __future__ import annotations
 
 import pickle
-from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from hashlib import sha256
-from pathlib import Path
-from typing import Any, NamedTuple, NoReturn, TypeVar, TypeVarTuple
+from typing import Any, NoReturn, TypeVar, TypeVarTuple
 
-from glasslog_artifacts.datasets.chunks import Chunk, Job, RecordDigests, join_digests
+from glasslog_artifacts.datasets.chunks import Chunk, Job
 from glasslog_artifacts.datasets.execution.scheduler import (
     WHOLE_BYTES_MAX,
     Scheduler,
     TaskResult,
     digest_files,
     find_sizes,
-    is_plain_text,
     make_batches,
     open_local_executors,
     read_batch,
 )
 from glasslog_artifacts.datasets.index.sorting import cut
 from glasslog_artifacts.datasets.options import ReadPlan, RecordFormat
-from glasslog_artifacts.datasets.readers.csv_chunks import RegularRowsChunk
-from glasslog_artifacts.datasets.readers.lines import LinesChunk
 from glasslog_artifacts.datasets.readers.source_files import SourceFile
 from glasslog_artifacts.datasets.software_versions import NATIVE_EXTENSION, describe_software
-from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files.file_io import cannot_read, open_plain
+from glasslog_host.errors import refuse
 from glasslog_host.native_extension import has_native_extension
 from glasslog_host.task_executors import Executor, Task, open_cluster
 from glasslog_host.text_files import quote
@@ -42,8 +36,14 @@ _T = TypeVar("_T")
 _Arguments = TypeVarTuple("_Arguments")
 
 TASK_BYTES = 8 << 20  # each task costs the Dask scheduler milliseconds
-_BEHIND_BYTES = 4 << 20  # the most that a reader reads ahead of its chunk
 _BLIND_BYTES = 32 << 13
+
+
+class _PickledTask:
+    """A function with its arguments. Dask logs a failed task's arguments, and these may contain a secret."""
+
+    def __init__(self, data: bytes) -> None:
+        self.data = data
 
 
 @dataclass(frozen=True)
@@ -60,9 +60,8 @@ class Cluster:
 
     def start(self, function: Callable[[*_Arguments], _T], *arguments: *_Arguments) -> Task[_T]:
         """Start a task; it raises OperatingError CLUSTER-02 if no worker is left, CLUSTER-03 if its worker fails."""
-        task = self.executor.start(
-            _do_task, self.software, pickle.dumps((function, arguments), pickle.HIGHEST_PROTOCOL)
-        )
+        pickled = _PickledTask(pickle.dumps((function, arguments), pickle.HIGHEST_PROTOCOL))
+        task = self.executor.start(_do_task, self.software, pickled)
 
         def wait() -> Any:  # noqa: ANN401  the function's result
             if isinstance(answer := task(), str):
@@ -72,53 +71,14 @@ class Cluster:
         return wait
 
 
-def _do_task(theirs: dict[str, str], task: bytes) -> bytes | str:
+def _do_task(theirs: dict[str, str], task: _PickledTask) -> bytes | str:
     """Run a pickled task on a worker, or describe how its software differs. The extension is optional on both sides."""
     ours = describe_software(with_arrow="pyarrow" in theirs)
     for part, version in theirs.items():
         if ours.get(part) != version and (part != NATIVE_EXTENSION or part in ours):
             return f"{part} is {ours.get(part)} on a worker, and {version} here"
-    function, arguments = pickle.loads(task)  # noqa: S301  as all of Dask's messages are
+    function, arguments = pickle.loads(task.data)  # noqa: S301  as all of Dask's messages are
     return pickle.dumps(function(*arguments), pickle.HIGHEST_PROTOCOL)
-
-
-class _Range(NamedTuple):
-    """A chunk without its bytes, and the byte range of its file that holds them."""
-
-    chunk: LinesChunk | RegularRowsChunk
-    start: int
-    size: int
-
-
-def _key_ranges(
-    job: Job, source: SourceFile, ranges: Sequence[_Range]
-) -> tuple[bytes | None, RecordDigests | OperatingError]:
-    """On a worker, read byte ranges of a file; return their SHA-256, and their record keys or the first error."""
-    try:
-        found = [_read_range(source, byte_range.start, byte_range.size) for byte_range in ranges]
-    except OperatingError as error:
-        return None, error
-    chunks = (replace(byte_range.chunk, data=data) for byte_range, data in zip(ranges, found, strict=True))
-    try:
-        return _digest(found), join_digests([chunk.keys(job.keying) for chunk in chunks])
-    except OperatingError as error:
-        return _digest(found), error
-
-
-def _read_range(source: SourceFile, start: int, size: int) -> bytes:
-    try:
-        with open_plain(Path(str(source.place)), follow=False) as file:
-            file.seek(start)
-            return file.read(size)
-    except OSError as error:
-        raise cannot_read(source.place, error) from error
-
-
-def _digest(parts: Sequence[bytes]) -> bytes:
-    state = sha256()
-    for part in parts:
-        state.update(part)
-    return state.digest()
 
 
 def _blind(job: Job, level: int, digests: bytes) -> bytes:
@@ -141,7 +101,7 @@ def _refuse_other(source: SourceFile, why: str | None = None) -> NoReturn:
 
 @dataclass(kw_only=True)
 class ClusterScheduler(Scheduler):
-    """A scheduler that sends file batches and ranges of plain-text files to a cluster, and does the rest locally."""
+    """A scheduler that sends batches of files to a cluster, and does the rest locally."""
 
     cluster: Cluster
     report: Callable[[str], object]
@@ -182,54 +142,11 @@ class ClusterScheduler(Scheduler):
         return wait
 
     def start_chunks(
-        self, source: SourceFile, form: RecordFormat | None, chunks: Iterable[tuple[Chunk | None, TaskResult]]
+        self, source: SourceFile, chunks: Iterable[tuple[Chunk | None, TaskResult]]
     ) -> Iterator[Task[TaskResult]]:
-        """Start tasks that digest a file's chunks. Chunks stored as plain byte ranges go to the cluster in groups."""
-        pending, end, sent, kept = list[tuple[_Range, bytes, TaskResult]](), 0, 0, 0
-        try:
-            for chunk, result in chunks:
-                start = None
-                if (
-                    isinstance(chunk, LinesChunk | RegularRowsChunk)
-                    and result.mark is not None
-                    and is_plain_text(source, form)
-                ):
-                    start = _locate(source, chunk.data, end, result.mark.size)
-                    if start is not None:
-                        pending.append((_Range(replace(chunk, data=b""), start, len(chunk.data)), chunk.data, result))
-                        end, sent = start + len(chunk.data), sent + 1
-                if pending and (start is None or end - pending[0][0].start >= TASK_BYTES):
-                    group, pending = pending, []
-                    yield self._start_ranges(source, group)
-                if start is None:
-                    kept += chunk is not None
-                    yield from Scheduler.start_chunks(self, source, form, [(chunk, result)])
-        except OperatingError:
-            if pending:  # an error in these ranges must be reported first
-                yield self._start_ranges(source, pending)
-            raise
-        if kept > sent:
-            self.report(f"{quote(source.name)} was digested locally: workers cannot read it in ranges")
-
-    def _start_ranges(
-        self, source: SourceFile, pending: Sequence[tuple[_Range, bytes, TaskResult]]
-    ) -> Task[TaskResult]:
-        task = self.cluster.start(_key_ranges, self._sent, source, [result for result, _, _ in pending])
-        digest = self.machine.threads.start(_digest, [data for _, data, _ in pending])
-        result = TaskResult(mark=pending[-1][2].mark)
-        for _, _, byte_range in pending:
-            result.notes.merge(byte_range.notes)
-
-        def wait() -> TaskResult:
-            seen, keyed = task()
-            if seen != digest():
-                _refuse_other(source, keyed.fact if seen is None and isinstance(keyed, OperatingError) else None)
-            if isinstance(keyed, OperatingError):
-                raise keyed
-            result.add(keyed)
-            return self._blind(result)
-
-        return wait
+        """Start local tasks for a file whose keys are too many for a worker to return at once."""
+        self.report(f"{quote(source.name)} is too large for a worker and is digested locally, unless --index is a URL")
+        return Scheduler.start_chunks(self, source, chunks)
 
     def _find_fault(self, file: tuple[SourceFile, RecordFormat | None], worker_error: str | None) -> NoReturn:
         """Raise the error that reading a file locally gives; if there is none, blame the worker (CLUSTER-04)."""
@@ -246,13 +163,12 @@ class ClusterScheduler(Scheduler):
         return result
 
 
-def _locate(source: SourceFile, data: bytes, low: int, high: int) -> int | None:
-    """Return the offset of ``data`` in a file between ``low`` (the usual answer) and ``high``, or None."""
-    if _read_range(source, low, len(data)) == data:
-        return low
-    low = max(low, high - len(data) - _BEHIND_BYTES)
-    found = _read_range(source, low, high - low).find(data)
-    return None if found < 0 else low + found
+@contextmanager
+def open_checked_cluster(address: str, planned: ReadPlan, *, sends_secret: bool = False) -> Generator[Cluster]:
+    """Connect to a cluster whose workers must have the software for these files; raises as ``open_cluster``."""
+    software = describe_software(with_arrow=any(form in {"parquet", "arrow"} for _, form in planned))
+    with open_cluster(address, sends_secret=sends_secret) as executor:
+        yield Cluster(executor, software)
 
 
 @contextmanager
@@ -261,9 +177,7 @@ def open_cluster_scheduler(
 ) -> Generator[Scheduler]:
     """Open a scheduler that uses a cluster and ``jobs`` local processors; raises as ``open_cluster``."""
     sizes = find_sizes(planned)
-    batches = make_batches(planned, sizes, TASK_BYTES, WHOLE_BYTES_MAX)
-    software = describe_software(with_arrow=any(form in {"parquet", "arrow"} for _, form in planned))
+    batches = make_batches(planned, sizes, TASK_BYTES, WHOLE_BYTES_MAX, splits_text=False)
     here = [batch._replace(whole=False) for batch in batches]  # this machine reads no batch
-    with open_local_executors(job, here, jobs, report) as machine, open_cluster(scheduler) as executor:
-        cluster = Cluster(executor, software)
+    with open_local_executors(job, here, jobs, report) as machine, open_checked_cluster(scheduler, planned) as cluster:
         yield ClusterScheduler(job, planned, sizes, batches, machine, cluster=cluster, report=report)

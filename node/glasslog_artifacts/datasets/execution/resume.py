@@ -15,12 +15,12 @@ import time
 import zlib
 from collections.abc import Callable, Generator, Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass, field
 from hashlib import sha256
 from pathlib import Path
 from typing import Any, BinaryIO, Protocol, TypeAlias
 
 from glasslog_artifacts.datasets.chunks import Job, digest_job
+from glasslog_artifacts.datasets.execution.run_summary import RunSummary
 from glasslog_artifacts.datasets.execution.scheduler import FilePosition, TaskResult, digest_file
 from glasslog_artifacts.datasets.index.index_file import KEPT_NAMES, LEVELS, DatasetFile, find_work_folder
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadPlan
@@ -44,22 +44,6 @@ class FileDigester(Protocol):
     def digest(self, count: int, on_read: OnRead) -> Iterator[bytes | None]:
         """Yield the SHA-256 of the first ``count`` files; None for an unreadable file."""
         ...
-
-
-@dataclass(slots=True)
-class RunSummary:
-    """A dataset run's results so far, without record keys: the finished ``files``, and the next up to ``mark``."""
-
-    files: list[DatasetFile] = field(default_factory=list[DatasetFile])
-    md5: dict[str, bytes] = field(default_factory=dict[str, bytes])
-    mark: FilePosition | None = None
-    records: int = 0
-    in_files: int = 0  # records in the finished files
-    sequences: int = 0
-    without_text: int = 0
-    urls: int = 0
-    shapes: ShapeCollector = field(default_factory=ShapeCollector)
-    notes: ReaderNotes = field(default_factory=ReaderNotes)
 
 
 class WorkFolder:
@@ -109,20 +93,7 @@ class WorkFolder:
                 for part in parts:
                     self.keys[level].write(part)
                     self._sums[level] = zlib.crc32(part, self._sums[level])
-        for records, size, digest, md5 in result.ends:
-            source, form = self._planned[len(found.files)]
-            before, found.in_files = found.in_files, found.records + records
-            count = None if form is None else found.in_files - before
-            found.files.append(DatasetFile(source.name, size, digest, count))
-            if md5 is not None:
-                found.md5[source.name] = md5
-        found.mark = result.mark
-        found.records += result.records
-        found.sequences += result.sequences
-        found.without_text += result.without_text
-        found.urls += result.urls
-        found.shapes.merge(result.shapes)
-        found.notes.merge(result.notes)
+        found.add(result, self._planned)
         self._saved.notes.merge(result.notes)
         is_last = len(found.files) == len(self._planned)
         if time.monotonic() - self._saved_at >= SAVE_SECONDS or (is_last and self._check):

@@ -2,8 +2,6 @@
 
 Small files go to workers in batches. A large file is read here, because its SHA-256 is sequential, and the workers
 digest its chunks.
-
-
 """
 
 from __future__ import annotations
@@ -229,8 +227,10 @@ def find_sizes(planned: ReadPlan) -> list[int]:
     return sizes
 
 
-def make_batches(planned: ReadPlan, sizes: Sequence[int], batch_bytes: int, whole_bytes: int) -> list[Batch]:
-    """Group files into batches. A large file is split, unless splitting is costly and it fits ``whole_bytes``."""
+def make_batches(
+    planned: ReadPlan, sizes: Sequence[int], batch_bytes: int, whole_bytes: int, *, splits_text: bool = True
+) -> list[Batch]:
+    """Group files into batches. A large file is split if it exceeds ``whole_bytes``, or if that is cheap and wanted."""
     batches, first, batch_work = list[Batch](), 0, 0
     for at, ((source, form), size) in enumerate(zip(planned, sizes, strict=True)):
         is_packed = form not in {None, "files"} and not is_plain_text(source, form)
@@ -239,7 +239,8 @@ def make_batches(planned: ReadPlan, sizes: Sequence[int], batch_bytes: int, whol
             batches.append(Batch(planned[first:at], whole=True, work=batch_work))
             first, batch_work = at, 0
         if work > batch_bytes:
-            batches.append(Batch([(source, form)], size <= whole_bytes and not is_plain_text(source, form), work))
+            is_split = size > whole_bytes or (splits_text and is_plain_text(source, form))
+            batches.append(Batch([(source, form)], not is_split, work))
             first = at + 1
         else:
             batch_work += work
@@ -308,10 +309,9 @@ class Scheduler:
         return self.machine.processes.start(read_listed, self.job, listed)
 
     def start_chunks(
-        self, source: SourceFile, form: RecordFormat | None, chunks: Iterable[tuple[Chunk | None, TaskResult]]
+        self, source: SourceFile, chunks: Iterable[tuple[Chunk | None, TaskResult]]
     ) -> Iterator[Task[TaskResult]]:
         """Start tasks that digest a file's chunks."""
-        del form
         return (self._start_chunk(source, chunk, result) for chunk, result in chunks)
 
     def _start_chunk(self, source: SourceFile, chunk: Chunk | None, result: TaskResult) -> Task[TaskResult]:
@@ -347,7 +347,7 @@ class Scheduler:
                 continue
             for source, form in files:
                 with closing(split_file(self.job, source, form, behind, on_read)) as chunks:
-                    yield from (partial(_leave_none, task) for task in self.start_chunks(source, form, chunks))
+                    yield from (partial(_leave_none, task) for task in self.start_chunks(source, chunks))
                 behind = None
 
 

@@ -2,21 +2,21 @@
 
 Version 2 is: magic, the keys of the exact records, the keys of the normal forms (unordered), a CBOR array per file, a
 CBOR array of metadata, a CBOR array of section ends, and that array's length in 4 bytes. Version 1 is only the exact
-keys. The module ``keys`` defines a key section.
+keys. ``record_key_storage`` defines a key section. ``stored_index`` defines an index in an object store, whose head has
+the same metadata and the digest and size of the same list of files.
 
 An index holds file and column names but no record content. Without blinding, guesses can be tested against it. It can
 be rebuilt from the dataset.
-
-
 """
 
 from __future__ import annotations
 
 import hmac
 import os
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
+from functools import partial
 from glob import escape
 from hashlib import file_digest, sha256
 from io import BytesIO
@@ -29,8 +29,19 @@ from glasslog.encoding.codec import ArrayReader
 from glasslog.errors import DecodeError
 from glasslog.records import Blinding
 from glasslog_artifacts.datasets.index import record_key_storage
+from glasslog_artifacts.datasets.index.index_location import AnyLocation, IndexLocation, add_suffix
 from glasslog_artifacts.datasets.index.key_proofs import KeyProver, RecordRoots
 from glasslog_artifacts.datasets.index.record_key_storage import IndexSection, KeysReader, KeysWriter
+from glasslog_artifacts.datasets.index.stored_index import (
+    RECORDS_HEAD,
+    Head,
+    StoredKeys,
+    find_parts,
+    open_index_file,
+    read_head,
+    read_part,
+    refuse_part,
+)
 from glasslog_artifacts.datasets.record_schema import RecordShape, RecordShapes
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_read
@@ -38,6 +49,7 @@ from glasslog_host.files.output_files import write_output
 
 MAGIC = b"glasslog-records-index/v2\n"
 LEVELS = ("exact", "normal", "sequences")
+FILES_PART = "files"
 KEPT_NAMES = (*LEVELS, "journal", "index", "lock")
 _DOMAIN = "glasslog/records-index/v2"
 _ABOUT_BYTES_MAX = 1 << 20
@@ -88,9 +100,9 @@ def list_ngram_indexes(index: Path) -> list[Path]:
     return sorted(index.parent.glob(f"{escape(index.name)}.overlap*"))
 
 
-def find_answerable_index(index: Path) -> Path:
-    """Return the path of the n-gram index from which questions about texts are answered (D31)."""
-    return Path(f"{index}.overlap-text")
+def find_answerable_index(index: AnyLocation) -> AnyLocation:
+    """Return the n-gram index from which questions about texts are answered (D31)."""
+    return add_suffix(index, ".overlap-text")
 
 
 def write_index(
@@ -127,25 +139,53 @@ def _write_files(file: BinaryIO, files: Sequence[DatasetFile]) -> None:
         file.write(cbor2.dumps(rows)[len(codec.encode(len(rows))) :])  # without the outer array's header
 
 
-class RecordsIndex:
-    """An index file, open for proofs. ``normal`` and ``about`` are None for version 1."""
+def encode_stored_fields(about: IndexMetadata, files: Sequence[DatasetFile]) -> tuple[list[codec.Value], bytes]:
+    """Return the fields of a stored record index's head, and the part ``FILES_PART`` that lists its files."""
+    listed = BytesIO()
+    _write_files(listed, files)
+    data = listed.getvalue()
+    return [_encode_about(about), len(data), sha256(data).digest()], data
 
-    def __init__(self, path: Path) -> None:
-        """Open an index; raises OperatingError FILE-01 if it is unreadable, DATA-26 if it is invalid or damaged."""
+
+class RecordsIndex:
+    """A record index, open for proofs. ``normal`` and ``about`` are None for version 1."""
+
+    def __init__(self, path: IndexLocation) -> None:
+        """Open an index file or a stored index.
+
+        Raises:
+            OperatingError: FILE-01 if it is unreadable; DATA-26 if it is invalid or damaged; LOCATION-nn.
+        """
         self._path = path
         self.exact: KeyProver
         self.normal: KeyProver | None = None
         self.about: IndexMetadata | None = None
-        self._files: IndexSection | None = None
+        self._read_files: Callable[[], bytes] = bytes
         try:
             with ExitStack() as stack:
-                self._file = stack.enter_context(path.open("rb"))
-                self._open()
+                self._file = stack.enter_context(open_index_file(path))
+                if (head := read_head(path, self._file, RECORDS_HEAD)) is None:
+                    self._open()
+                else:
+                    self._open_stored(head)
                 stack.pop_all()
         except OSError as error:
             raise cannot_read(path, error) from error
         except DecodeError as error:
             raise OperatingError("DATA-26", f"{path} is not an index of records: {error.fact}") from error
+
+    def _open_stored(self, head: Head) -> None:
+        self.exact, *normal = (StoredKeys(self._path, head.build, level) for level in head.levels)
+        self.normal = normal[0] if normal else None
+        self.about = _decode_about(head.fields.bytes("about", most=_ABOUT_BYTES_MAX))
+        size, digest = head.fields.uint("files' size"), head.fields.bytes("files' digest", exactly=32)
+        part = add_suffix(find_parts(self._path, head.build), f"/{FILES_PART}")
+
+        def read_files() -> bytes:
+            data = read_part(part, 0, size)
+            return data if sha256(data).digest() == digest else refuse_part(part, "is damaged")
+
+        self._read_files = read_files
 
     def _open(self) -> None:
         whole = IndexSection(self._path, self._file, 0, self._file.seek(0, os.SEEK_END))
@@ -157,7 +197,8 @@ class RecordsIndex:
         r.end()
         if sorted(ends) != ends or ends[4] != last or ends[4] - ends[3] > _ABOUT_BYTES_MAX:
             refuse("DATA-26", f"{self._path} is damaged: its size does not match its footer")
-        exact, normal, self._files, about = (whole._replace(start=at, size=end - at) for at, end in pairwise(ends))
+        exact, normal, files, about = (whole._replace(start=at, size=end - at) for at, end in pairwise(ends))
+        self._read_files = partial(files.read, 0, files.size)
         self.exact = KeysReader(exact)
         self.normal = KeysReader(normal) if normal.size else None
         self.about = _decode_about(about.read(0, about.size))
@@ -170,7 +211,7 @@ class RecordsIndex:
 
     def files(self) -> list[DatasetFile]:
         """Return the dataset's files (none for version 1); raises OperatingError DATA-26 if the list is damaged."""
-        data, at = b"" if self._files is None else self._files.read(0, self._files.size), 0
+        data, at = self._read_files(), 0
         found = list[DatasetFile]()
         try:
             while at < len(data):
@@ -184,7 +225,7 @@ class RecordsIndex:
         """Return the ``count`` files quickly and without validation, for an index that is known to be unmodified."""
         import cbor2
 
-        data = b"" if self._files is None else self._files.read(0, self._files.size)
+        data = self._read_files()
         decode = cbor2.CBORDecoder(BytesIO(data)).decode
         return tuple([DatasetFile(*decode()) for _ in range(count)])
 

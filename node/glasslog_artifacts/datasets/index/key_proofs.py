@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from dataclasses import dataclass
+from typing import NoReturn
 
 from glasslog.crypto import merkle
-from glasslog.errors import ProtocolError
+from glasslog.encoding.codec import ArrayReader
+from glasslog.errors import DecodeError, ProtocolError
 from glasslog.records import (
     Blinding,
     Branch,
@@ -22,6 +24,7 @@ from glasslog.records.proof import KEY_BYTES
 from glasslog.text.plurals import count_of
 from glasslog_artifacts.datasets.index.sorting import cut
 from glasslog_artifacts.datasets.index.tree_hashing import TILE
+from glasslog_artifacts.datasets.index.tree_paths import TABLE_BITS_MAX
 from glasslog_host.errors import OperatingError, refuse
 
 
@@ -35,6 +38,17 @@ class RecordRoots:
     bits: int
     tree: bytes
     order_tree: bytes | None
+
+    @classmethod
+    def read(cls, r: ArrayReader) -> RecordRoots:
+        """Read the fields in their order; raises DecodeError."""
+        keys_root = None if r.skip_null() else r.bytes("keys root", exactly=32)
+        distinct, total, bits = r.uint("distinct"), r.uint("total"), r.uint("bits")
+        tree = r.bytes("tree", exactly=32)
+        order_tree = None if r.skip_null() else r.bytes("order", exactly=32)
+        if not distinct <= total < 1 << 48 or bits > TABLE_BITS_MAX:
+            raise DecodeError("WIRE-01", "impossible counts")
+        return cls(keys_root, distinct, total, bits, tree, order_tree)
 
     @property
     def records(self) -> bytes:
@@ -82,7 +96,7 @@ class KeyProver(ABC):
             try:
                 entry, path = self._find(key)
             except ValueError as error:
-                raise OperatingError("DATA-26", f"{self._path} is damaged: {error}") from error
+                self._refuse_damage(str(error))
             found, count, branches = entry[:KEY_BYTES], int.from_bytes(entry[KEY_BYTES:], "big"), tuple(path)
             proof = (
                 Inclusion(opening, *sizes, count, branches)
@@ -111,6 +125,9 @@ class KeyProver(ABC):
         self._check(proof, digest, self.roots.order)
         return proof
 
+    def _refuse_damage(self, fact: str) -> NoReturn:
+        refuse("DATA-26", f"{self._path} is damaged: {fact}")
+
     def _key_of(self, digest: bytes, blinding: Blinding | None) -> bytes:
         if (None if blinding is None else blinding.keys_root()) != self.roots.keys_root:
             if self.roots.keys_root is None:
@@ -122,7 +139,7 @@ class KeyProver(ABC):
         try:
             verify_proof(proof, digest, root)
         except ProtocolError as error:
-            raise OperatingError("DATA-26", f"{self._path} is damaged: {error.fact}") from error
+            self._refuse_damage(error.fact)
 
     def _is_at(self, place: int, key: bytes) -> bool:
         """Return whether a position has this key. Damage must not pass for another record, so the tile is checked."""
@@ -136,7 +153,7 @@ class KeyProver(ABC):
                     place, self.roots.total, merkle.hash_leaf(found), path, self.roots.order_tree or b""
                 )
             except ProtocolError as error:
-                raise OperatingError("DATA-26", f"{self._path} is damaged: {error.fact}") from error
+                self._refuse_damage(error.fact)
         return found == key
 
     def _subtree(self, low: int, high: int) -> bytes:

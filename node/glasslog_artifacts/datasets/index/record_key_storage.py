@@ -140,7 +140,8 @@ class KeysReader(KeyProver):
             OperatingError: DATA-26 it is not a key section, or its size is wrong.
         """
         footer, end = part.read_footer(MAGIC, _DOMAIN)
-        super().__init__(part.path, _read_roots(footer))
+        super().__init__(part.path, RecordRoots.read(footer))
+        footer.end()
         self._at = part.read
         ordered = self.roots.total if self.roots.order_tree is not None else 0
         self._entries_at = len(MAGIC) + ordered * _KEY
@@ -166,14 +167,3 @@ class KeysReader(KeyProver):
 
     def _hash_tiles(self, start: int, stop: int) -> bytes:
         return merkle.root(self._at(self._tiles_at + start * 32, (stop - start) * 32))
-
-
-def _read_roots(r: ArrayReader) -> RecordRoots:
-    keys_root = None if r.skip_null() else r.bytes("keys root", exactly=32)
-    distinct, total, bits = r.uint("distinct"), r.uint("total"), r.uint("bits")
-    tree = r.bytes("tree", exactly=32)
-    order_tree = None if r.skip_null() else r.bytes("order", exactly=32)
-    r.end()
-    if not distinct <= total < 1 << 48 or bits > TABLE_BITS_MAX:
-        raise DecodeError("WIRE-01", "impossible counts")
-    return RecordRoots(keys_root, distinct, total, bits, tree, order_tree)

@@ -138,7 +138,7 @@ class Runs:
         deeper = Runs(self._tmp, self._depth + 1)
         try:
             for run in in_order(
-                (workers.start(merge_entries, batch) for batch in _gather(parts)), lambda: workers.prefetch
+                (workers.start(merge_entries, batch) for batch in join_to_runs(parts)), lambda: workers.prefetch
             ):
                 deeper.add(run)
             yield from deeper.shards(workers)
@@ -154,7 +154,7 @@ class Runs:
             raise cannot_read("a temporary file", error) from error
 
 
-def _gather(parts: Iterable[bytes]) -> Iterator[bytes]:
+def join_to_runs(parts: Iterable[bytes]) -> Iterator[bytes]:
     """Concatenate parts into batches of about the size of one sorted run."""
     pending, size = list[bytes](), 0
     for part in parts:

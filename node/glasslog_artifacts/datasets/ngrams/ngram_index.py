@@ -10,25 +10,30 @@ from __future__ import annotations
 import hmac
 import os
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO, Self
 
 from glasslog.detection.overlap.ngrams import ENOUGH
 from glasslog.encoding import codec
+from glasslog.encoding.codec import ArrayReader
 from glasslog.errors import DecodeError
 from glasslog.predicates.field_types import RECORDS
 from glasslog.records import Blinding, Exclusion, Inclusion
 from glasslog.records.unicode import PINNED_READING
 from glasslog_artifacts.datasets.facts import Facts
+from glasslog_artifacts.datasets.index.index_location import IndexLocation, StoreUrl
+from glasslog_artifacts.datasets.index.key_proofs import KeyProver, RecordRoots
 from glasslog_artifacts.datasets.index.record_key_storage import IndexSection, KeysReader, KeysWriter
+from glasslog_artifacts.datasets.index.stored_index import NGRAMS_HEAD, StoredKeys, open_index_file, read_head
 from glasslog_artifacts.datasets.index.tree_hashing import hash_bucket_keys
 from glasslog_host.errors import OperatingError
-from glasslog_host.files.file_io import cannot_read, cannot_write
+from glasslog_host.files.file_io import cannot_write
 
 if TYPE_CHECKING:
-    from glasslog_artifacts.datasets.execution.resume import RunSummary
+    from glasslog_artifacts.datasets.execution.run_summary import RunSummary
+    from glasslog_artifacts.datasets.execution.stored_build import StoredBuild
 
 MAGIC = b"glasslog-overlap-index/v1\n"
 _DOMAIN = "glasslog/overlap-index/v1"
@@ -44,7 +49,7 @@ def blind_index(blinding: Blinding | None, epoch: bytes) -> Blinding | None:
 class IndexSummary:
     """The root, sampling parameters and counts of a newly written index. ``urls`` is None unless it is answerable."""
 
-    path: Path
+    path: IndexLocation
     root: bytes
     kept: int
     one_in: int
@@ -69,7 +74,7 @@ class IndexMaker:
 
     def __init__(
         self,
-        path: Path,
+        path: IndexLocation,
         epoch: bytes,
         one_in: int,
         blinding: Blinding | None,
@@ -92,18 +97,16 @@ class IndexMaker:
         Raises:
             OperatingError: FILE-08 if it cannot be written; OVERLAP-07 if it would be empty.
         """
-        self._check(records_root)
-        path, epoch, one_in, blinding = self._path, self.keying.epoch, self.keying.one_in, self.keying.blinding
-        if not keys.tell():
-            raise _explain_nothing(found, one_in, "--answerable" if self.keying.answerable else "--overlap")
-        writer = replace(writer, keys_root=hash_bucket_keys(blinding))
+        path = self._path
+        assert isinstance(path, Path), "an n-gram index is beside its record index"
+        self._require_keys(records_root, found, has_keys=keys.tell() > 0)
+        writer = replace(writer, keys_root=hash_bucket_keys(self.keying.blinding))
         partial = path.with_name(path.name + ".partial")
         try:
             with partial.open("wb") as file:
                 file.write(MAGIC)
                 roots = writer.write(file, keys, order=False)
-                about = self.keying.reading, found.records, found.without_text
-                footer = codec.encode([_DOMAIN, epoch, one_in, records_root, *about])
+                footer = codec.encode([_DOMAIN, *self._list_fields(records_root, found)])
                 file.write(footer + len(footer).to_bytes(4, "big"))
                 file.flush()
                 os.fsync(file.fileno())
@@ -113,10 +116,31 @@ class IndexMaker:
         finally:
             with suppress(OSError):
                 partial.unlink(missing_ok=True)
-        urls = found.urls if self.keying.answerable else None
-        self.made = IndexSummary(
-            path, roots.records, roots.distinct, one_in, epoch, found.sequences, found.without_text, urls
-        )
+        self._summarise(roots, found)
+
+    def take_stored(self, records_root: bytes, found: RunSummary, build: StoredBuild) -> None:
+        """Build the index in an object store. Raises as ``StoredBuild.merge``, or OVERLAP-07 if it would be empty."""
+        head = self._path
+        assert isinstance(head, StoreUrl), "an n-gram index is beside its record index"
+        level = build.merge(head, "sequences", hash_bucket_keys(self.keying.blinding))
+        self._require_keys(records_root, found, has_keys=level.roots.total > 0)
+        build.add_head(head, NGRAMS_HEAD, [level], self._list_fields(records_root, found))
+        self._summarise(level.roots, found)
+
+    def _require_keys(self, records_root: bytes, found: RunSummary, *, has_keys: bool) -> None:
+        self._check(records_root)
+        if not has_keys:
+            raise _explain_nothing(found, self.keying.one_in, "--answerable" if self.keying.answerable else "--overlap")
+
+    def _list_fields(self, records_root: bytes, found: RunSummary) -> list[codec.Value]:
+        keying = self.keying
+        return [keying.epoch, keying.one_in, records_root, keying.reading, found.records, found.without_text]
+
+    def _summarise(self, roots: RecordRoots, found: RunSummary) -> None:
+        keying = self.keying
+        urls = found.urls if keying.answerable else None
+        counts = found.sequences, found.without_text, urls
+        self.made = IndexSummary(self._path, roots.records, roots.distinct, keying.one_in, keying.epoch, *counts)
 
 
 def _explain_nothing(found: RunSummary, one_in: int, option: str) -> OperatingError:
@@ -134,31 +158,41 @@ class OverlapIndex:
     ``without_text`` of its ``records`` had no text. Both are 0 in an older index.
     """
 
-    def __init__(self, path: Path) -> None:
-        """Open an index file.
+    def __init__(self, path: IndexLocation) -> None:
+        """Open an index file or a stored index.
 
         Raises:
-            OperatingError: FILE-01 if it is unreadable; OVERLAP-01 if it is not an n-gram index.
+            OperatingError: FILE-01 if it is unreadable; OVERLAP-01 if it is not an n-gram index; DATA-26 if a stored
+                index is damaged; LOCATION-nn.
         """
-        try:
-            self._file = path.open("rb")
-        except OSError as error:
-            raise cannot_read(path, error) from error
-        try:
-            whole = IndexSection(path, self._file, 0, self._file.seek(0, os.SEEK_END))
-            r, end = whole.read_footer(MAGIC, _DOMAIN)
-            self.epoch, self.one_in = r.bytes("epoch", exactly=32), r.uint("one in")
-            self.records_root = r.bytes("records root", exactly=32)
-            about = [r.uint(name) for name in ("reading", "records", "without text")] if r.left else [2, 0, 0]
-            self.reading, self.records, self.without_text = about
-            r.end()
-            self.keys = KeysReader(whole._replace(start=len(MAGIC), size=end - len(MAGIC)))
-        except (DecodeError, OperatingError) as error:
-            self._file.close()
-            step = "name the file that `attest dataset --overlap` wrote: it ends in .overlap"
-            raise OperatingError("OVERLAP-01", f"{path} is not an n-gram index, or is damaged", step) from error
+        self.keys: KeyProver
+        with ExitStack() as stack:
+            self._file = stack.enter_context(open_index_file(path))
+            head = read_head(path, self._file, NGRAMS_HEAD)
+            try:
+                if head is None:
+                    whole = IndexSection(path, self._file, 0, self._file.seek(0, os.SEEK_END))
+                    fields, end = whole.read_footer(MAGIC, _DOMAIN)
+                    self.keys = KeysReader(whole._replace(start=len(MAGIC), size=end - len(MAGIC)))
+                else:
+                    fields = head.fields
+                    self.keys = StoredKeys(path, head.build, head.levels[0])
+                self._read_fields(fields)
+            except (DecodeError, OperatingError) as error:
+                if error.code.startswith("LOCATION-"):
+                    raise
+                step = "name the file that `attest dataset --overlap` wrote: it ends in .overlap"
+                raise OperatingError("OVERLAP-01", f"{path} is not an n-gram index, or is damaged", step) from error
+            stack.pop_all()
         self.root, self.kept = self.keys.roots.records, self.keys.roots.distinct
         self.is_blinded = self.keys.roots.keys_root is not None
+
+    def _read_fields(self, r: ArrayReader) -> None:
+        self.epoch, self.one_in = r.bytes("epoch", exactly=32), r.uint("one in")
+        self.records_root = r.bytes("records root", exactly=32)
+        about = [r.uint(name) for name in ("reading", "records", "without text")] if r.left else [2, 0, 0]
+        self.reading, self.records, self.without_text = about
+        r.end()
 
     def __enter__(self) -> Self:
         return self

@@ -12,7 +12,7 @@ from numpy.typing import NDArray
 from glasslog.detection.watermark.token_pair_score_table import Table
 from glasslog.predicates.field_types import TENSORS
 from glasslog_artifacts.progress_steps import Steps, count_steps
-from glasslog_host.errors import refuse
+from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
 from glasslog_lab._detection.watermark.language_models import LanguageModel
 from glasslog_lab._detection.watermark.measurement_plan import TOKENIZER, Plan, describe_plan, make_table_header
@@ -122,7 +122,7 @@ class OwnerExamination:
             fact = f"the reference {name} lacks the plan's tokenizer, and its own cannot be used"
             refuse("COINS-21", fact, "name a reference with the plan's tokenizer, or one that the plan does not list")
         fact = f"the reference {name} lacks the suspect's tokenizer, and is not listed in the plan with the plan's"
-        refuse("COINS-21", fact, _OTHER_REFERENCE)
+        raise OperatingError("COINS-21", fact, _OTHER_REFERENCE)
 
     def _match_reference(self, tokenizer: Tokenizer, known: NDArray[np.bool_]) -> tuple[MatchedModel, ScoredPairs]:
         """Return the reference, and the candidates that both it and the suspect can score."""

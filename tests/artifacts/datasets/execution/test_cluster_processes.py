@@ -57,7 +57,7 @@ class Worker(Executor):
         monkeypatch.setattr(cluster, "open_cluster", self._open)
 
     @contextmanager
-    def _open(self, _address: str) -> Generator[task_executors.ClusterExecutor]:
+    def _open(self, _address: str, **_options: object) -> Generator[task_executors.ClusterExecutor]:
         yield task_executors.ClusterExecutor(self, lambda: 2)
 
     def submit(self, fn: Callable[..., Any], /, *args: Any, **_: Any) -> Future[Any]:
@@ -71,15 +71,22 @@ class Worker(Executor):
 
 
 def test_neither_secret_nor_record_travels(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    worker, said = Worker(monkeypatch), list[str]()
+    worker = Worker(monkeypatch)
     (folder / "g.jsonl").write_bytes((folder / "b.jsonl").read_bytes().decode().encode("utf-16"))
-    found = measure_all(folder, ExecutionOptions(scheduler="there", report=said.append), secret=7, overlap=True)
+    found = measure_all(folder, ExecutionOptions(scheduler="there"), secret=7, overlap=True)
     assert found == measure_all(folder, ExecutionOptions(jobs=1), secret=7, overlap=True)
-    assert "'g.jsonl' was digested locally: workers cannot read it in ranges" in said
     wire = b"".join(worker.wire)
-    assert wire.count(b"_key_ranges") > 5
     assert wire.count(b"read_batch") > 2
     assert not [one for one in (blind(7).secret, b"Blinding", b"lazy dog", b"two and") if one in wire]
+
+
+def test_file_that_is_too_large_for_a_worker_is_digested_locally(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    Worker(monkeypatch)
+    monkeypatch.setattr(cluster, "WHOLE_BYTES_MAX", (folder / "b.jsonl").stat().st_size - 1)
+    said = list[str]()
+    found = measure_all(folder, ExecutionOptions(scheduler="there", report=said.append))
+    assert found == measure_all(folder, ExecutionOptions(jobs=1))
+    assert "'b.jsonl' is too large for a worker and is digested locally, unless --index is a URL" in said
 
 
 @pytest.mark.parametrize("name", ["a07.jsonl", "b.jsonl", "d.jsonl.gz"])
