@@ -51,6 +51,7 @@ from glasslog_api.withdraw.pins import (
 )
 from glasslog_api.withdraw.stopped import as_release, find_stopped, list_related
 from glasslog_api.withdraw.veto import PinCopy, choose_releases, list_foreign_releases, name_release
+from glasslog_artifacts.datasets.index.index_location import is_index_url
 from glasslog_host.advice import python_interface
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import OperatingError, as_operating, refuse
@@ -294,7 +295,7 @@ def _plan(search: AuthorSearch, text: str, request: _Request) -> _Plan:
         author, text = None, rest
     if _is_released(own, text):
         return _plan_release(search, *_split_title(text), request)
-    if not is_source(rest) or text.startswith((f"{RECORDS}:", f"{STATEMENT}:")):
+    if not is_source(rest) or text.startswith((f"{RECORDS}:", f"{STATEMENT}:")) or is_index_url(text):
         return _plan_dataset_or_veto(search, text, request)
     try:
         found = find_pins(search, rest, is_veto=request.is_for_cause, author=author)

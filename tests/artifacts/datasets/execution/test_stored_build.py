@@ -1,4 +1,4 @@
-"""An index that is built in a store equals one machine's, is updated cheaply, and never proves anything false (D36, D37).
+"""A stored index equals one machine's, is updated cheaply, and never proves anything false (D36, D37).
 
 fsspec's ``local://`` is a store that needs no server. ``test_stored_build_processes.py`` uses S3 and Dask.
 """

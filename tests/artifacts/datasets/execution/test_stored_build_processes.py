@@ -162,9 +162,8 @@ dataset, index, secret, scheduler, stage = sys.argv[1:]
 def kill(now, done, total):
     if now == stage and 4 * done >= total:
         os.kill(os.getpid(), signal.SIGKILL)
-glasslog.attest_dataset(
-    dataset, index=index, secret=secret, scheduler=scheduler, on_progress=kill, source="crawled", answerable=True, one_in=4
-)
+options = {"source": "crawled", "answerable": True, "one_in": 4}
+glasslog.attest_dataset(dataset, index=index, secret=secret, scheduler=scheduler, on_progress=kill, **options)
 """
 
 
