@@ -29,8 +29,7 @@ from glasslog_api.attest.attestation_lookup import (
     is_envelope,
     is_id,
 )
-from glasslog_artifacts.datasets.index.index_location import IndexLocation, is_index_url, locate_index
-from glasslog_artifacts.files.locations import as_location, mask_credentials
+from glasslog_artifacts.files.locations import as_location, is_index_url, mask_credentials
 from glasslog_artifacts.files.placeholder_files import POINTER_BYTES_MAX, recognise_pointer
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import OperatingError, as_operating
@@ -257,7 +256,7 @@ def _resolve_resource(word: str, accepted: ReferenceTarget, field: str, places: 
     if _DIGITS.fullmatch(word):
         fact = f"{word} has {len(word)} hexadecimal digits, and an id has 64"
         raise OperatingError("ATTEST-07", fact, "copy the complete id, or give a digest as ALGORITHM:HEX")
-    if Dataset in accepted.kinds and is_index_url(word) and not word.lower().startswith(("http", "hf:")):
+    if Dataset in accepted.kinds and is_index_url(word) and not word.lower().startswith("http"):
         return _cite_stored_index(word, places)
     if Model in accepted.kinds and _read_digest(word) is None:
         is_hub_model = word.lower().startswith("hf://") and not word[5:].startswith("datasets/")
@@ -291,7 +290,8 @@ def _cite_stored_index(word: str, places: LookupSources) -> Resource:
     except OperatingError as error:
         places.on_note(f"Warning: {mask_credentials(word)} is cited by its URL only, which links no lineage: {error}")
         return parse_resource(word)
-    return Resource(name=locate_index(word).name.removesuffix(".records"), digest={RECORDS: root})
+    name = word.partition("?")[0].rpartition("/")[2]
+    return Resource(name=name.removesuffix(".records"), digest={RECORDS: root})
 
 
 def _cite_model(word: str, field: str, places: LookupSources) -> Resource:
@@ -344,7 +344,7 @@ def read_index_root(path: Path) -> bytes | None:
 
 def read_stored_root(url: str) -> bytes:
     """Return the records root of the dataset index at a URL; raises as ``RecordsIndex``."""
-    with _open_index(locate_index(url)) as index:
+    with _open_index(url) as index:
         return index.exact.roots.records
 
 
@@ -354,7 +354,7 @@ def list_indexed_files(path: Path) -> list[bytes]:
         return [file.sha256 for file in index.files()]
 
 
-def _open_index(path: IndexLocation) -> RecordsIndex:
+def _open_index(path: Path | str) -> RecordsIndex:
     from glasslog_artifacts.datasets.index.index_file import RecordsIndex
 
     return RecordsIndex(path)

@@ -26,9 +26,8 @@ from glasslog_api.attest.attestation_lookup import is_envelope, read_file
 from glasslog_api.attest.references import list_indexed_files, read_index_root, read_stored_root
 from glasslog_api.publish.author_search import AuthorSearch
 from glasslog_api.publish.base_citation import is_log_index
-from glasslog_artifacts.datasets.index.index_location import is_index_url
 from glasslog_artifacts.files.file_listing import walk
-from glasslog_artifacts.files.locations import mask_credentials
+from glasslog_artifacts.files.locations import is_index_url, mask_credentials
 from glasslog_artifacts.model_layout import RECORDS_FOLDER
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import digest_file

@@ -51,7 +51,7 @@ from glasslog_api.withdraw.pins import (
 )
 from glasslog_api.withdraw.stopped import as_release, find_stopped, list_related
 from glasslog_api.withdraw.veto import PinCopy, choose_releases, list_foreign_releases, name_release
-from glasslog_artifacts.datasets.index.index_location import is_index_url
+from glasslog_artifacts.files.locations import is_index_url
 from glasslog_host.advice import python_interface
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import OperatingError, as_operating, refuse

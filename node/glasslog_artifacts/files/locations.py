@@ -170,6 +170,13 @@ def is_url(word: str) -> bool:
     return _URL.match(word) is not None
 
 
+def is_index_url(word: str) -> bool:
+    """Return whether a word is the URL of a record index, where it could also name a dataset or a model."""
+    if not is_url(word) or word.lower().startswith("hf:"):  # a repository of the Hub can have any name
+        return False
+    return word.partition("?")[0].endswith(".records")
+
+
 def mask_credentials(url: str) -> str:
     """Return a URL with its user, password and query replaced by ``***``."""
     found = _USER.search(url)

@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 import typer
 
 from glasslog.text.plurals import count_of
-from glasslog_artifacts.datasets.index.index_location import IndexLocation, is_index_url, locate_index
+from glasslog_artifacts.datasets.index.index_location import IndexLocation, locate_index
+from glasslog_artifacts.files.locations import is_index_url, resolve
 from glasslog_cli.options import location_option, with_headings, with_options
 from glasslog_cli.output import print_error, print_result
 from glasslog_cli.publish.destination import Destination, check_destination, emit, with_destination
@@ -278,14 +279,10 @@ def _replay_command(
 
 
 def _resolve_models(options: _Options) -> list[Path]:
-    from glasslog_artifacts.files.locations import resolve
-
     return [resolve(where, weights_only=True).require_path(_NEEDS_FILES) for where in options.base or ()]
 
 
 def _resolve_data(options: _Options) -> list[Path]:
-    from glasslog_artifacts.files.locations import resolve
-
     inputs = [where for where in options.data or () if not is_index_url(where)]
     return [resolve(where, "dataset").require_path(_NEEDS_FILES) for where in inputs]
 

@@ -29,7 +29,7 @@ from glasslog.encoding.codec import ArrayReader
 from glasslog.errors import DecodeError
 from glasslog.records import Blinding
 from glasslog_artifacts.datasets.index import record_key_storage
-from glasslog_artifacts.datasets.index.index_location import AnyLocation, IndexLocation, add_suffix
+from glasslog_artifacts.datasets.index.index_location import AnyLocation, IndexLocation, add_suffix, locate_index
 from glasslog_artifacts.datasets.index.key_proofs import KeyProver, RecordRoots
 from glasslog_artifacts.datasets.index.record_key_storage import IndexSection, KeysReader, KeysWriter
 from glasslog_artifacts.datasets.index.stored_index import (
@@ -150,12 +150,14 @@ def encode_stored_fields(about: IndexMetadata, files: Sequence[DatasetFile]) -> 
 class RecordsIndex:
     """A record index, open for proofs. ``normal`` and ``about`` are None for version 1."""
 
-    def __init__(self, path: IndexLocation) -> None:
-        """Open an index file or a stored index.
+    def __init__(self, path: IndexLocation | str) -> None:
+        """Open an index file or a stored index. A ``str`` can be a path or a URL.
 
         Raises:
             OperatingError: FILE-01 if it is unreadable; DATA-26 if it is invalid or damaged; LOCATION-nn.
         """
+        if isinstance(path, str):
+            path = locate_index(path)
         self._path = path
         self.exact: KeyProver
         self.normal: KeyProver | None = None

@@ -100,11 +100,6 @@ def locate_index(word: str | os.PathLike[str] | StoreUrl) -> IndexLocation:
     return StoreUrl(f"{scheme.lower()}://{rest}")
 
 
-def is_index_url(word: str) -> bool:
-    """Return whether a word is the URL of a record index, where it could also name a dataset or something else."""
-    return is_url(word) and word.partition("?")[0].endswith(".records")
-
-
 def add_suffix(location: AnyLocation, suffix: str) -> AnyLocation:
     """Return the file or object whose name is this one's with a suffix, which may have slashes."""
     if isinstance(location, StoreUrl):
