@@ -12,7 +12,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from glasslog_artifacts.datasets.dataset_digests import ExecutionOptions
+from glasslog_artifacts.datasets.execution.execution_options import ExecutionOptions
 from glasslog_artifacts.progress_steps import READING_BYTES
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.install_command_hints import advise_extra

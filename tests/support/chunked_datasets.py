@@ -12,8 +12,9 @@ from typing import Any
 import pytest
 
 from glasslog.records import Blinding
-from glasslog_artifacts.datasets.dataset_digests import ExecutionOptions, measure_dataset
+from glasslog_artifacts.datasets.dataset_digests import measure_dataset
 from glasslog_artifacts.datasets.execution import resume, scheduler
+from glasslog_artifacts.datasets.execution.execution_options import ExecutionOptions
 from glasslog_artifacts.datasets.ngrams.ngram_index import IndexMaker
 from glasslog_artifacts.datasets.options import ReadOptions
 from glasslog_artifacts.datasets.readers import source_files

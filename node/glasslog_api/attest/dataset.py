@@ -38,11 +38,11 @@ from glasslog_artifacts.datasets.attestation import build_statement, check_facts
 from glasslog_artifacts.datasets.croissant import Croissant
 from glasslog_artifacts.datasets.dataset_digests import (
     DatasetMeasurement,
-    ExecutionOptions,
     load_measurement,
     measure_dataset,
     open_blinding,
 )
+from glasslog_artifacts.datasets.execution.execution_options import ExecutionOptions
 from glasslog_artifacts.datasets.facts import Facts, read_contact, read_facts, read_size
 from glasslog_artifacts.datasets.index.index_file import (
     RecordsIndex,

@@ -11,7 +11,7 @@ import marshal
 import os
 import secrets
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import AbstractContextManager, closing, suppress
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
@@ -23,6 +23,7 @@ from blake3 import blake3
 from glasslog.records import SECRET_BYTES, Blinding
 from glasslog_artifacts.datasets.chunks import FILE_OPENING_BYTES, DigestOptions, Job, digest_job
 from glasslog_artifacts.datasets.croissant import Croissant, DeclaredFile, DigestCheck
+from glasslog_artifacts.datasets.execution.execution_options import ExecutionOptions
 from glasslog_artifacts.datasets.index.index_file import (
     FILES_PART,
     DatasetFile,
@@ -51,7 +52,7 @@ from glasslog_artifacts.files.file_listing import (
 )
 from glasslog_artifacts.files.locations import Location, Where, as_location
 from glasslog_artifacts.files.readable_files import stat_all_readable
-from glasslog_artifacts.progress_steps import READING_BYTES, Steps, count_steps, ignore_progress
+from glasslog_artifacts.progress_steps import READING_BYTES, count_steps
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import read_small, write_atomically
 from glasslog_host.files.file_permissions import advise_privacy, is_private
@@ -186,21 +187,6 @@ class DatasetMeasurement:
     def blinded(self) -> bool:
         """Whether the roots are keyed with a secret, so that a third party cannot test guesses against them."""
         return self.keys_root is not None
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ExecutionOptions:
-    """Parallelism, caching and progress options for measuring a dataset. None of them changes the result (D24).
-
-    ``jobs`` is the number of local processors, by default all. ``scheduler`` is the address of a Dask cluster (D26).
-    ``report`` gets status lines, such as on resuming. With a ``cache``, an unchanged dataset is not read again (D27).
-    """
-
-    jobs: int | None = None
-    scheduler: str | None = None
-    cache: Cache | None = None
-    on_steps: Steps = ignore_progress
-    report: Callable[[str], object] = lambda _line: None
 
 
 class NgramConsumer(Protocol):

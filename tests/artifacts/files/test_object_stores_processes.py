@@ -16,7 +16,8 @@ from typing import Any
 import pytest
 
 from glasslog_artifacts import progress
-from glasslog_artifacts.datasets.dataset_digests import ExecutionOptions, measure_dataset
+from glasslog_artifacts.datasets.dataset_digests import measure_dataset
+from glasslog_artifacts.datasets.execution.execution_options import ExecutionOptions
 from glasslog_artifacts.files import object_stores
 from glasslog_artifacts.files.digest_cache import Cache
 from glasslog_artifacts.files.locations import Where, resolve

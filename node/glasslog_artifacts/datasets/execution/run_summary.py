@@ -1,4 +1,4 @@
-"""What a dataset run has found so far, apart from the record keys."""
+"""The findings of a dataset run so far, apart from the record keys."""
 
 from __future__ import annotations
 

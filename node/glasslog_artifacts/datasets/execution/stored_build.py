@@ -11,7 +11,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from functools import cached_property
-from typing import TYPE_CHECKING, TypeVar, TypeVarTuple
+from typing import TypeVar, TypeVarTuple
 
 from glasslog.crypto import merkle
 from glasslog.encoding import codec
@@ -21,6 +21,7 @@ from glasslog_artifacts.byte_sizes import format_size
 from glasslog_artifacts.datasets.chunks import Job, digest_job
 from glasslog_artifacts.datasets.execution.checksums import derive_key
 from glasslog_artifacts.datasets.execution.cluster import open_checked_cluster
+from glasslog_artifacts.datasets.execution.execution_options import ExecutionOptions
 from glasslog_artifacts.datasets.execution.file_groups import FileGroup, describe_file, list_files, make_groups
 from glasslog_artifacts.datasets.execution.group_merging import GroupMerger, KeyRange, Part, Receipt
 from glasslog_artifacts.datasets.execution.group_reading import GroupKeys, GroupReader
@@ -42,9 +43,6 @@ from glasslog_host.process_pool import open_process_pool
 from glasslog_host.processor_count import count_processors
 from glasslog_host.task_executors import Executor, InlineExecutor, in_order
 from glasslog_host.text_files import quote
-
-if TYPE_CHECKING:
-    from glasslog_artifacts.datasets.dataset_digests import ExecutionOptions
 
 _T = TypeVar("_T")
 _Arguments = TypeVarTuple("_Arguments")

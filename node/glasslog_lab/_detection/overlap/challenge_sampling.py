@@ -17,7 +17,8 @@ from glasslog.detection.overlap.challenge_file_formats import (
 )
 from glasslog.detection.overlap.overlap_inputs import AttestedIndex, OverlapCase, Side
 from glasslog.records import Blinding, encode_proof
-from glasslog_artifacts.datasets.dataset_digests import ExecutionOptions, measure_dataset
+from glasslog_artifacts.datasets.dataset_digests import measure_dataset
+from glasslog_artifacts.datasets.execution.execution_options import ExecutionOptions
 from glasslog_artifacts.datasets.execution.scheduler import OnRecords
 from glasslog_artifacts.datasets.index.index_file import RecordsIndex
 from glasslog_artifacts.datasets.ngrams.record_texts import (

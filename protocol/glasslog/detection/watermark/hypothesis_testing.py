@@ -18,7 +18,7 @@ from glasslog.detection.publisher_checks import PUBLISHER_RULE, check_trust
 from glasslog.detection.watermark.g_value_scoring import correlate, max_z_score
 from glasslog.detection.watermark.key_commitment_proof import CaseEntry, VerifiedCase
 from glasslog.detection.watermark.multiple_testing import LogCounts, is_for_case, list_tries
-from glasslog.detection.watermark.token_pair_score_table import Table
+from glasslog.detection.watermark.token_pair_score_table import Table, has_probabilities
 from glasslog.encoding.codec import Value
 from glasslog.errors import DecodeError
 from glasslog.ledger.timestamps import format_timestamp
@@ -399,7 +399,7 @@ def _list_replaced_inputs(table: Table, case: VerifiedCase) -> list[str]:
 
     Probabilities that were forged with the key make any suspect correlate with it, and no other check can see that.
     """
-    if case.text_plan.probabilities is None and not table.has_probabilities:
+    if case.text_plan.probabilities is None and not has_probabilities(table):
         return []
     unplanned = _list_unplanned(table, case)
     if unplanned == ["temperature"] and table.about["plan"].get("temperature") == "1":

@@ -48,12 +48,6 @@ class Table:
     packed: bytes
     texts: bytes = b""
 
-    @property
-    def has_probabilities(self) -> bool:
-        """Whether the plan that was used for measuring has the owner's probabilities."""
-        plan = self.about.get("plan")
-        return isinstance(plan, dict) and "probabilities" in plan
-
     def entries(self) -> Iterator[tuple[int, int, int]]:
         """Yield previous token, candidate token and score for each pair, in order."""
         return _ENTRY.iter_unpack(self.packed)
@@ -70,7 +64,7 @@ class Table:
         """Serialize the table."""
         more = {"texts": len(self.texts) // _ENTRY.size} if self.texts else {}
         line = json.dumps({**self.about, "layers": self.layers, **more}, sort_keys=True, separators=(",", ":"))
-        head = TABLE_HEAD_V2 if self.has_probabilities else TABLE_HEAD
+        head = TABLE_HEAD_V2 if has_probabilities(self) else TABLE_HEAD
         return head + line.encode() + b"\n" + self.packed + self.texts
 
     @classmethod
@@ -109,6 +103,12 @@ def make_table(
         DecodeError: COINS-09 if a score is not finite.
     """
     return Table(about, layers, _pack(measured), _pack(texts))
+
+
+def has_probabilities(table: Table) -> bool:
+    """Return whether the plan that was used for measuring has the owner's probabilities."""
+    plan = table.about.get("plan")
+    return isinstance(plan, dict) and "probabilities" in plan
 
 
 def read_columns(packed: bytes) -> tuple[array[int], array[int], array[int]]:

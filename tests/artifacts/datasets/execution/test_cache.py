@@ -17,7 +17,8 @@ import pytest
 
 from glasslog.records import record_digest
 from glasslog_artifacts.datasets import dataset_digests
-from glasslog_artifacts.datasets.dataset_digests import DatasetMeasurement, ExecutionOptions, measure_dataset
+from glasslog_artifacts.datasets.dataset_digests import DatasetMeasurement, measure_dataset
+from glasslog_artifacts.datasets.execution.execution_options import ExecutionOptions
 from glasslog_artifacts.datasets.index import index_file as index_module
 from glasslog_artifacts.datasets.index.index_file import RecordsIndex
 from glasslog_artifacts.datasets.options import ReadOptions

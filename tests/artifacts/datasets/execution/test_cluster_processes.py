@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from glasslog_artifacts.datasets.dataset_digests import ExecutionOptions
 from glasslog_artifacts.datasets.execution import cluster, scheduler
+from glasslog_artifacts.datasets.execution.execution_options import ExecutionOptions
 from glasslog_host import task_executors
 from glasslog_trials.local_dask_cluster import open_local_cluster
 from support.chunked_datasets import blind, measure_all, shrink, write_folder

@@ -14,8 +14,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from glasslog_artifacts.datasets.dataset_digests import ExecutionOptions, measure_dataset
+from glasslog_artifacts.datasets.dataset_digests import measure_dataset
 from glasslog_artifacts.datasets.execution import resume
+from glasslog_artifacts.datasets.execution.execution_options import ExecutionOptions
 from glasslog_artifacts.datasets.execution.scheduler import TaskResult
 from glasslog_artifacts.datasets.index import sorting
 from glasslog_host.files.locks import hold_lock

@@ -18,9 +18,10 @@ import psutil  # type: ignore[import-untyped]  # publishes no types
 import pytest
 
 from glasslog_artifacts import progress
-from glasslog_artifacts.datasets.dataset_digests import ExecutionOptions, measure_dataset, open_blinding
+from glasslog_artifacts.datasets.dataset_digests import measure_dataset, open_blinding
 from glasslog_artifacts.datasets.execution import scheduler
 from glasslog_artifacts.datasets.execution import scheduler as tasks
+from glasslog_artifacts.datasets.execution.execution_options import ExecutionOptions
 from glasslog_artifacts.datasets.options import ReadOptions
 from glasslog_host import process_pool, processor_count
 from glasslog_host.task_executors import ThreadExecutor
