@@ -28,6 +28,7 @@ NO_WORKERS_SECONDS = 60.0  # a cluster without workers may be about to replace i
 RESUBMIT_SECONDS = 600.0  # a worker may hang, and Dask may lose a result
 _PREFETCH_MAX = 512
 _ENCRYPTED = ("tls://", "wss://")
+_SET_TLS = "set ca-file, client.cert and client.key under distributed.comm.tls in Dask's configuration"
 _SCHEDULER = re.compile(r"(?:tcp|tls|ws|wss)://[^\s/]+:[0-9]{1,5}")
 
 _T = TypeVar("_T")
@@ -196,8 +197,8 @@ def open_cluster(
         _refuse_cleartext(address)
     try:
         client = distributed.Client(address, timeout=CONNECT_SECONDS, set_as_default=False)
-    except (OSError, TimeoutError, ValueError) as error:
-        raise OperatingError("CLUSTER-02", f"no Dask scheduler answers at {address}", "check --scheduler") from error
+    except (OSError, TimeoutError, ValueError, TypeError, RuntimeError) as error:
+        raise _explain_connection(address, error) from error
     with client:
         if not (workers := client.nthreads()):
             refuse("CLUSTER-02", f"the cluster at {address} has no workers", "start some: dask worker")
@@ -215,6 +216,23 @@ def open_cluster(
 
         dask = client.get_executor(pure=False, retries=2, workers=hosts)
         yield ClusterExecutor(dask, count_threads, NO_WORKERS_SECONDS if patience is None else patience)
+
+
+def _explain_connection(address: str, error: Exception) -> OperatingError:
+    """Distinguish an absent scheduler from a mistake in Dask's TLS settings."""
+    from ssl import SSLError
+
+    if isinstance(error, TypeError) and address.startswith(_ENCRYPTED):  # Dask has no TLS context
+        return OperatingError("CLUSTER-02", f"{address} needs TLS certificates, and Dask has none here", _SET_TLS)
+    if "encryption required" in str(error):
+        fact = f"Dask's configuration requires encryption, and {address} is not encrypted"
+        return OperatingError("CLUSTER-02", fact, "give the scheduler's tls:// address as --scheduler")
+    cause: BaseException | None = error
+    while cause is not None:
+        if isinstance(cause, SSLError | FileNotFoundError):
+            return OperatingError("CLUSTER-02", f"cannot set up TLS with {address}: {cause}", _SET_TLS)
+        cause = cause.__cause__
+    return OperatingError("CLUSTER-02", f"no Dask scheduler answers at {address}", "check --scheduler")
 
 
 def _is_loopback(address: str) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Generator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -45,7 +45,6 @@ from glasslog_artifacts.datasets.dataset_digests import (
 from glasslog_artifacts.datasets.execution.execution_options import ExecutionOptions
 from glasslog_artifacts.datasets.facts import Facts, read_contact, read_facts, read_size
 from glasslog_artifacts.datasets.index.index_file import (
-    RecordsIndex,
     find_answerable_index,
     find_work_folder,
     keep_manifest,
@@ -55,17 +54,17 @@ from glasslog_artifacts.datasets.index.index_location import (
     IndexLocation,
     StoreUrl,
     add_suffix,
-    exists,
     find_default_secret,
     find_local_name,
     locate_index,
 )
+from glasslog_artifacts.datasets.index.stored_destination import check_destination
 from glasslog_artifacts.datasets.options import ReadOptions
 from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder
 from glasslog_artifacts.files.file_listing import reduced_gc
 from glasslog_artifacts.files.locations import Location, as_location, is_url
 from glasslog_host.advice import python_interface
-from glasslog_host.errors import OperatingError, as_operating, refuse
+from glasslog_host.errors import as_operating, refuse
 from glasslog_host.native_extension import describe_native_extension
 from glasslog_host.shell_commands import format_command
 
@@ -306,8 +305,9 @@ def index_dataset(  # noqa: PLR0913  optional keyword arguments
     is_local = not is_url(location.text)
     index = index or Path(f"{Path(location.text).resolve().name if is_local else location.name}.records")
     secret = None if plain else secret or find_default_secret(index)
-    if isinstance(index, StoreUrl) and secret is not None and not secret.exists():
-        _refuse_second_secret(index, secret)
+    if isinstance(index, StoreUrl):  # before a new secret is written, so that a refusal leaves none behind
+        existing = open_blinding(secret) if secret is not None and secret.exists() else None
+        check_destination(index, location, existing)
     means = ExecutionOptions(
         jobs=jobs,
         scheduler=scheduler,
@@ -351,16 +351,6 @@ def _read_description(path: Path | None) -> tuple[Croissant | None, tuple[Facts 
 
     croissant = open_croissant(path)
     return croissant, read_croissant_facts(croissant)
-
-
-def _refuse_second_secret(index: StoreUrl, secret: Path) -> None:
-    """Refuse to replace a stored index because the command runs in another folder than the one with its secret."""
-    with suppress(OperatingError), RecordsIndex(index) as stored:
-        if stored.exact.roots.keys_root is None:
-            return
-    if exists(index):
-        fact = f"{index} already exists, and there is no {secret} here: a new secret would give another root"
-        refuse("DATA-30", fact, "name its secret with --secret, or name another --index")
 
 
 def _open_index(

@@ -38,6 +38,7 @@ from glasslog_artifacts.datasets.index.index_file import (
 from glasslog_artifacts.datasets.index.index_location import IndexLocation, StoreUrl, add_suffix
 from glasslog_artifacts.datasets.index.key_proofs import RecordRoots
 from glasslog_artifacts.datasets.index.record_key_storage import KeysWriter
+from glasslog_artifacts.datasets.index.stored_destination import suggest_index_url
 from glasslog_artifacts.datasets.index.stored_index import RECORDS_HEAD
 from glasslog_artifacts.datasets.index.tree_hashing import hash_bucket_keys
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadOptions, ReadPlan
@@ -223,7 +224,7 @@ def measure_dataset(  # noqa: PLR0913  all but two are optional keywords
 
     ``croissant`` selects the files next to it and declares digests to check. Files in ``apart``, such as the secret,
     are excluded from the dataset. ``on_records`` gets all records in batches; they are then read in this thread, from
-    the start, and the index must be a file.
+    the start, and the index must be a file. Check an index's URL with ``check_destination`` first.
 
     Raises:
         OperatingError: DATA-nn, which leaves no index behind; CLUSTER-nn; LOCATION-nn.
@@ -328,7 +329,7 @@ def _adapt_execution(execution: ExecutionOptions, location: Location, index: Ind
     """Adapt the options to a location: a store that allows one connection is read by one process."""
     if execution.scheduler is not None and isinstance(index, Path) and location.path is None:
         fact = f"{location} is not on a local disk, and with a local index the workers of --scheduler read only those"
-        refuse("LOCATION-05", fact, f"keep the index in the store too: --index {location.text.rstrip('/')}.records")
+        refuse("LOCATION-05", fact, f"keep the index in the store too: --index {suggest_index_url(location)}")
     return (
         replace(execution, jobs=1)
         if location.objects is not None and location.objects.store.connections == 1

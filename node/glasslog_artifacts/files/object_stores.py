@@ -63,6 +63,7 @@ _REGISTRY_URL = re.compile(r"(?:oci|oras)://(?P<reference>(?:localhost|[\w-]+[.:
 _AWS_SETTINGS = (
     "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or AWS_PROFILE; for a public bucket, FSSPEC_S3_ANON=true"
 )
+_AWS_WRITING = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or AWS_PROFILE to credentials that may write there"
 
 
 @dataclass(eq=False)
@@ -106,7 +107,8 @@ class Store:
         if not self.has_credentials and str(error) and self.scheme not in _WEB:
             reason = re.sub(r"\?[^\s'\"]+", "?***", str(error)).rstrip(".")[:300]
         if isinstance(error, PermissionError) or status in {401, 403} or "Credential" in type(error).__name__:
-            return OperatingError("LOCATION-03", f"{failed}: {reason}", _AWS_SETTINGS if self.scheme in _S3 else None)
+            settings = _AWS_WRITING if action == "write" else _AWS_SETTINGS
+            return OperatingError("LOCATION-03", f"{failed}: {reason}", settings if self.scheme in _S3 else None)
         if isinstance(error, FileNotFoundError) and (status == 404 or cause is error or self.scheme not in _WEB):
             return OperatingError("FILE-01", f"{failed}: it does not exist", "check the bucket and the path")
         step = "check the network and AWS_ENDPOINT_URL, then run the command again" if self.scheme in _S3 else None

@@ -115,7 +115,7 @@ def _find_indexes(folder: Path, question: TextQuestion, path: Path) -> list[Path
                 found.setdefault(opened.exact.roots.records, index)
     if not found:
         fact = f"{folder.resolve()} has no index of a dataset that {path} names"
-        refuse("DATA-07", fact, "name the dataset's index, or the folder that has it")
+        refuse("DATA-07", fact, "name the dataset's index by its path or URL, or the folder that has it")
     return list(found.values())
 
 

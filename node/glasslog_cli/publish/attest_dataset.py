@@ -80,7 +80,7 @@ Scheduler = Annotated[
     str | None,
     typer.Option(
         metavar="tcp://HOST:PORT",
-        help="A Dask cluster whose workers see the same files. For an object store, --index must be a URL too.",
+        help="A Dask cluster (tcp:// or tls://) that sees the same files. For an object store, --index is a URL too.",
     ),
 ]
 UseCache = Annotated[bool, typer.Option("--cache/--no-cache", help="Reuse the existing index if no file has changed.")]

@@ -315,7 +315,7 @@ def _show(items: Sequence[bytes], to: Destination, beside: Mapping[str, Any]) ->
     for item, (entry, explanation) in zip(items, shown, strict=True):
         print_text(f"{entry}\n")
         print_line(f"  {explanation}")
-        print_error(f"  id {_id(item)}; {len(item)} bytes plus its position. Nothing was sent or written")
+        print_error(f"  id {_id(item)}; {len(item)} bytes plus its position. It was neither sent nor saved")
 
 
 def _format(suffix: str, statements: Sequence[Statement], items: Sequence[bytes]) -> bytes:

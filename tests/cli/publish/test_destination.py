@@ -84,7 +84,7 @@ def test_what_is_shown_is_what_leaves_and_nothing_leaves(tmp_path: Path, capsys:
     shown = [bytes.fromhex(line.partition("<number>")[2]) for line in out.splitlines() if "<number>" in line]
     assert shown == [encode_statement(one) for one in TWO]
     assert [line for line in out.splitlines() if "6b6c61622e6578616d706c65<number>" in line], "the author's name"
-    assert err.count("Nothing was sent or written") == 2
+    assert err.count("It was neither sent nor saved") == 2
     assert sorted(tmp_path.iterdir()) == before
     emit(TWO, Destination(show_public=True, as_json=True))
     said = json.loads(capsys.readouterr().out)

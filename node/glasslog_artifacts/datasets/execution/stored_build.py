@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from functools import cached_property
 from typing import TypeVar, TypeVarTuple
@@ -28,9 +28,10 @@ from glasslog_artifacts.datasets.execution.group_reading import GroupKeys, Group
 from glasslog_artifacts.datasets.execution.run_summary import RunSummary
 from glasslog_artifacts.datasets.index import stored_index
 from glasslog_artifacts.datasets.index.index_file import LEVELS
-from glasslog_artifacts.datasets.index.index_location import StoreUrl, add_suffix, exists, read_range
+from glasslog_artifacts.datasets.index.index_location import StoreUrl, add_suffix
 from glasslog_artifacts.datasets.index.key_proofs import RecordRoots
 from glasslog_artifacts.datasets.index.sorting import ENTRY_BYTES
+from glasslog_artifacts.datasets.index.stored_destination import check_secret, keep_replaced_heads
 from glasslog_artifacts.datasets.index.stored_index import StoredLevel, name_range, name_slice
 from glasslog_artifacts.datasets.index.tree_paths import TABLE_BITS_MAX, build_table
 from glasslog_artifacts.datasets.options import ReadPlan
@@ -49,8 +50,6 @@ _Arguments = TypeVarTuple("_Arguments")
 
 RANGE_KEYS = 1 << 19  # a range has at most about this many, until there are 4,096 ranges
 SLICE_KEYS_MIN = 1 << 22  # a power of two, so that a slice is a subtree of the order tree
-_READ_ONLY = ("http", "https", "hf")
-_ANY_INDEX = b"glasslog-"  # with which every kind of index begins
 _WORD_BYTES = 6  # of English prose, with its space
 _COMPRESSION = 3  # the usual ratio for prose
 
@@ -60,21 +59,24 @@ class StoredBuild:
 
     def __init__(self, job: Job, planned: ReadPlan, dataset: Location, index: StoreUrl, how: ExecutionOptions) -> None:
         """List the stored groups, and divide the files; raises OperatingError LOCATION-nn."""
-        _check_destination(index, dataset)
         # --tmp names a folder on this machine.
         self._job = job if how.scheduler is None else replace(job, options=replace(job.options, tmp=None))
         self._planned = planned
         self._dataset = dataset
+        self._index = index
         self._how = how
         self._key = derive_key(digest_job(job), "stored index")
         self._groups_folder = add_suffix(index, ".groups")
         self._files = list_files(planned)
         stored = {} if how.cache is None else self._groups_folder.list_sizes()
         self._groups = make_groups(self._files, self._key, stored)
+        if stored and not any(group.is_stored for group in self._groups):
+            causes = "another secret, other options, another release or other files"
+            how.report(f"{self._groups_folder}/ has only the results of a run with {causes}, so all files are read")
         self._keys = list[GroupKeys]()
         self._content = b""  # a digest of the files that were read, and of how they were read
         self._workers: Executor = InlineExecutor()
-        self._heads = list[tuple[StoreUrl, str, bytes]]()
+        self._heads = dict[StoreUrl, bytes]()
 
     @contextmanager
     def running(self) -> Generator[None]:
@@ -198,8 +200,15 @@ class StoredBuild:
         started = (self._workers.start(_return_error, function, arguments) for arguments in tasks)
         for result in in_order(started, lambda: self._workers.prefetch):
             if isinstance(result, OperatingError):
-                raise result
+                raise self._blame_worker(result)
             yield result
+
+    def _blame_worker(self, error: OperatingError) -> OperatingError:
+        """Say that it was a worker that the store refused, because the command's own credentials may be right."""
+        if self._how.scheduler is None or error.code != "LOCATION-03":
+            return error
+        step = "start the workers with credentials of their own that may read the dataset and write the index"
+        return OperatingError(error.code, f"a worker {error.fact}", step)
 
     def _check_unchanged(self) -> None:
         """List the files again. A worker cannot notice a change to a file that it has finished.
@@ -217,31 +226,18 @@ class StoredBuild:
 
     def add_head(self, head: StoreUrl, kind: str, levels: Sequence[StoredLevel], fields: Sequence[codec.Value]) -> None:
         """Prepare an index's head, which ``publish`` writes."""
-        self._heads.append((head, kind, stored_index.encode_head(kind, self._build, levels, fields)))
+        self._heads[head] = stored_index.encode_head(kind, self._build, levels, fields)
 
     def publish(self) -> None:
-        """Write the heads, which makes the index visible; raises OperatingError DATA-12 or LOCATION-nn."""
+        """Write the heads, which makes the index visible; raises OperatingError DATA-12, DATA-30 or LOCATION-nn."""
         self._check_unchanged()
-        for head, kind, encoded in self._heads:
-            replaced = None
-            with suppress(OperatingError), stored_index.open_index_file(head) as file:
-                replaced = stored_index.read_head(head, file, kind)
+        check_secret(self._index, self._job.keying.blinding)  # another command may have finished meanwhile
+        ngram_heads = [head for head in self._heads if head != self._index]
+        kept = keep_replaced_heads(self._index, ngram_heads, self._build)
+        for head, encoded in self._heads.items():
             head.write(encoded)
-            if replaced is not None and replaced.build != self._build:
-                unused = stored_index.find_parts(head, replaced.build)
-                self._how.report(f"{unused}/ has the parts of the index that was replaced, and is not deleted")
-
-
-def _check_destination(index: StoreUrl, dataset: Location) -> None:
-    """Refuse an index that cannot be written, is inside its dataset, or would replace other data."""
-    if index.connect()[0].scheme in _READ_ONLY:
-        refuse("LOCATION-05", f"cannot write {index}: it is read-only", "name an object store, as in s3://BUCKET/NAME")
-    folder = dataset.text.rstrip("/")
-    if str(index).startswith(f"{folder}/"):
-        step = f"put it beside the dataset: --index {folder}.records"
-        refuse("DATA-34", f"{index} is inside the dataset, of which it would become a part", step)
-    if exists(index) and not _ANY_INDEX.startswith(read_range(index, 0, len(_ANY_INDEX))):
-        refuse("FILE-10", f"{index} already exists, and is not an index", "name another --index, or delete that object")
+        if kept is not None:
+            self._how.report(f"the earlier index is now {kept}, which answers for the earlier attestation")
 
 
 def _return_error(function: Callable[[*_Arguments], _T], arguments: tuple[*_Arguments]) -> _T | OperatingError:

@@ -63,8 +63,20 @@ class StoreUrl:
         """Return the size of each object in this folder, by name; raises OperatingError LOCATION-nn."""
         store, path = self.connect()
         with store.explaining("list"):
-            listing = store.system.find(path, detail=True)
+            try:
+                listing = store.system.find(path, detail=True)
+            except FileNotFoundError:  # an absent folder is merely empty
+                refuse("FILE-01", f"the bucket of {store.text} does not exist", "create it, or name another --index")
         return {name.rpartition("/")[2]: info["size"] for name, info in listing.items()}
+
+    def is_folder(self) -> bool:
+        """Return whether other objects have this name as their folder; raises OperatingError LOCATION-nn."""
+        store, path = self.connect()
+        with store.explaining("read", self.name):
+            try:
+                return bool(store.system.info(path)["type"] == "directory")
+            except FileNotFoundError:
+                return False
 
 
 IndexLocation: TypeAlias = Path | StoreUrl

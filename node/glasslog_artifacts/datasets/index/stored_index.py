@@ -2,7 +2,7 @@
 
 The head has the index's name, and is written last. It is the magic line, a CBOR array, and the SHA-256 of both. The
 parts are in the folder ``NAME.parts/BUILD/``, where the build is a digest of all that they depend on. So a new index
-never changes the parts of the one that it replaces.
+never changes the parts of the one that it replaces. The replaced heads are copied into their own build's folder.
 
 A part for a key range has its sorted entries, their prefix table, and a receipt. A part for a slice of the dataset's
 order has its keys, the hashes of its tiles, and a receipt. Only the build reads a receipt.
@@ -11,12 +11,13 @@ order has its keys, the hashes of its tiles, and a receipt. Only the build reads
 from __future__ import annotations
 
 import io
+import re
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property, lru_cache, partial
 from hashlib import sha256
 from pathlib import Path
-from typing import BinaryIO, NamedTuple, NoReturn
+from typing import BinaryIO, NamedTuple, NoReturn, overload
 
 from glasslog.crypto import merkle
 from glasslog.crypto.merkle import HASH_BYTES
@@ -25,7 +26,12 @@ from glasslog.encoding.codec import ArrayReader
 from glasslog.errors import DecodeError
 from glasslog.records import Branch
 from glasslog.records.proof import KEY_BYTES
-from glasslog_artifacts.datasets.index.index_location import AnyLocation, IndexLocation, add_suffix, read_range
+from glasslog_artifacts.datasets.index.index_location import (
+    IndexLocation,
+    StoreUrl,
+    add_suffix,
+    read_range,
+)
 from glasslog_artifacts.datasets.index.key_proofs import KeyProver, RecordRoots
 from glasslog_artifacts.datasets.index.sorting import ENTRY_BYTES
 from glasslog_artifacts.datasets.index.tree_hashing import TILE
@@ -73,9 +79,22 @@ class Head(NamedTuple):
     fields: ArrayReader
 
 
-def find_parts(head: AnyLocation, build: bytes) -> AnyLocation:
-    """Return the folder of an index's parts."""
-    return add_suffix(head, f".parts/{build.hex()}")
+@overload
+def find_parts(head: StoreUrl, build: bytes) -> StoreUrl: ...
+@overload
+def find_parts(head: Path, build: bytes) -> Path: ...
+def find_parts(head: IndexLocation, build: bytes) -> IndexLocation:
+    """Return the folder of an index's parts. A head that was kept in its build's folder still has the same parts."""
+    suffix = f".parts/{build.hex()}"
+    kept_folder = re.compile(rf"[^/]+{re.escape(suffix)}/(?=[^/]+$)")
+    if isinstance(head, StoreUrl):
+        return add_suffix(replace(head, url=kept_folder.sub("", head.url)), suffix)
+    return Path(kept_folder.sub("", head.as_posix()) + suffix)
+
+
+def find_kept_head(index: StoreUrl, head: StoreUrl, build: bytes) -> StoreUrl:
+    """Return the place of a replaced head. It keeps its name, by which the secret and the n-gram index are found."""
+    return add_suffix(find_parts(index, build), f"/{head.name}")
 
 
 def name_range(level: str, number: int) -> str:

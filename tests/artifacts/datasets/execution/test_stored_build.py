@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 from dataclasses import dataclass
 from pathlib import Path
@@ -149,6 +150,49 @@ def test_a_changed_corpus_is_indexed_from_its_unchanged_groups(monkeypatch: pyte
     assert len(corpus.list_groups().items() - before.items()) >= 5
 
 
+@pytest.mark.parametrize("change", ["a shard is removed", "another sampling rate", "no n-grams"])
+def test_a_replaced_index_still_answers_at_the_url_that_the_command_names(change: str) -> None:
+    corpus = Corpus("jsonl.gz", 3, 10)
+    earlier = corpus.attest(corpus.url)
+    expected = corpus.prove(corpus.url)
+    if change == "a shard is removed":
+        (corpus.folder / "0001.jsonl.gz").unlink()
+    options = {"another sampling rate": {"one_in": 2}, "no n-grams": {"answerable": False, "one_in": 1_000}}
+    later = corpus.attest(corpus.url, **options.get(change, {}))
+    assert later.raw_statement != earlier.raw_statement
+    [kept] = re.findall(r"the earlier index is now (\S+),", "\n".join(later.notes))
+    assert corpus.prove(kept) == expected
+    assert corpus.prove(kept.removeprefix("local://")) == expected  # downloaded
+    assert not [note for note in corpus.attest(corpus.url, **options.get(change, {})).notes if "earlier" in note]
+
+
+@pytest.mark.parametrize("secret", [None, Path("absent"), Path("other")])
+def test_a_blinded_index_is_replaced_only_with_its_own_secret(secret: Path | None) -> None:
+    corpus = Corpus("jsonl.gz", 3, 10)
+    corpus.attest(corpus.url)
+    glasslog.attest_dataset(corpus.folder, secret="other", source="crawled")
+    before = {path: path.stat().st_mtime_ns for path in Path.cwd().rglob("*")}
+    corpus.secret = secret
+    with pytest.raises(OperatingError, match=r"DATA-30 .* another root"):
+        corpus.attest(corpus.url)
+    assert {path: path.stat().st_mtime_ns for path in Path.cwd().rglob("*")} == before
+
+
+def test_of_two_commands_with_different_secrets_only_the_first_to_finish_attests() -> None:
+    corpus = Corpus("jsonl.gz", 3, 10)
+    others = []
+
+    def overtake(stage: str, _done: int, _total: int) -> None:
+        if stage == "hashing the order":
+            others.append(corpus.attest(corpus.url, secret=Path("other")))
+
+    with pytest.raises(OperatingError, match="DATA-30"):
+        corpus.attest(corpus.url, on_progress=overtake)
+    assert any("all files are read" in note for note in others[0].notes)
+    indexed = glasslog.attest_dataset(from_index=corpus.url, secret="other", source="crawled")
+    assert indexed.records_root == others[0].records_root
+
+
 @settings(max_examples=few(200))
 @given(st.lists(st.integers(0, 3 << 30), min_size=2, max_size=60), st.data())
 def test_adding_or_removing_a_shard_reads_at_most_three_groups(sizes: list[int], data: st.DataObject) -> None:
@@ -286,7 +330,7 @@ def test_commands_take_the_url_and_find_the_secret_in_the_current_folder() -> No
     Path("elsewhere").mkdir()
     os.chdir("elsewhere")
     refused = glasslog_command("attest", "dataset", "../crawl", "--source", "crawled", "--index", corpus.url, status=2)
-    assert "a new secret would give another root" in refused.stderr
+    assert "another root" in refused.stderr
     assert not [*Path().iterdir()]
 
 
@@ -305,14 +349,19 @@ def test_an_index_is_the_same_wherever_it_is_copied(monkeypatch: pytest.MonkeyPa
     ("index", "fact"),
     [
         ("local://{here}/crawl/index.records", "is inside the dataset"),
+        ("LOCAL://{here}/other/../crawl/index.records", "is inside the dataset"),
         ("local://{here}/notes.txt", "already exists, and is not an index"),
+        ("local://{here}/other", "is a folder"),
         ("local://{here}/bucket/", "names a bucket or a folder"),
         ("https://127.0.0.1:9/crawl.records", "it is read-only"),
     ],
 )
-def test_a_place_that_cannot_hold_the_index_is_refused(index: str, fact: str) -> None:
+@pytest.mark.parametrize("dataset", ["crawl", "local://{here}/crawl"])
+def test_a_place_that_cannot_hold_the_index_is_refused(index: str, fact: str, dataset: str) -> None:
+    Path("other").mkdir()
     write_corpus(Path("crawl"), "jsonl.gz", 1, 3)
     Path("notes.txt").write_text("mine")
-    words = "attest", "dataset", f"local://{Path.cwd()}/crawl", "--source", "crawled", "--plain"
+    words = "attest", "dataset", dataset.format(here=Path.cwd()), "--source", "crawled"
     assert fact in glasslog_command(*words, "--index", index.format(here=Path.cwd()), status=2).stderr
     assert Path("notes.txt").read_text() == "mine"
+    assert not [*Path().glob("*.secret")]

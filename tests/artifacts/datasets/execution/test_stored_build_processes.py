@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import operator
+import os
 import signal
 import subprocess
 import sys
@@ -21,10 +22,11 @@ from glasslog_artifacts.datasets.index.tree_hashing import TILE
 from glasslog_host.errors import OperatingError
 from glasslog_trials.local_dask_cluster import LocalCluster, open_local_cluster
 from support.command_line import run_cli
-from support.s3_server import BUCKET, SECRET_KEY, S3Server, serve_s3
+from support.s3_server import BUCKET, LIMITED_KEY, SECRET_KEY, S3Server, serve_s3
 from support.sharded_corpus import ANSWERABLE, list_proofs, write_corpus, write_shard
 
 distributed: Any = pytest.importorskip("distributed")
+dask: Any = pytest.importorskip("dask")
 pytestmark = [pytest.mark.filterwarnings("ignore::ResourceWarning"), pytest.mark.xdist_group("stored-build")]
 
 SHARDS, ROWS = 24, 1_500
@@ -232,3 +234,38 @@ def test_a_secret_is_not_sent_in_the_clear(corpus: Corpus, cluster: LocalCluster
     assert glasslog.attest_dataset(
         corpus.url, index=index, plain=True, source="crawled", scheduler=same_scheduler
     ).records
+
+
+@pytest.mark.parametrize(
+    ("dataset", "index", "expected"),
+    [
+        ("s3://{bucket}/crawl", "s3a://{bucket}/crawl/index.records", "inside the dataset"),
+        ("s3://{bucket}", "s3://{bucket}/index.records", "--index s3://OTHER-BUCKET/"),
+        ("s3://{bucket}/crawl/0000.parquet", "s3://{bucket}/crawl", "is a folder"),
+        ("s3://{bucket}/crawl", "s3://absent/crawl.records", "the bucket of s3://absent/crawl.records does not exist"),
+    ],
+)
+@pytest.mark.usefixtures("corpus")
+def test_a_url_that_cannot_hold_the_index_is_refused(dataset: str, index: str, expected: str) -> None:
+    words = dataset.format(bucket=BUCKET), "--index", index.format(bucket=BUCKET), "--source", "crawled"
+    assert expected in run_cli("attest", "dataset", *words).stderr
+
+
+def test_a_worker_with_read_only_credentials_is_named_as_the_cause(corpus: Corpus) -> None:
+    limited = os.environ | {"AWS_ACCESS_KEY_ID": LIMITED_KEY}
+    with open_local_cluster(1, limited) as cluster, pytest.raises(OperatingError, match="LOCATION-03 a worker cannot"):
+        corpus.attest("refused", scheduler=cluster.address)
+
+
+@pytest.mark.parametrize(
+    ("scheme", "settings", "expected"),
+    [
+        ("tls", {}, "needs TLS certificates"),
+        ("tls", {"tls.ca-file": "absent.pem", "tls.client.cert": "absent.pem"}, "cannot set up TLS"),
+        ("tcp", {"require-encryption": True}, "requires encryption"),
+    ],
+)
+def test_a_mistake_in_the_tls_settings_is_named(scheme: str, settings, expected: str, corpus: Corpus, cluster) -> None:
+    configuration = {f"distributed.comm.{name}": value for name, value in settings.items()}
+    with dask.config.set(configuration), pytest.raises(OperatingError, match=f"CLUSTER-02 .*{expected}"):
+        corpus.attest("encrypted", scheduler=cluster.address.replace("tcp", scheme))
