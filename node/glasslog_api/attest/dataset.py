@@ -263,6 +263,7 @@ def _finish(
 ) -> DatasetAttestation:
     """Build and submit the attestation. ``description`` has a Croissant file's fields and the remarks on them."""
     described, remarks = description
+    _suggest_generator(declared, notes)
     _finish_index(indexed, remarks, secret, notes)
     ngram_facts = None if indexed.overlap is None else indexed.overlap.describe()
     statement = build_statement(indexed.measured, declared, described, ngram_facts)
@@ -508,10 +509,14 @@ def _declare(
                     cited.append(reference)
         declared["generatedBy"] = [to_json_value(dump_record(reference)) for reference in cited]
     check_facts(declared)
+    return declared
+
+
+def _suggest_generator(declared: Facts, notes: NoteCollector) -> None:
+    """Point out ``--generated-by`` if synthetic data names no origin."""
     has_origin = declared.get("generatedBy") or declared.get("derivedFrom")
     if "synthetic" in declared.get("sourceCategory", ()) and not has_origin:
-        places.on_note("If a model generated this data, name it with --generated-by, so that the lineage has it.")
-    return declared
+        notes("If a model generated this data, name it with --generated-by, so that the lineage has it.")
 
 
 @contextmanager
