@@ -114,8 +114,9 @@ def test_the_demos_folders_and_names_lead_to_its_story(
     assert "lab-2.example" in reader.told
     reader.search("gazette-base")
     reader.follow("gazette-base")
-    for place, name in (("family", "gazette-recipes"), ("family", "basalt-one"), ("publishers", "gazette-forecast")):
-        expect(page.locator(f".{place}").get_by_role("link", name=name).last).to_be_visible()
+    for name in ("gazette-recipes", "basalt-one", "gazette-forecast"):
+        expect(page.locator(".family").get_by_role("link", name=name).last).to_be_visible()
+    expect(page.locator(".publishers")).to_contain_text("gazette-forecast")  # a page links to each place once
     expect(page.locator(".training svg").first).to_be_visible()
     assert "3 of 12" in reader.told
     reader.go("wall")

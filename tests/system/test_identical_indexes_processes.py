@@ -20,6 +20,7 @@ from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.search_index.name_lists import list_name_paths
 from glasslog.search_index.shards import cut_ranges, cut_tail
 from glasslog_explorer.index_steps import choose_steps
+from glasslog_host.files.checked_folder import CHECKSUMS
 from glasslog_host.native_extension import SWITCH, derive_lookup_keys
 from glasslog_trials.bench.synthetic_log import AUTHOR, ReplicaMaker, create_replica
 from glasslog_trials.bench.varied_attestations import VariedAttestations
@@ -69,8 +70,12 @@ class Indexers:
         return answers
 
     def hash_files(self):
-        files = (path for path in self.site.rglob("*") if path.is_file())
+        """Return the digest of every file but the folders' checksums, which release 0.6.0 does not write."""
+        files = (path for path in self.site.rglob("*") if path.is_file() and path.name != CHECKSUMS)
         return {path.relative_to(self.site).as_posix(): sha256(path.read_bytes()).digest() for path in files}
+
+    def read_checksums(self):
+        return {path.relative_to(self.site): path.read_bytes() for path in self.site.rglob(CHECKSUMS)}
 
     def read_rows(self):
         """Return the rows of all LMDB tables, each under its table's name and its key."""
@@ -123,6 +128,7 @@ def test_every_index_file_and_lmdb_row_is_identical(tmp_path):
                 build.request_update()
             answers = [build.read_answers() for build in builds.values()]
             files = assert_identical(Indexers.hash_files, builds)  # now, because later ranges replace some of them
+            assert builds["native"].read_checksums() == builds["python"].read_checksums() != {}
             assert files.keys() >= list_needed_files(store.size)
             assert answers == [[answers[0][0], f"{store.size}\n"]] * len(builds)
             compared |= files.keys()
