@@ -32,9 +32,8 @@ from glasslog_artifacts.datasets.index.sorting import ENTRY_BYTES, Runs, join_to
 from glasslog_artifacts.datasets.index.stored_index import RANGE_BITS_MAX
 from glasslog_artifacts.datasets.index.tree_hashing import SUBTREE, TILE, fold_entries, hash_tiles
 from glasslog_artifacts.datasets.index.tree_paths import build_table
-from glasslog_artifacts.datasets.readers.source_files import MAKE_ROOM
+from glasslog_artifacts.datasets.readers.source_files import cannot_write_temporary
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files.file_io import cannot_write
 from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_host.task_executors import Executor, InlineExecutor, ThreadExecutor, in_order
 
@@ -111,7 +110,7 @@ class GroupMerger:
                 if receipt.count:  # no proof reads an empty range
                     part.location.upload(scratch / "part")
         except OSError as error:
-            raise cannot_write("a temporary file", error, MAKE_ROOM) from error
+            raise cannot_write_temporary(self.tmp, error) from error
         return receipt
 
     def _open_requests(self) -> ThreadExecutor | InlineExecutor:

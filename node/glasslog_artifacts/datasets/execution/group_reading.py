@@ -29,11 +29,10 @@ from glasslog_artifacts.datasets.index.index_location import StoreUrl, add_suffi
 from glasslog_artifacts.datasets.index.sorting import ENTRY_BYTES, Runs, merge_entries, read_prefix, sort_keys
 from glasslog_artifacts.datasets.index.stored_index import RANGE_BITS_MAX
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadPlan
-from glasslog_artifacts.datasets.readers.source_files import MAKE_ROOM, SourceFile
+from glasslog_artifacts.datasets.readers.source_files import SourceFile, cannot_write_temporary
 from glasslog_artifacts.datasets.record_schema import ShapeCollector
 from glasslog_artifacts.files.object_stores import StoredObject
 from glasslog_host.errors import refuse
-from glasslog_host.files.file_io import cannot_write
 from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_host.task_executors import InlineExecutor
 from glasslog_host.text_files import quote
@@ -89,7 +88,7 @@ class GroupReader:
                 found, keys = self._write_keys(group, scratch)
                 add_suffix(self.folder, f"/{group.name}{KEYS}").upload(scratch / "keys")
         except OSError as error:
-            raise cannot_write("a temporary file", error, MAKE_ROOM) from error
+            raise cannot_write_temporary(self.job.options.tmp, error) from error
         summary.write(add_checksum(summary_key, _encode_summary(found, keys)))
         return found, keys, False
 

@@ -21,8 +21,8 @@ from struct import iter_unpack
 from typing import BinaryIO, NamedTuple
 
 from glasslog.records.proof import KEY_BYTES
-from glasslog_artifacts.datasets.readers.source_files import MAKE_ROOM
-from glasslog_host.files.file_io import cannot_read, cannot_write
+from glasslog_artifacts.datasets.readers.source_files import cannot_write_temporary
+from glasslog_host.files.file_io import cannot_read
 from glasslog_host.native_extension import has_native_extension
 from glasslog_host.task_executors import Executor, in_order
 
@@ -104,7 +104,7 @@ class Runs:
         if not self._runs:
             self._first = entries
         else:
-            with _writing():
+            with _writing(self._tmp):
                 self._file = self._file or tempfile.TemporaryFile(dir=self._tmp)  # noqa: SIM115  until ``close``
                 self._file.writelines((self._first, entries))
                 self._file.flush()
@@ -168,8 +168,8 @@ def join_to_runs(parts: Iterable[bytes]) -> Iterator[bytes]:
 
 
 @contextmanager
-def _writing() -> Generator[None]:
+def _writing(tmp: Path | None) -> Generator[None]:
     try:
         yield
     except OSError as error:
-        raise cannot_write("a temporary file", error, MAKE_ROOM) from error
+        raise cannot_write_temporary(tmp, error) from error

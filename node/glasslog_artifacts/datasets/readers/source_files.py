@@ -1,8 +1,6 @@
 """List a dataset's files, and read each as a hashed and decompressed byte stream.
 
 Nothing outside the given path is read, nothing is written, and a file that changes while it is read is refused (D11).
-
-
 """
 
 from __future__ import annotations
@@ -173,7 +171,6 @@ SHORT_TARS = {".tgz": ".gz", ".tbz2": ".bz2", ".tbz": ".bz2", ".txz": ".xz", ".t
 
 EXPANSION_MAX = 200  # the ratio of decompressed to compressed size; real text corpora stay below 20
 EXPANSION_FREE_BYTES = 64 << 20
-MAKE_ROOM = "free some disk space, or name another folder with --tmp"
 _PACKED = {*SHORT_TARS, *UNPACKERS}
 _OTHER_PACKED = (".zstd", ".gzip", ".bgz", ".bzip2", ".bz")  # known since reading version 3
 
@@ -481,8 +478,17 @@ class ByteStream:
                     file.write(chunk)
                 file.seek(0)
             except OSError as error:
-                raise cannot_write("a temporary file", error, MAKE_ROOM) from error
+                raise cannot_write_temporary(self._tmp, error) from error
             yield cast("BinaryIO", file)
+
+
+def cannot_write_temporary(tmp: Path | None, error: OSError) -> OperatingError:
+    """Return the error for a temporary file in the folder ``tmp``, or in the system's if that is None."""
+    if tmp is None:
+        step = "free some disk space, or name another folder with --tmp; on a Dask worker, set TMPDIR"
+        return cannot_write("a temporary file", error, step)
+    remedy = "create that folder" if isinstance(error, FileNotFoundError) else "check its free space and permissions"
+    return cannot_write(f"a temporary file in {tmp}", error, f"{remedy}, or name another folder with --tmp")
 
 
 def expand(

@@ -365,3 +365,14 @@ def test_a_place_that_cannot_hold_the_index_is_refused(index: str, fact: str, da
     assert fact in glasslog_command(*words, "--index", index.format(here=Path.cwd()), status=2).stderr
     assert Path("notes.txt").read_text() == "mine"
     assert not [*Path().glob("*.secret")]
+
+
+def test_a_missing_temporary_folder_is_named_and_the_advice_works() -> None:
+    corpus = Corpus("parquet", shards=2, rows=5)
+    words = "attest", "dataset", "crawl", "--source", "crawled", "--license", "MIT", "-o", "crawl.json"
+    words += "--index", corpus.url, "--tmp", "scratch space", "--jobs", "1"
+    refused = run_cli(*words)
+    assert "FILE-08 cannot write a temporary file in scratch space: no such file" in refused.stderr
+    assert "Next: create that folder" in refused.stderr
+    Path("scratch space").mkdir()
+    assert run_cli(*words).returncode == 0

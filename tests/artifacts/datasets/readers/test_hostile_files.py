@@ -524,7 +524,7 @@ def test_no_room_for_the_index_or_for_temporary_files_is_said(tmp_path: Path, mo
         measure_dataset(tmp_path / "a.txt", tmp_path / "absent" / "index")
     monkeypatch.setattr("glasslog_artifacts.datasets.index.sorting.RUN_KEYS", 2)
     said = refuse(tmp_path / "a.txt", tmp=tmp_path / "absent", format="lines")
-    assert "FILE-08 cannot write a temporary file" in said
+    assert f"FILE-08 cannot write a temporary file in {tmp_path / 'absent'}" in said
 
 
 @given(st.binary(max_size=300), st.sampled_from(["a.jsonl", "a.csv", "a.tar", "a.jsonl.gz", "a.tgz"]))
