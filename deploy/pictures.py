@@ -15,7 +15,7 @@ MEASURED = IMAGES / "measurements.json"
 DETECTED = ROOT / "tests/vectors/coins-found.json"
 BENCHMARKS = ROOT / "specs/reference/benchmarks.md"
 NAMES = {
-    "measure": "run the benchmarks, then redraw the charts; takes about 20 minutes, and needs an idle machine",
+    "measure": "run the benchmarks, then redraw the charts; takes 7 to 20 minutes, and needs an idle machine",
     "charts": "the charts, and the opening table of the benchmarks page, from the stored measurements",
     "diagrams": "the diagrams",
     "demo": "run the demo, for its terminal recording and the explorer's screenshots; needs Chromium",
