@@ -63,6 +63,12 @@ class _Faults:
         return [kind for kind, is_damaged in kinds.items() if is_damaged]
 
 
+def has_checksums(environment: Environment) -> bool:
+    """Return whether a release that keeps checksums made the store's last commit."""
+    with environment.read() as txn:
+        return own_rows.read_checksums(txn, environment) is not None
+
+
 def require_intact(environment: Environment) -> None:
     """Run the checks without repairing anything. Any thread or process may call this, also beside the writer.
 

@@ -85,5 +85,9 @@ class CheckedFolder(LogFolder):
             self.settle(name)
             super().write(name, data)
 
+    def forget_checksums(self, name: str) -> None:
+        """Delete the checksums of a file and of those beside it, which then count as intact. Raises as ``delete``."""
+        self.delete(str(PurePosixPath(name).with_name(CHECKSUMS)))
+
     def _read_checksums(self, path: PurePosixPath) -> bytes | None:
         return super().read(str(path.with_name(CHECKSUMS)), _CHECKSUMS_BYTES_MAX)

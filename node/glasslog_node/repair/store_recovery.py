@@ -13,7 +13,9 @@ from typing import cast
 import lmdb
 import structlog
 
+from glasslog.search_index.attested_index_lists import HEAD_PATH
 from glasslog_host.errors import OperatingError, StoreError
+from glasslog_host.files.checked_folder import CheckedFolder
 from glasslog_node.config import NodeConfig
 from glasslog_node.repair.derived_files import (
     MAPPED_SUFFIXES,
@@ -41,6 +43,8 @@ class StoreRecovery:
 
     def __init__(self, config: NodeConfig, genesis: Sequence[bytes], record: ScrubRecord) -> None:
         self._data = config.data
+        self._site = CheckedFolder(config.site)
+        self._witnessed = CheckedFolder(config.witnessed)
         self._has_peers = bool(config.network.peers or config.network.keys)
         self._genesis = genesis
         self._record = record
@@ -125,15 +129,19 @@ class StoreRecovery:
         """Open the store for writing, which repairs its own rows (S21), and rebuild it if that is not enough."""
         try:
             with Store.open(self._data, create=True, genesis=self._genesis) as store:
-                self.note_repaired(store)
+                self.note_opened(store)
                 store.load()
         except StoreError as error:
             if not _is_store_damage(error):
                 raise
             self._rebuild(error.fact)
 
-    def note_repaired(self, store: Store) -> None:
+    def note_opened(self, store: Store) -> None:
         """Report what opening a store has repaired, and scrub it: a disk seldom damages only one place."""
+        if store.is_upgraded:
+            # After a rollback, the earlier release has replaced these two files and left their checksums as they were.
+            self._site.forget_checksums(HEAD_PATH)
+            self._witnessed.forget_checksums("checkpoint")
         for what in store.repaired:
             fact = f"{self._data} was damaged: {what}"
             self._record.note_damage(fact)
