@@ -137,7 +137,10 @@ class StoreRecovery:
             self._rebuild(error.fact)
 
     def note_opened(self, store: Store) -> None:
-        """Report what opening a store has repaired, and scrub it: a disk seldom damages only one place."""
+        """Delete the checksums that a rollback left outdated, and report what opening the store has repaired.
+
+        A repaired store is also scrubbed: a disk seldom damages only one place.
+        """
         if store.is_upgraded:
             # After a rollback, the earlier release has replaced these two files and left their checksums as they were.
             self._site.forget_checksums(HEAD_PATH)
