@@ -22,9 +22,9 @@ from glasslog_api.proof_bundles import Proof, require_policy, write_proofs
 from glasslog_host.advice import python_interface
 from glasslog_host.contexts import PolicyUsed
 from glasslog_host.errors import refuse
-from glasslog_reader._auditing.auditor import select_publisher
-from glasslog_reader._log_view import LogView
-from glasslog_reader._trusted_examiners import apply_trust, read_trust
+from glasslog_reader.auditing.auditor import select_publisher
+from glasslog_reader.log_view import LogView
+from glasslog_reader.trusted_examiners import apply_trust, read_trust
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

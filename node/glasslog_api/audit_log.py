@@ -30,10 +30,10 @@ from glasslog_api.fork_detection import require_distinct, write_evidence
 from glasslog_host.advice import python_interface
 from glasslog_host.contexts import PolicyUsed, describe_policy, resolve_log, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_reader._auditing.auditor import AuditOptions
-from glasslog_reader._log_view import LogView
-from glasslog_reader._sources import open_side
-from glasslog_reader._trusted_examiners import read_trust
+from glasslog_reader.auditing.auditor import AuditOptions
+from glasslog_reader.log_view import LogView
+from glasslog_reader.sources import open_side
+from glasslog_reader.trusted_examiners import read_trust
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

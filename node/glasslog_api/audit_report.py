@@ -28,9 +28,9 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_write, read_small
 from glasslog_host.files.output_files import check_output
 from glasslog_host.native_extension import find_entry_screen
-from glasslog_reader._auditing.auditor import measure_software
-from glasslog_reader._log_view import LogView
-from glasslog_reader._reporting.report_bundle import (
+from glasslog_reader.auditing.auditor import measure_software
+from glasslog_reader.log_view import LogView
+from glasslog_reader.reporting.report_bundle import (
     COPIES_MAX,
     LIST_MAX,
     REPLY_BYTES_MAX,
@@ -44,10 +44,10 @@ from glasslog_reader._reporting.report_bundle import (
     open_bundle,
     write_bundle,
 )
-from glasslog_reader._reporting.signature import ExaminerKeys
-from glasslog_reader._sources import open_side
-from glasslog_reader._trust_files import about_file, read_policy_file
-from glasslog_reader._trusted_examiners import read_trust
+from glasslog_reader.reporting.signature import ExaminerKeys
+from glasslog_reader.sources import open_side
+from glasslog_reader.trust_files import about_file, read_policy_file
+from glasslog_reader.trusted_examiners import read_trust
 
 _EXAMINERS_MAX = 16
 

@@ -16,9 +16,9 @@ from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_write, write_atomically
 from glasslog_host.unchecked_witnesses import skip_witnesses
-from glasslog_reader._sources import Upstream, open_side
-from glasslog_reader._trust_files import load_policy
-from glasslog_reader.light._trust_root import follow_source
+from glasslog_reader.light.trust_root import follow_source
+from glasslog_reader.sources import Upstream, open_side
+from glasslog_reader.trust_files import load_policy
 
 _CHECK = (
     "Both .note files are C2SP signed checkpoints: verify them with the trust policy's keys. If their sizes differ, "

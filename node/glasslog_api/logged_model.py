@@ -20,7 +20,7 @@ from glasslog_api.listed_weights import ListedWeights, find_listed
 from glasslog_api.model_argument_resolution import WeightsIdentity
 from glasslog_host.errors import refuse
 from glasslog_host.shell_commands import format_command
-from glasslog_reader._log_view import AskedModel, LogView
+from glasslog_reader.log_view import AskedModel, LogView
 
 
 class LoggedModel(NamedTuple):

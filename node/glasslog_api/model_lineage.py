@@ -25,8 +25,8 @@ from glasslog_api.logged_model import LoggedModel, read_logged_model
 from glasslog_api.model_argument_resolution import identify_weights
 from glasslog_host.advice import python_interface
 from glasslog_host.contexts import PolicyUsed
-from glasslog_reader._auditing.auditor import select_publisher
-from glasslog_reader._log_view import LogView
+from glasslog_reader.auditing.auditor import select_publisher
+from glasslog_reader.log_view import LogView
 
 _NOT_FOUND = 4
 

@@ -14,12 +14,12 @@ from glasslog.light.transition_search import follow_policy
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.trust.policy import POLICY_BYTES_MAX, EarlierEpoch, Policy, PolicyMember, make_policy, select_validators
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._log_view import open_lookup
-from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching.query import DIGEST_ROLES
-from glasslog_reader._sources import Upstream, open_source
-from glasslog_reader._sources.entry_reader import SourceReader
+from glasslog_reader.entry_claims import make_claims
+from glasslog_reader.log_view import open_lookup
+from glasslog_reader.lookup import Lookup
+from glasslog_reader.searching.query import DIGEST_ROLES
+from glasslog_reader.sources import Upstream, open_source
+from glasslog_reader.sources.entry_reader import SourceReader
 
 
 def follow_epochs(log: str, policy: Policy) -> tuple[list[Epoch], int, int | None]:

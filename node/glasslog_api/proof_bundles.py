@@ -18,12 +18,12 @@ from glasslog.trust.policy import Policy
 from glasslog_host.errors import RequestError, as_operating, refuse
 from glasslog_host.files.file_io import cannot_write, write_atomically
 from glasslog_host.shell_commands import format_command
-from glasslog_reader._log_view import LogView
-from glasslog_reader._publisher_bundles import extend_bundle, find_credit
-from glasslog_reader._searching.newest_checkpoint import open_newest
-from glasslog_reader._sources.entry_reader import SourceReader
-from glasslog_reader._witnessing.witnessed_log import open_with_cosignatures
-from glasslog_reader.light._trust_root import follow_to_newest
+from glasslog_reader.light.trust_root import follow_to_newest
+from glasslog_reader.log_view import LogView
+from glasslog_reader.publisher_bundles import extend_bundle, find_credit
+from glasslog_reader.searching.newest_checkpoint import open_newest
+from glasslog_reader.sources.entry_reader import SourceReader
+from glasslog_reader.witnessing.witnessed_log import open_with_cosignatures
 
 _ID = re.compile("[0-9a-f]{64}")
 

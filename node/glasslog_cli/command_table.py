@@ -14,109 +14,109 @@ Words: TypeAlias = "Mapping[str, tuple[str, str | Words]]"
 
 ENTRY_POINTS = "glasslog.commands"
 COMMANDS: Words = {
-    "demo": ("Watch a network of validators and labs on this machine.", ".trials.demo:command"),
-    "init": ("Start a log of your own.", ".init_log:command"),
+    "demo": ("Watch a network of validators and labs on this machine.", ".demo.command:command"),
+    "init": ("Start a log of your own.", ".init:command"),
     "context": (
         "Choose your node, log and trust policy.",
         {
-            "add": ("Save a node, log and trust policy under a name.", ".context_commands:add"),
-            "use": ("Make a context the current one.", ".context_commands:use"),
-            "list": ("List your contexts.", ".context_commands:list_contexts"),
-            "show": ("Show the settings in effect and their sources.", ".context_commands:show"),
-            "remove": ("Delete a context.", ".context_commands:remove"),
+            "add": ("Save a node, log and trust policy under a name.", ".context:add"),
+            "use": ("Make a context the current one.", ".context:use"),
+            "list": ("List your contexts.", ".context:list_contexts"),
+            "show": ("Show the settings in effect and their sources.", ".context:show"),
+            "remove": ("Delete a context.", ".context:remove"),
         },
     ),
-    "record": ("Record a training run.", ".publish.record:record"),
+    "record": ("Record a training run.", ".record:record"),
     "publish": ("Publish a model with its lineage.", ".publish.model_release:command"),
-    "pin": ("Log the files of somebody else's model.", ".publish.pin:command"),
-    "withdraw": ("Withdraw one of your releases, pins or datasets.", ".publish.withdraw:command"),
+    "pin": ("Log the files of somebody else's model.", ".pin:command"),
+    "withdraw": ("Withdraw one of your releases, pins or datasets.", ".withdraw:command"),
     "attest": (
         "Create single attestations; import and export.",
         {
-            "model": ("Attest a model's tensors and files by digest.", ".publish.model_weights:attest_model"),
+            "model": ("Attest a model's tensors and files by digest.", ".attest.model:attest_model"),
             "dataset": (
                 "Attest a dataset by a Merkle root over its records.",
-                ".publish.attest_dataset:attest_dataset",
+                ".attest.dataset:attest_dataset",
             ),
-            "run": ("Attest a training run from its journal.", ".publish.training_run:attest_run"),
+            "run": ("Attest a training run from its journal.", ".attest.run:attest_run"),
             "segment": (
                 "Attest a range of training steps by hand.",
-                ".publish.generated_attest:attest_training_segment",
+                ".attest.generated_commands:attest_training_segment",
             ),
             "threshold": (
                 "Pre-register the pass threshold of an evaluation.",
-                ".publish.generated_attest:attest_evaluation_bar",
+                ".attest.generated_commands:attest_evaluation_bar",
             ),
-            "evaluation": ("Attest an evaluation result.", ".publish.generated_attest:attest_evaluation"),
-            "release": ("Attest that a model is placed on the market.", ".publish.generated_attest:attest_release"),
+            "evaluation": ("Attest an evaluation result.", ".attest.generated_commands:attest_evaluation"),
+            "release": ("Attest that a model is placed on the market.", ".attest.generated_commands:attest_release"),
             "usage": (
                 "Attest how much of an API was used, and under which contract.",
-                ".publish.generated_attest:attest_api_usage",
+                ".attest.generated_commands:attest_api_usage",
             ),
-            "rights": ("Attest a licence or another legal basis.", ".publish.generated_attest:attest_rights"),
-            "author": ("Attest which organisation you are.", ".publish.generated_attest:attest_author"),
+            "rights": ("Attest a licence or another legal basis.", ".attest.generated_commands:attest_rights"),
+            "author": ("Attest which organisation you are.", ".attest.generated_commands:attest_author"),
             "content-summary": (
                 "Attest the EU AI Act's summary of training content.",
-                ".publish.generated_attest:attest_content_summary",
+                ".attest.generated_commands:attest_content_summary",
             ),
-            "replay": ("Attest the result of replaying a training run.", ".publish.generated_attest:attest_replay"),
+            "replay": ("Attest the result of replaying a training run.", ".attest.generated_commands:attest_replay"),
             "finding": (
                 "Attest the result of examining a suspect model or dataset.",
-                ".publish.generated_attest:attest_finding",
+                ".attest.generated_commands:attest_finding",
             ),
             "fingerprint": (
                 "Attest a weight fingerprint, which also matches modified copies.",
-                ".investigate.fingerprint:attest_fingerprint",
+                ".model.match:attest_fingerprint",
             ),
-            "withdrawal": ("Withdraw an earlier attestation.", ".publish.generated_attest:attest_withdrawal"),
+            "withdrawal": ("Withdraw an earlier attestation.", ".attest.generated_commands:attest_withdrawal"),
             "audit-report": (
                 "Attest the result of an audit of the log.",
-                ".publish.generated_attest:attest_audit_report",
+                ".attest.generated_commands:attest_audit_report",
             ),
-            "compromise-notice": ("Report a compromised key.", ".publish.generated_attest:attest_compromise_notice"),
+            "compromise-notice": ("Report a compromised key.", ".attest.generated_commands:attest_compromise_notice"),
             "import": (
                 "Convert model cards, SBOMs and experiment logs to attestations.",
-                ".publish.import_formats:import_",
+                ".attest.import_formats:import_",
             ),
-            "export": ("Convert attestations to CycloneDX, SPDX and other formats.", ".publish.export_formats:export"),
+            "export": ("Convert attestations to CycloneDX, SPDX and other formats.", ".attest.export_formats:export"),
         },
     ),
     "vault": (
         "Commitments and selective disclosure.",
         {
-            "new": ("Create an empty vault.", ".publish.vault:new_vault"),
-            "list": ("List a vault's entries, including erased ones.", ".publish.vault:list_vault"),
-            "seal": ("Commit to an attestation and keep its content in the vault.", ".publish.vault:seal"),
-            "reveal": ("Write the opening that reveals a commitment's content.", ".publish.vault:reveal"),
-            "keygen": ("Create a key pair for an auditor or custodian.", ".publish.vault:keygen"),
-            "disclose": ("Encrypt a commitment's opening to one auditor.", ".publish.vault:disclose"),
-            "decrypt": ("Decrypt and verify a disclosure.", ".publish.vault:decrypt"),
-            "erase": ("Destroy a committed entry's key and content.", ".publish.vault:erase"),
-            "heartbeat": ("Commit one entry per period, to hide when you are active.", ".publish.vault:heartbeat"),
+            "new": ("Create an empty vault.", ".vault:new_vault"),
+            "list": ("List a vault's entries, including erased ones.", ".vault:list_vault"),
+            "seal": ("Commit to an attestation and keep its content in the vault.", ".vault:seal"),
+            "reveal": ("Write the opening that reveals a commitment's content.", ".vault:reveal"),
+            "keygen": ("Create a key pair for an auditor or custodian.", ".vault:keygen"),
+            "disclose": ("Encrypt a commitment's opening to one auditor.", ".vault:disclose"),
+            "decrypt": ("Decrypt and verify a disclosure.", ".vault:decrypt"),
+            "erase": ("Destroy a committed entry's key and content.", ".vault:erase"),
+            "heartbeat": ("Commit one entry per period, to hide when you are active.", ".vault:heartbeat"),
             "threshold": (
                 "Keep an evaluation threshold secret until a set date.",
                 {
                     "announce": (
                         "Announce a hidden threshold and when you will reveal it.",
-                        ".publish.vault:announce_threshold",
+                        ".vault:announce_threshold",
                     ),
-                    "reveal": ("Publish a hidden threshold.", ".publish.vault:reveal_threshold"),
+                    "reveal": ("Publish a hidden threshold.", ".vault:reveal_threshold"),
                 },
             ),
             "escrow": (
                 "Share a vault's key among custodians.",
                 {
-                    "split": ("Split a key into shares.", ".publish.vault:escrow_split"),
-                    "decrypt": ("Decrypt one custodian's share.", ".publish.vault:escrow_decrypt"),
-                    "combine": ("Restore a key from its shares.", ".publish.vault:escrow_combine"),
+                    "split": ("Split a key into shares.", ".vault:escrow_split"),
+                    "decrypt": ("Decrypt one custodian's share.", ".vault:escrow_decrypt"),
+                    "combine": ("Restore a key from its shares.", ".vault:escrow_combine"),
                 },
             ),
             "originals": (
                 "Store original documents outside the log, by digest.",
                 {
-                    "add": ("Store originals.", ".publish.vault:add_originals"),
-                    "verify": ("Verify every stored original against its digest.", ".publish.vault:check_originals"),
-                    "erase": ("Delete an original and keep its digest.", ".publish.vault:delete_original"),
+                    "add": ("Store originals.", ".vault:add_originals"),
+                    "verify": ("Verify every stored original against its digest.", ".vault:check_originals"),
+                    "erase": ("Delete an original and keep its digest.", ".vault:delete_original"),
                 },
             ),
         },
@@ -124,61 +124,61 @@ COMMANDS: Words = {
     "publisher": (
         "Publish through a sponsor, without a node.",
         {
-            "new": ("Create a publisher's keys and its admission request.", ".publisher_commands:new"),
-            "status": ("Check your names, keys and attestations in the log.", ".publisher_commands:status"),
-            "keys": ("List, add, rotate or revoke your signing keys.", ".publisher_commands:keys"),
-            "import": ("Set up another machine or a CI job with its key.", ".publisher_commands:import_key"),
-            "join": ("Move to another sponsor, keeping your ID and history.", ".publisher_commands:join"),
-            "admit": ("Admit a publisher, as its sponsor.", ".node.publishers:admit"),
-            "suspend": ("Suspend a name that you sponsor.", ".node.publishers:suspend"),
-            "resume": ("End a suspension.", ".node.publishers:resume"),
-            "quota": ("Change the daily quota of a name that you sponsor.", ".node.publishers:set_quota"),
+            "new": ("Create a publisher's keys and its admission request.", ".publisher.own_keys:new"),
+            "status": ("Check your names, keys and attestations in the log.", ".publisher.own_keys:status"),
+            "keys": ("List, add, rotate or revoke your signing keys.", ".publisher.own_keys:keys"),
+            "import": ("Set up another machine or a CI job with its key.", ".publisher.own_keys:import_key"),
+            "join": ("Move to another sponsor, keeping your ID and history.", ".publisher.own_keys:join"),
+            "admit": ("Admit a publisher, as its sponsor.", ".publisher.sponsor:admit"),
+            "suspend": ("Suspend a name that you sponsor.", ".publisher.sponsor:suspend"),
+            "resume": ("End a suspension.", ".publisher.sponsor:resume"),
+            "quota": ("Change the daily quota of a name that you sponsor.", ".publisher.sponsor:set_quota"),
         },
     ),
     "verify": ("Verify a model, or any proof.", ".verify.any_proof:command"),
-    "audit": ("Verify a whole copy of the log.", ".verify.audit:command"),
-    "replay": ("Re-run part of a training run.", ".verify.replay:replay"),
-    "monitor": ("Watch the log for what concerns you.", ".verify.monitor:command"),
+    "audit": ("Verify a whole copy of the log.", ".audit.command:command"),
+    "replay": ("Re-run part of a training run.", ".replay:replay"),
+    "monitor": ("Watch the log for what concerns you.", ".monitor:command"),
     "model": (
         "Assess, match and compare models.",
         {
             "assess": (
                 "Say whether a log has anything against a model.",
-                ".investigate.assess_model:assess_model",
+                ".model.assess:assess_model",
             ),
             "lineage": (
                 "Show a model's provenance as text, SVG or PROV-JSON.",
-                ".investigate.model_lineage:show_lineage",
+                ".model.lineage:show_lineage",
             ),
             "match": (
                 "Match a model against the weight fingerprints in a log.",
-                ".investigate.fingerprint:match_model",
+                ".model.match:match_model",
             ),
-            "diff": ("Compare two models tensor by tensor.", ".publish.model_weights:diff"),
-            "prove": ("Prove that a tensor is part of a model.", ".publish.model_weights:prove_tensor"),
+            "diff": ("Compare two models tensor by tensor.", ".attest.model:diff"),
+            "prove": ("Prove that a tensor is part of a model.", ".attest.model:prove_tensor"),
         },
     ),
     "dataset": (
         "Inclusion proofs and overlap.",
         {
-            "prove": ("Prove that a record is, or is not, in a dataset.", ".investigate.record_proofs:prove_record"),
-            "ask": ("Write a question whether a text is in a dataset.", ".investigate.text_questions:write_question"),
+            "prove": ("Prove that a record is, or is not, in a dataset.", ".dataset.prove:prove_record"),
+            "ask": ("Write a question whether a text is in a dataset.", ".dataset.ask:write_question"),
             "overlap": (
                 "Estimate how much of one dataset is in another.",
                 {
                     "challenge": (
                         "Sample queries from the dataset that you are looking for.",
-                        ".investigate.dataset_overlap:write_challenge",
+                        ".dataset.overlap:write_challenge",
                     ),
                     "respond": (
                         "Answer the queries from the other dataset's index, with proofs.",
-                        ".investigate.dataset_overlap:respond",
+                        ".dataset.overlap:respond",
                     ),
                     "verify": (
                         "Verify the response offline and estimate the overlap.",
-                        ".investigate.dataset_overlap:verify",
+                        ".dataset.overlap:verify",
                     ),
-                    "count": ("Look up a local sample in an overlap index.", ".investigate.dataset_overlap:count"),
+                    "count": ("Look up a local sample in an overlap index.", ".dataset.overlap:count"),
                 },
             ),
         },
@@ -188,66 +188,66 @@ COMMANDS: Words = {
         {
             "init": (
                 "Commit to a secret and a test plan, and create the serving key.",
-                ".investigate.watermark.init_key:init",
+                ".watermark.init_key:init",
             ),
             "evaluate": (
                 "Measure how the watermark affects output quality.",
-                ".investigate.watermark.apply_key:evaluate",
+                ".watermark.apply_key:evaluate",
             ),
-            "apply": ("Watermark labels or dataset records.", ".investigate.watermark.apply_key:apply"),
+            "apply": ("Watermark labels or dataset records.", ".watermark.apply_key:apply"),
             "copy": (
                 "Make a copy of a model for each recipient, with its own watermark.",
-                ".investigate.watermark.mark_copy:make_copies",
+                ".watermark.mark_copy:make_copies",
             ),
-            "receipt": ("Confirm that you received a copy.", ".investigate.watermark.mark_copy:sign_receipt"),
+            "receipt": ("Confirm that you received a copy.", ".watermark.mark_copy:sign_receipt"),
             "excerpt": (
                 "Write the part of an unmarked model that an examiner needs.",
-                ".investigate.watermark.mark_copy:make_excerpt",
+                ".watermark.mark_copy:make_excerpt",
             ),
             "measure": (
                 "Measure a suspect model without the secret.",
-                ".investigate.watermark.measure_suspect:measure",
+                ".watermark.measure_suspect:measure",
             ),
             "precheck": (
                 "Check a measurement for your watermark locally.",
-                ".investigate.watermark.detect_with_key:precheck",
+                ".watermark.detect_with_key:precheck",
             ),
             "reveal": (
                 "Reveal the secret, as a case file for the examiner.",
-                ".investigate.watermark.detect_with_key:reveal",
+                ".watermark.detect_with_key:reveal",
             ),
             "test": (
                 "Test a measurement against the revealed secret.",
-                ".investigate.watermark.detect_with_key:run_test",
+                ".watermark.detect_with_key:run_test",
             ),
             "commit-day": (
                 "Commit to the outputs that you served on one day.",
-                ".investigate.watermark.detect_without_key:commit_day",
+                ".watermark.detect_without_key:commit_day",
             ),
             "test-keyless": (
                 "Compare a suspect with your logged outputs; gives a lead at best.",
-                ".investigate.watermark.detect_without_key:run_keyless_test",
+                ".watermark.detect_without_key:run_keyless_test",
             ),
         },
     ),
     "log": (
         "Search, list, submit, prove, mirror, report.",
         {
-            "search": ("Find all attestations about a model or digest.", ".investigate.log.search:command"),
-            "list": ("List entries by author, date and type.", ".investigate.log.list_entries:command"),
-            "submit": ("Submit attestations to your node.", ".node.submit:command"),
-            "prove": ("Fetch the inclusion proof of an entry.", ".node.prove:command"),
-            "receipt": ("Collect the validators' SCITT receipts for an entry.", ".node.collect_scitt_receipts:command"),
-            "compare": ("Compare copies of a log to detect a fork.", ".investigate.log.compare_copies:command"),
-            "report": ("Write, verify or reproduce an audit report.", ".investigate.log.audit_report:command"),
+            "search": ("Find all attestations about a model or digest.", ".log.search:command"),
+            "list": ("List entries by author, date and type.", ".log.list_entries:command"),
+            "submit": ("Submit attestations to your node.", ".log.submit:command"),
+            "prove": ("Fetch the inclusion proof of an entry.", ".log.prove:command"),
+            "receipt": ("Collect the validators' SCITT receipts for an entry.", ".log.receipt:command"),
+            "compare": ("Compare copies of a log to detect a fork.", ".log.compare_copies:command"),
+            "report": ("Write, verify or reproduce an audit report.", ".log.audit_report:command"),
             "mirror": (
                 "Keep a static copy of the log that any web server can serve.",
                 {
-                    "export": ("Write a node's published log as static files.", ".investigate.log.mirror:export"),
-                    "sync": ("Update a mirror from another copy of the log.", ".investigate.log.mirror:sync"),
+                    "export": ("Write a node's published log as static files.", ".log.mirror:export"),
+                    "sync": ("Update a mirror from another copy of the log.", ".log.mirror:sync"),
                     "check": (
                         "Rebuild a mirror's explorer and search index, and compare.",
-                        ".investigate.log.mirror:check",
+                        ".log.mirror:check",
                     ),
                 },
             ),
@@ -256,13 +256,13 @@ COMMANDS: Words = {
                 {
                     "feed": (
                         "Send checkpoints to witnesses and store their cosignatures.",
-                        ".investigate.log.witness:feed",
+                        ".log.witness:feed",
                     ),
                     "check": (
                         "Verify a witnessed checkpoint against a trust policy.",
-                        ".investigate.log.witness:check",
+                        ".log.witness:check",
                     ),
-                    "policy": ("Print a trust policy that also requires witnesses.", ".investigate.log.witness:policy"),
+                    "policy": ("Print a trust policy that also requires witnesses.", ".log.witness:policy"),
                 },
             ),
             "policy": (
@@ -270,15 +270,15 @@ COMMANDS: Words = {
                 {
                     "show": (
                         "Show a trust policy's validators, keys and quorum.",
-                        ".investigate.log.trust_policy:show",
+                        ".log.trust_policy:show",
                     ),
                     "export": (
                         "Print a trust policy in the format that other C2SP tools read.",
-                        ".investigate.log.trust_policy:export_policy",
+                        ".log.trust_policy:export_policy",
                     ),
                     "update": (
                         "Update a trust policy to the log's latest epoch.",
-                        ".investigate.log.trust_policy:update",
+                        ".log.trust_policy:update",
                     ),
                     "receipt-keys": (
                         "Collect the receipt keys that validators declared in the log.",
@@ -300,7 +300,7 @@ COMMANDS: Words = {
                 "Serve a node's log read-only, in a separate process.",
                 ".node.run_and_check:serve_public",
             ),
-            "beacon": ("Publish randomness beacon values for others' tests.", ".publish.beacon:attest_beacon"),
+            "beacon": ("Publish randomness beacon values for others' tests.", ".node.beacon:attest_beacon"),
             "backup": ("Back up a node's store, even while the node runs.", ".node.backup_and_archive:backup"),
             "restore": ("Restore a lost store from a backup, node or mirror.", ".node.restore:restore"),
             "recover": ("Show the progress of recovery after lost state.", ".node.status:recover"),
@@ -338,9 +338,9 @@ COMMANDS: Words = {
                 {
                     "new": (
                         "Create a testnet's keys, genesis, trust policy and configurations.",
-                        ".trials.testnet:new",
+                        ".network.testnet:new",
                     ),
-                    "up": ("Run a testnet until Ctrl-C.", ".trials.testnet:up"),
+                    "up": ("Run a testnet until Ctrl-C.", ".network.testnet:up"),
                 },
             ),
             "member": (
@@ -382,19 +382,19 @@ COMMANDS: Words = {
     "bench": (
         "Measure speed and detection accuracy.",
         {
-            "load": ("Measure throughput and latency of a local network.", ".trials.bench_throughput:load"),
-            "wan": ("Measure catch-up, audits and latency over long distances.", ".trials.bench_wan:command"),
-            "compare": ("Measure each performance goal against its baseline.", ".trials.bench_compare:command"),
-            "audit": ("Measure the audit of a log with a million attestations.", ".trials.bench_throughput:audit"),
-            "publishers": ("Measure audits of a log with many publishers.", ".trials.bench_throughput:publishers"),
-            "overlap": ("Measure the accuracy of dataset overlap estimates.", ".trials.bench_detection:bench_overlap"),
+            "load": ("Measure throughput and latency of a local network.", ".bench.throughput:load"),
+            "wan": ("Measure catch-up, audits and latency over long distances.", ".bench.wan:command"),
+            "compare": ("Measure each performance goal against its baseline.", ".bench.compare:command"),
+            "audit": ("Measure the audit of a log with a million attestations.", ".bench.throughput:audit"),
+            "publishers": ("Measure audits of a log with many publishers.", ".bench.throughput:publishers"),
+            "overlap": ("Measure the accuracy of dataset overlap estimates.", ".bench.detection:bench_overlap"),
             "fingerprint": (
                 "Measure false and true match rates of weight fingerprints.",
-                ".trials.bench_detection:bench_fingerprint",
+                ".bench.detection:bench_fingerprint",
             ),
             "watermark": (
                 "Train small student models and measure watermark detection.",
-                ".trials.bench_detection:bench_watermark",
+                ".bench.detection:bench_watermark",
             ),
         },
     ),
@@ -481,10 +481,10 @@ ALIASES = {
 """Command names of earlier releases, with their current names. A renamed group comes before its renamed commands."""
 
 SUPERSEDED: Words = {
-    "verify-tensor": ("Verify a tensor proof.", ".publish.model_weights:verify_tensor"),
+    "verify-tensor": ("Verify a tensor proof.", ".attest.model:verify_tensor"),
     "verify-step": ("Verify a training step proof.", ".verify.step_proof:verify_step"),
-    "verify-record": ("Verify a record proof.", ".investigate.record_proofs:verify_record"),
-    "journal": ("Verify a training journal.", ".publish.training_run:show_journal"),
+    "verify-record": ("Verify a record proof.", ".dataset.prove:verify_record"),
+    "journal": ("Verify a training journal.", ".attest.run:show_journal"),
 }
 """Commands of earlier releases that ``verify`` replaces. They stay, hidden, with their own options and output."""
 

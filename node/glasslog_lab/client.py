@@ -40,14 +40,14 @@ from glasslog_host.http.client_errors import (
     check_not_rejected,
     describe_forgotten,
 )
-from glasslog_lab._submission.combined_calls import Combiner, Submitted
-from glasslog_lab._submission.node_address import NodeAddress, find_node, format_node_command
-from glasslog_lab._submission.node_connection import NodeConnection, unexpected_response
-from glasslog_lab._submission.receipts import Receipt, Run, State
-from glasslog_lab._submission.spool_files import find_submission, is_confirmed, mark_confirmed
-from glasslog_lab._submission.spool_order import send_in_order
-from glasslog_lab._submission.spool_refusals import list_refusals, set_aside
 from glasslog_lab.spool import BATCH_BYTES_MAX, BATCH_STATEMENTS_MAX, Spool, Waiting, is_ours, pack
+from glasslog_lab.submission.combined_calls import Combiner, Submitted
+from glasslog_lab.submission.node_address import NodeAddress, find_node, format_node_command
+from glasslog_lab.submission.node_connection import NodeConnection, unexpected_response
+from glasslog_lab.submission.receipts import Receipt, Run, State
+from glasslog_lab.submission.spool_files import find_submission, is_confirmed, mark_confirmed
+from glasslog_lab.submission.spool_order import send_in_order
+from glasslog_lab.submission.spool_refusals import list_refusals, set_aside
 
 if TYPE_CHECKING:
     import httpx
@@ -123,7 +123,7 @@ class Client:
         if publisher is None and address is not None and address.token is None:
             publisher = resolve_publisher(address.url)
         if publisher is not None:
-            from glasslog_lab._submission.publisher.relay import RelayConnection  # members need neither keys nor SQLite
+            from glasslog_lab.submission.publisher.relay import RelayConnection  # members need neither keys nor SQLite
 
             self._node = RelayConnection(
                 publisher, None if address is None else address.url, patience, transport, sleep

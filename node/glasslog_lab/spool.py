@@ -39,8 +39,8 @@ from glasslog.sealing.commitments import SEALED_ITEM
 from glasslog_host.entry_preview import AS_IS_ENDING
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import describe_os_error, sync_folder, write_durably
-from glasslog_lab._submission import spool_files
-from glasslog_lab._submission.spool_files import (
+from glasslog_lab.submission import spool_files
+from glasslog_lab.submission.spool_files import (
     SUBMISSION_NAME,
     describe_invalid,
     describe_unfinished,
@@ -50,8 +50,8 @@ from glasslog_lab._submission.spool_files import (
     read_file,
     writing,
 )
-from glasslog_lab._submission.spool_imports import Imports
-from glasslog_lab._submission.spool_refusals import list_refusals, set_aside
+from glasslog_lab.submission.spool_imports import Imports
+from glasslog_lab.submission.spool_refusals import list_refusals, set_aside
 
 ArtifactError = OperatingError  # the name in 0.1.0, which programs import from here
 

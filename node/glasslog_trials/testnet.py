@@ -27,7 +27,7 @@ from glasslog_host.files.file_io import cannot_write
 from glasslog_host.files.genesis_file import NetworkGenesis, load_genesis
 from glasslog_host.free_ports import find_free_ports
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._submission.publisher.folder import PublisherFolder
+from glasslog_lab.submission.publisher.folder import PublisherFolder
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.bootstrap import (
     MemberDetails,

@@ -12,7 +12,7 @@ import pytest
 import glasslog
 from glasslog_api.publish import base_commit
 from glasslog_lab.recorder import Recorder
-from glasslog_lab.recorder._artifact_locations import BaseInput, RunInputs, add_inputs
+from glasslog_lab.recorder.artifact_locations import BaseInput, RunInputs, add_inputs
 from support.hub_server import serve_hub
 from support.pinning_labs import WEIGHTS, Pins, card, publish
 from support.published_models import LAB, node_of, write_files

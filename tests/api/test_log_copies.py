@@ -11,7 +11,7 @@ import pytest
 from glasslog.ledger.timestamps import AHEAD_SECONDS_MAX
 from glasslog.trust.witness_protocol import demand_witnesses
 from glasslog_api.verify.rules import checkpoint_age
-from glasslog_reader.light._state_file import StateFile
+from glasslog_reader.light.state_file import StateFile
 from support.approved_models import ApprovedModels, codes
 from support.audit_ledger import LAB, OTHER_LAB
 from support.command_line import run_cli

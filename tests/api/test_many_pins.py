@@ -11,7 +11,7 @@ from glasslog.encoding.statement import encode_statement
 from glasslog.ledger.entry import number_entry
 from glasslog.predicates.base import list_subjects
 from glasslog.search_index.shards import SMALL
-from glasslog_explorer.search_index import update_index
+from glasslog_store.site.search_index import update_index
 from support.approved_models import COMMIT, make_pin, weights
 from support.audit_ledger import LAB, World, make_statement
 from support.web_server import Reply, serve

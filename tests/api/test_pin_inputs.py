@@ -5,7 +5,7 @@ import pytest
 from glasslog.predicates._source_names import list_base_sources
 from glasslog_api.parts.model_cards import refer_to_bases
 from glasslog_api.pin.targets import is_selected
-from glasslog_lab._formats.huggingface import add_adapter_base, read_declared
+from glasslog_lab.formats.huggingface import add_adapter_base, read_declared
 from support.command_line import run_cli
 
 

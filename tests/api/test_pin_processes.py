@@ -20,7 +20,7 @@ from glasslog_api.publish.submission import IN_THE_LOG, LogSession
 from glasslog_artifacts.files.locations import resolve
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Memory, Recorder
-from glasslog_reader._log_view import open_lookup
+from glasslog_reader.log_view import open_lookup
 from support.command_line import run_cli
 from support.fingerprint_models import draw, make_model, save, tune
 from support.hub_server import serve_hub

@@ -25,9 +25,9 @@ from glasslog.weights.tensors import Tensor
 from glasslog_api.publishers.creation import SECRET_PREFIX, decode_secret
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import read_small
-from glasslog_lab._submission.publisher.folder import SETTINGS_FILE, PublisherFolder
-from glasslog_reader._checkpoint_files import read_note_file
-from glasslog_reader._log_view import open_lookup
+from glasslog_lab.submission.publisher.folder import SETTINGS_FILE, PublisherFolder
+from glasslog_reader.checkpoint_files import read_note_file
+from glasslog_reader.log_view import open_lookup
 from support.audit_ledger import LAB
 from support.command_line import run_cli
 from support.published_models import save_model

@@ -31,7 +31,7 @@ from glasslog.predicates.usage_terms_and_reports import Rights, Rule
 from glasslog_api.publish import plan
 from glasslog_cli.__main__ import run
 from glasslog_lab.client import Client
-from glasslog_lab.recorder._artifact_locations import OtherModel, RunInputs
+from glasslog_lab.recorder.artifact_locations import OtherModel, RunInputs
 from glasslog_trials.testnet import Testnet as Network
 from glasslog_trials.testnet import new_testnet
 from support.command_line import run_cli

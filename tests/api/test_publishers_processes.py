@@ -18,9 +18,9 @@ import glasslog
 from glasslog.predicates.field_types import STATEMENT
 from glasslog_lab.client import Client
 from glasslog_lab.recorder import Memory, Recorder
-from glasslog_lab.recorder._digests import content_root
-from glasslog_lab.recorder._replay.segments import Replayed
-from glasslog_reader._log_view import open_lookup
+from glasslog_lab.recorder.digests import content_root
+from glasslog_lab.recorder.replay.segments import Replayed
+from glasslog_reader.log_view import open_lookup
 from support.command_line import COMMAND
 from support.published_models import LAB, node_of, save_model
 from support.released_sources import unpack_sources

@@ -13,10 +13,10 @@ from glasslog.predicates.field_types import RECORDS
 from glasslog_api.attest.run_input_hashing import measure_inputs
 from glasslog_api.replay.datasets import match_datasets
 from glasslog_lab.recorder import Recorder
-from glasslog_lab.recorder._artifact_locations import add_inputs, read_inputs
-from glasslog_lab.recorder._checkpoint_files import hash_file
-from glasslog_lab.recorder._kit import Kit
-from glasslog_lab.recorder._replay.kit_staging import find_inputs, list_data_files
+from glasslog_lab.recorder.artifact_locations import add_inputs, read_inputs
+from glasslog_lab.recorder.checkpoint_files import hash_file
+from glasslog_lab.recorder.kit import Kit
+from glasslog_lab.recorder.replay.kit_staging import find_inputs, list_data_files
 from lab.recorder.test_replay_processes import BEACON, honest, state
 from support.command_line import run_cli
 

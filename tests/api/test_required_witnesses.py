@@ -11,9 +11,9 @@ from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.verifier import read_policy
 from glasslog.errors import ProofError, UndecidedError
 from glasslog.trust.witness_protocol import check_witnesses, drop_witness_lines
-from glasslog_reader._trust_files import load_policy
-from glasslog_reader._witnessing.witnessed_bundles import load_policy_for_bundles
 from glasslog_reader.light import LightClient, LightError
+from glasslog_reader.trust_files import load_policy
+from glasslog_reader.witnessing.witnessed_bundles import load_policy_for_bundles
 from support.audit_ledger import LAB, flip
 from support.command_line import run_cli
 from support.monitored_log import withdraw

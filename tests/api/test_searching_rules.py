@@ -16,9 +16,9 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.usage_terms_and_reports import ApiUsage
 from glasslog_api.verify.rules import selection
 from glasslog_host.errors import OperatingError
-from glasslog_reader._log_view import open_lookup
-from glasslog_reader._searching import indexed_claims, raw_search
-from glasslog_reader._verdict_claims import VerdictStore
+from glasslog_reader.log_view import open_lookup
+from glasslog_reader.searching import indexed_claims, raw_search
+from glasslog_reader.verdict_claims import VerdictStore
 from support.approved_models import THIRD_LAB, cite
 from support.audit_ledger import LAB, OTHER_LAB
 from support.floods import KINDS, OWN

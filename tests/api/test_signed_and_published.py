@@ -10,8 +10,8 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 import glasslog
 from glasslog.bundle.model_proof import PROOF_HEAD
-from glasslog_lab._formats.dsse_keys import read_private_key
-from glasslog_lab._formats.oms import Serialization, make_bundle, measure_folder
+from glasslog_lab.formats.dsse_keys import read_private_key
+from glasslog_lab.formats.oms import Serialization, make_bundle, measure_folder
 from lab.formats.test_oms_interop import oracle, run, verify
 from lab.formats.world import write_private, write_public
 from support.command_line import run_cli

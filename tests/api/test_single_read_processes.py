@@ -17,8 +17,8 @@ from glasslog_artifacts.hub import hub_transfers
 from glasslog_artifacts.weights.attestation import make_model
 from glasslog_artifacts.weights.hashing import file_digests, job
 from glasslog_artifacts.weights.model_digests import measure
-from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
-from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
+from glasslog_lab.detection.fingerprint.attestations import make_fingerprint_attestation
+from glasslog_lab.detection.fingerprint.extraction import compute_fingerprint
 from support.approved_models import ApprovedModels, codes, make_pin
 from support.audit_ledger import LAB, OTHER_LAB
 from support.fingerprint_models import draw, save

@@ -23,14 +23,14 @@ from glasslog.predicates.registry import read_statement
 from glasslog.predicates.training import ModelRole, TrainingRun, TrainingSegment
 from glasslog_api.arguments import ignore_note, ignore_progress
 from glasslog_api.attest.run_input_hashing import measure_inputs
-from glasslog_cli.publish import run_submission
+from glasslog_cli.attest import run_submission
 from glasslog_lab.recorder import Memory, Recorder, _journal
-from glasslog_lab.recorder._artifact_locations import BaseInput, OtherModel, RunInputs
-from glasslog_lab.recorder._digests import content_root
-from glasslog_lab.recorder._environment import KIT
-from glasslog_lab.recorder._journal import read_journal, read_start
-from glasslog_lab.recorder._kit import Kit, hash_bytes, write_kit
-from glasslog_reader._log_view import open_lookup
+from glasslog_lab.recorder.artifact_locations import BaseInput, OtherModel, RunInputs
+from glasslog_lab.recorder.digests import content_root
+from glasslog_lab.recorder.environment import KIT
+from glasslog_lab.recorder.journal import read_journal, read_start
+from glasslog_lab.recorder.kit import Kit, hash_bytes, write_kit
+from glasslog_reader.log_view import open_lookup
 from support.budgeted_runs import make_saved, make_steps, root_after, save_after, write_run
 from support.command_line import invoke, run_cli
 from support.hub_server import serve_hub

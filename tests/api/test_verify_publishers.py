@@ -17,9 +17,9 @@ from glasslog.predicates.field_types import STATEMENT, Commitment, Resource
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_api.proof_bundles import make_from_log, write_proofs
-from glasslog_reader._log_view import LogView
-from glasslog_reader._trust_files import load_policy
 from glasslog_reader.light import LightClient
+from glasslog_reader.log_view import LogView
+from glasslog_reader.trust_files import load_policy
 from support.audit_ledger import LAB, OTHER_LAB, make_keys
 from support.command_line import run_cli
 from support.published_models import refusal, save_model, train

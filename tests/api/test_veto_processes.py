@@ -9,7 +9,7 @@ import glasslog
 from glasslog.predicates.pin import DESCRIPTION_CHARACTERS_MAX, Pin
 from glasslog_api.publish.submission import LogSession
 from glasslog_host.errors import OperatingError
-from glasslog_reader._searching import publisher_history
+from glasslog_reader.searching import publisher_history
 from support.approved_models import to_toml
 from support.command_line import run_cli
 from support.hub_server import serve_hub

@@ -14,7 +14,7 @@ import pytest
 import glasslog
 from glasslog.codes import list_families
 from glasslog_cli.command_table import build_tree
-from glasslog_lab._submission.node_connection import NodeConnection
+from glasslog_lab.submission.node_connection import NodeConnection
 from support.command_line import run_cli
 from support.paths import ROOT
 from support.printed_advice import ANY_COMMAND, check_line, list_options

@@ -13,7 +13,7 @@ from glasslog.encoding.statement import from_json
 from glasslog_api.attest.submission import list_warnings
 from glasslog_lab.client import Client
 from glasslog_lab.recorder import Memory, Recorder
-from glasslog_lab.recorder._digests import content_root
+from glasslog_lab.recorder.digests import content_root
 from glasslog_trials.testnet import Testnet as Network
 from support.command_line import run_command
 

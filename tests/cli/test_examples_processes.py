@@ -156,8 +156,8 @@ class Scenario:
             recorder.step(state(1))
 
     def before_attest_run(self) -> None:
-        from glasslog_lab.recorder._digests import content_root
-        from glasslog_lab.recorder._replay.segments import Replayed
+        from glasslog_lab.recorder.digests import content_root
+        from glasslog_lab.recorder.replay.segments import Replayed
 
         def state(step: int) -> list[Memory]:
             return [Memory("w", "F32", (16,), memoryview(bytes([step]) + bytes(63)))]

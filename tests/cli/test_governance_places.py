@@ -37,7 +37,7 @@ from glasslog_host.keys.key_files import (
 from glasslog_host.keys.passphrases import KdfParams
 from glasslog_host.keys.pkcs11_keys import Token
 from glasslog_host.keys.pkcs11_uri import TokenUri
-from glasslog_host.member_cards import read_bootstrap_files
+from glasslog_node.member_cards import read_bootstrap_files
 from support.command_line import run_command
 
 MODULES = [Path("/usr/lib/softhsm/libsofthsm2.so"), Path("/usr/lib64/pkcs11/libsofthsm2.so")]

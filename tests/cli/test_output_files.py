@@ -10,8 +10,8 @@ from glasslog_cli.command_table import build_tree
 from glasslog_cli.output_options import is_output
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.output_files import write_output
-from glasslog_lab._detection.watermark.key_file import ServingKey
-from glasslog_lab._sealing.vault import Vault
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.sealing.vault import Vault
 from support.command_line import run_cli
 from support.single_operator import init_log
 

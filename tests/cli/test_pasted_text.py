@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from glasslog.text.pasted_text import clean_lines, clean_value
 from glasslog_host.files.genesis_file import load_genesis
 from glasslog_host.keys.key_files import read_token
-from glasslog_reader._checkpoint_files import read_note_file
+from glasslog_reader.checkpoint_files import read_note_file
 from support.command_line import run_cli
 from support.running_publishers import Machine
 from support.weights_files import make_given, make_safetensors

@@ -17,8 +17,8 @@ from glasslog.predicates.release import Release
 from glasslog.publishers.request import decode_request
 from glasslog.publishers.statements import make_admission, sign_key_set
 from glasslog_host.keys.key_files import decode_key
-from glasslog_lab._submission.publisher.folder import PublisherFolder
 from glasslog_lab.client import Client
+from glasslog_lab.submission.publisher.folder import PublisherFolder
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import root
 from support.monitored_log import withdraw

@@ -12,11 +12,11 @@ import pytest
 from glasslog.encoding import codec
 from glasslog.encoding.statement import decode_statement, encode_statement, to_json
 from glasslog.publishers.statements import sign_envelope
-from glasslog_lab._submission.publisher.folder import PublisherFolder
 from glasslog_lab.client import Client, ClientError
 from glasslog_lab.spool import Spool, pack
-from glasslog_reader._log_view import open_lookup
-from glasslog_reader._searching.query import Query
+from glasslog_lab.submission.publisher.folder import PublisherFolder
+from glasslog_reader.log_view import open_lookup
+from glasslog_reader.searching.query import Query
 from support.audit_ledger import make_statement
 from support.published_models import save_model
 from support.running_publishers import Machine

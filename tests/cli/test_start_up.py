@@ -15,8 +15,8 @@ import pytest
 
 from glasslog._moved_modules import CURRENT_PATHS
 from glasslog_cli.__main__ import run
-from glasslog_lab._submission.node_address import NodeAddress
 from glasslog_lab.client import Client, ClientError
+from glasslog_lab.submission.node_address import NodeAddress
 from glasslog_trials.bench.synthetic_log import make_replica
 from support.waiting import PATIENCE
 from support.web_server import run_server
@@ -78,7 +78,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
         ("submit m.json --url {address}", LOGS + KEYS + "glasslog.predicates.dataset"),
         ("verify bundle --policy policy", LOGS + "http"),
         ("audit replica --policy policy", "glasslog_artifacts glasslog_lab glasslog_node.network"),
-        ("attest dataset rows.jsonl --source synthetic", LOGS + KEYS + "http glasslog_lab._formats.croissant"),
+        ("attest dataset rows.jsonl --source synthetic", LOGS + KEYS + "http glasslog_lab.formats.croissant"),
         (
             "attest model w.safetensors --no-cache",
             LOGS + KEYS + "http glasslog_lab.recorder glasslog_artifacts.datasets",

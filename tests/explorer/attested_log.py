@@ -6,9 +6,9 @@ from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from glasslog_explorer.mirror_site_builder import attest_site
-from glasslog_explorer.search_index import IndexState, update_index
 from glasslog_host.files.page_settings import Copy
+from glasslog_store.site.mirror_site_builder import attest_site
+from glasslog_store.site.search_index import IndexState, update_index
 from support.audit_ledger import LAB, World
 
 COPIES = (Copy("a.example", "https://a.example/"), Copy("b.example", "https://b.example/log/"))

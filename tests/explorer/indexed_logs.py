@@ -15,7 +15,7 @@ from glasslog.limits import BLOCK_ENTRIES_MAX
 from glasslog.search_index.shards import SMALL
 from glasslog_artifacts.weights.attestation import make_model, make_model_attestation
 from glasslog_artifacts.weights.model_digests import measure
-from glasslog_explorer.search_index import IndexState, ReadBundle, attest_index, update_index
+from glasslog_store.site.search_index import IndexState, ReadBundle, attest_index, update_index
 from glasslog_trials.bench.synthetic_log import ENTRY_BYTES, StatementMaker
 from support.audit_ledger import LAB, World
 from support.weights_files import make_given, make_safetensors

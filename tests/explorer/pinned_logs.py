@@ -17,8 +17,8 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_artifacts.weights.attestation import make_model
 from glasslog_artifacts.weights.model_digests import measure
-from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
-from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
+from glasslog_lab.detection.fingerprint.attestations import make_fingerprint_attestation
+from glasslog_lab.detection.fingerprint.extraction import compute_fingerprint
 from support import fingerprint_models
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Story, evidence, root

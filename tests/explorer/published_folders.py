@@ -25,7 +25,7 @@ from glasslog_api.verify.files.model_files import cite_main
 from glasslog_artifacts.weights.attestation import make_model, make_model_attestation
 from glasslog_artifacts.weights.manifest import write_manifest
 from glasslog_artifacts.weights.model_digests import measure
-from glasslog_reader._log_view import open_lookup
+from glasslog_reader.log_view import open_lookup
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Said, Step, Story, key_of
 from support.relayed_story import ACME, RelayedStory

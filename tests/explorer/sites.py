@@ -8,12 +8,12 @@ from pathlib import Path
 
 from explorer.browser import Host, host
 from explorer.mirrors import write_mirror
-from glasslog_explorer.mirror_site_builder import choose_epoch, make_site_files
 from glasslog_explorer.page import make_page
-from glasslog_explorer.search_index import IndexState, attest_index, update_index
 from glasslog_host.files.page_settings import Copy
-from glasslog_reader._mirror.verified_copy import VerifiedCopy
-from glasslog_reader._sources.static_tiles import TilesFolder
+from glasslog_reader.mirror.verified_copy import VerifiedCopy
+from glasslog_reader.sources.static_tiles import TilesFolder
+from glasslog_store.site.mirror_site_builder import choose_epoch, make_site_files
+from glasslog_store.site.search_index import IndexState, attest_index, update_index
 from support.audit_ledger import OTHER_LAB, World
 from support.claims_ledger import Story, root
 

@@ -10,9 +10,9 @@ from glasslog.errors import DecodeError
 from glasslog.ledger.entry import SealedEntry, check_entry, encode_leaf, number_entry, read_entry, read_valid_entry
 from glasslog.rule_versions import NEWEST
 from glasslog.search_index.shards import LARGE, SMALL
-from glasslog_explorer import bundle_cache
-from glasslog_explorer.bundle_cache import BundleCache
-from glasslog_explorer.search_index import update_index
+from glasslog_store.site import bundle_cache
+from glasslog_store.site.bundle_cache import BundleCache
+from glasslog_store.site.search_index import update_index
 from glasslog_trials.bench.attestation_mix import AttestationMix
 
 AUTHOR = "lab.example"

@@ -2,8 +2,8 @@
 
 from explorer.assessed_pages import flatten_answer
 from explorer.javascript import ask
-from glasslog_reader._mirror.verified_copy import VerifiedCopy
-from glasslog_reader._sources.static_tiles import TilesFolder
+from glasslog_reader.mirror.verified_copy import VerifiedCopy
+from glasslog_reader.sources.static_tiles import TilesFolder
 from support.audit_ledger import OTHER_LAB
 from verdict.answer_cases import CASES, Case, assess, of_story, release_anothers_model
 

@@ -22,28 +22,28 @@ from glasslog_artifacts.weights.dequantize import BY_GGUF, COUNTS, PACKINGS, rea
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_artifacts.weights.readers.dtypes import GGML_TYPES, SAFETENSORS_BITS
 from glasslog_artifacts.weights.unread_weights import list_packed
-from glasslog_explorer.search_index import update_index
-from glasslog_lab._detection.fingerprint.attestations import (
+from glasslog_lab.detection.fingerprint.attestations import (
     LoggedFingerprint,
     LoggedFingerprints,
     make_fingerprint_attestation,
     read_logged,
 )
-from glasslog_lab._detection.fingerprint.closest import find_families
-from glasslog_lab._detection.fingerprint.closest_report import describe_families
-from glasslog_lab._detection.fingerprint.extraction import (
+from glasslog_lab.detection.fingerprint.closest import find_families
+from glasslog_lab.detection.fingerprint.closest_report import describe_families
+from glasslog_lab.detection.fingerprint.extraction import (
     PUBLIC,
     SEALED,
     MatrixSigns,
     ModelFingerprint,
     compute_fingerprint,
 )
-from glasslog_lab._detection.fingerprint.findings import SearchedLog, Suspect, describe_exclusions, describe_outcome
-from glasslog_lab._detection.fingerprint.matrix_comparison import compare_weights
-from glasslog_lab._detection.fingerprint.matrix_sampling import flatten
-from glasslog_lab._detection.fingerprint.model_matching import match_weights
-from glasslog_lab._detection.fingerprint.simhash import EPOCH, choose, count_signs, read_signs
-from glasslog_lab._detection.fingerprint.unlearned_matrix_filter import FORMULAS, name_formula
+from glasslog_lab.detection.fingerprint.findings import SearchedLog, Suspect, describe_exclusions, describe_outcome
+from glasslog_lab.detection.fingerprint.matrix_comparison import compare_weights
+from glasslog_lab.detection.fingerprint.matrix_sampling import flatten
+from glasslog_lab.detection.fingerprint.model_matching import match_weights
+from glasslog_lab.detection.fingerprint.simhash import EPOCH, choose, count_signs, read_signs
+from glasslog_lab.detection.fingerprint.unlearned_matrix_filter import FORMULAS, name_formula
+from glasslog_store.site.search_index import update_index
 from glasslog_trials.bench.synthetic_log import ENTRY_BYTES
 from support import weights_files
 from support.audit_ledger import LAB, OTHER_LAB, World, make_statement

@@ -25,8 +25,8 @@ from glasslog.ledger.entry import Genesis, MembershipLeaf, encode_leaf, member_v
 from glasslog.text.sentences import say
 from glasslog.trust.policy import EarlierEpoch
 from glasslog.trust.witness_protocol import demand_witnesses
-from glasslog_explorer.mirror_site_builder import read_page_policy
 from glasslog_explorer.page import make_page
+from glasslog_store.site.mirror_site_builder import read_page_policy
 from support.audit_ledger import LAB, NETWORK, ORIGIN, START, World, make_author, make_validator, write_tiles_folder
 from support.claims_ledger import root as content_root
 from support.command_line import run_cli

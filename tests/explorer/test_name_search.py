@@ -19,7 +19,7 @@ from glasslog.ledger.entry import number_entry, read_entry
 from glasslog.search_index.name_lists import Named, collect_names, list_name_paths, make_name_list, post_names
 from glasslog.search_index.name_matching import Grade, parse_query
 from glasslog.search_index.shards import LARGE, Range
-from glasslog_explorer.search_index import check_index, update_index
+from glasslog_store.site.search_index import check_index, update_index
 from support.audit_ledger import LAB, OTHER_LAB, make_statement
 from support.command_line import run_cli
 from support.publisher_log import PublisherLog

@@ -10,8 +10,8 @@ from playwright.sync_api import expect
 from explorer.browser import Reader, host
 from explorer.sites import write_site
 from glasslog.encoding.statement import Statement
-from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
-from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
+from glasslog_lab.detection.fingerprint.attestations import make_fingerprint_attestation
+from glasslog_lab.detection.fingerprint.extraction import compute_fingerprint
 from support.audit_ledger import LAB, World
 from support.fingerprint_models import make_model, save
 

@@ -21,7 +21,7 @@ from glasslog.search_index.attested_index_lists import IndexHead
 from glasslog.search_index.search_keys import list_terms
 from glasslog.search_index.shards import LARGE, SMALL, make_paths
 from glasslog_artifacts.weights.model_digests import measure
-from glasslog_explorer.search_index import IndexState, update_index
+from glasslog_store.site.search_index import IndexState, update_index
 from support.audit_ledger import LAB, OTHER_LAB, World
 
 Json = dict[str, Any]

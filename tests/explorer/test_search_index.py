@@ -23,9 +23,9 @@ from glasslog.ledger.entry import LeafKind, leaf_kind
 from glasslog.search_index.attested_index_lists import IndexHead, list_path
 from glasslog.search_index.search_keys import list_words
 from glasslog.search_index.shards import LARGE, SMALL, Range, cut_ranges
-from glasslog_explorer import search_index
-from glasslog_explorer.search_index import IndexCheck, IndexState, check_index, classify_index_path, update_index
 from glasslog_host.errors import StoreError
+from glasslog_store.site import search_index
+from glasslog_store.site.search_index import IndexCheck, IndexState, check_index, classify_index_path, update_index
 from support.audit_ledger import LAB, World, make_validator
 
 
@@ -153,7 +153,7 @@ def test_mirrors_made_apart_are_equal(leaves: list[bytes], whole: Path, tmp_path
 
 def test_what_nobody_needs_is_removed(leaves: list[bytes], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """J10, with large ranges of two small ones. Lists, the attested range and other people's files stay."""
-    for module in ("glasslog.search_index.shards", "glasslog_explorer.search_index"):
+    for module in ("glasslog.search_index.shards", "glasslog_store.site.search_index"):
         monkeypatch.setattr(f"{module}.LARGE", 2 * SMALL)
     foreign = [tmp_path / "index" / name for name in ("list/notes", "list/a.partial", "4096/old/1", "tail/2024.txt")]
     for path in foreign:

@@ -15,12 +15,12 @@ from explorer.attested_log import COPIES, LISTED, list_files, make_indexed_world
 from explorer.mirrors import write_mirror
 from glasslog.trust.policy import write_addresses
 from glasslog_explorer.page import make_page
-from glasslog_explorer.search_index import IndexState
 from glasslog_host.files.page_settings import find_network
 from glasslog_host.files.static_log_files import LogFolder
-from glasslog_reader._mirror.explorer_site import SiteOptions
-from glasslog_reader._mirror.sync import sync_mirror
-from glasslog_reader._sources.static_tiles import TilesFolder
+from glasslog_reader.mirror.explorer_site import SiteOptions
+from glasslog_reader.mirror.sync import sync_mirror
+from glasslog_reader.sources.static_tiles import TilesFolder
+from glasslog_store.site.search_index import IndexState
 from reader.mirror.test_sync import Site as Served
 from support.audit_ledger import LAB, World, flip, make_validator, make_world
 from support.command_line import run_cli

@@ -19,8 +19,6 @@ from glasslog.encoding.statement import encode_statement
 from glasslog.ledger.entry import StatementEntry, decode_leaf
 from glasslog.ledger.membership import read_genesis
 from glasslog.search_index.attested_index_lists import IndexHead, read_attested_tail
-from glasslog_explorer.mirror_site_builder import attest_site
-from glasslog_explorer.search_index import IndexState, check_index
 from glasslog_host.errors import StoreError
 from glasslog_host.files.page_settings import find_network
 from glasslog_node.api.app import public_app
@@ -35,11 +33,13 @@ from glasslog_node.operations.explorer_site import (
 )
 from glasslog_node.repair.derived_files import DerivedDamageError
 from glasslog_node.submission.request_body_parser import batch_of
-from glasslog_reader._mirror.explorer_site import SiteOptions
-from glasslog_reader._mirror.sync import sync_mirror
-from glasslog_reader._sources import open_source
+from glasslog_reader.mirror.explorer_site import SiteOptions
+from glasslog_reader.mirror.sync import sync_mirror
+from glasslog_reader.sources import open_source
 from glasslog_store import Store
 from glasslog_store.published_log_reader import PublishedLog
+from glasslog_store.site.mirror_site_builder import attest_site
+from glasslog_store.site.search_index import IndexState, check_index
 from node.api_world import TOKEN, Api, with_api
 from node.author_world import Office, until
 from support.audit_ledger import LAB, make_statement

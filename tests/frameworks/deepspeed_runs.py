@@ -14,7 +14,7 @@ from typing import Any
 
 import torch
 
-from glasslog_lab.recorder._digests import content_root
+from glasslog_lab.recorder.digests import content_root
 from glasslog_lab.recorder.torch import attach, list_tensors
 
 STEPS = 4

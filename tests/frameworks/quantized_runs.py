@@ -12,8 +12,8 @@ from typing import Any
 
 import torch
 
-from glasslog_lab.recorder._digests import content_root
 from glasslog_lab.recorder._pytorch import weight_hashing
+from glasslog_lab.recorder.digests import content_root
 from glasslog_lab.recorder.torch import attach, list_tensors
 
 bitsandbytes: Any = import_module("bitsandbytes")

@@ -17,9 +17,9 @@ import pytest
 from glasslog.custody import Event, EventKind, Record
 from glasslog.custody.run_records import LOSS, ROWS, SHUFFLED
 from glasslog_lab.recorder import MicroBatch, digest_batch, read_order
-from glasslog_lab.recorder._data_order import commit_batch
-from glasslog_lab.recorder._journal import read_journal, read_start
+from glasslog_lab.recorder.data_order import commit_batch
 from glasslog_lab.recorder.huggingface import callback
+from glasslog_lab.recorder.journal import read_journal, read_start
 from glasslog_lab.recorder.torch import attach
 from support.waiting import PATIENCE
 

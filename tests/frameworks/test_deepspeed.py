@@ -11,8 +11,8 @@ import pytest
 from frameworks.stack_processes import TWO_RANKS, require, run_python
 from glasslog.custody import Event, EventKind, Record
 from glasslog.custody.run_records import LOSS
-from glasslog_lab.recorder._environment import SAME_RUN, UNWATCHED, WEIGHTS
-from glasslog_lab.recorder._journal import read_journal, read_start
+from glasslog_lab.recorder.environment import SAME_RUN, UNWATCHED, WEIGHTS
+from glasslog_lab.recorder.journal import read_journal, read_start
 
 require("deepspeed")
 pytestmark = pytest.mark.processes

@@ -16,8 +16,8 @@ from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Derivation, Model
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_host.errors import OperatingError
-from glasslog_lab._derivation.model_linking import Link, Weights, link_model, link_start, redo
-from glasslog_lab.recorder._journal import list_journals
+from glasslog_lab.derivation.model_linking import Link, Weights, link_model, link_start, redo
+from glasslog_lab.recorder.journal import list_journals
 from support.waiting import PATIENCE
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")

@@ -15,10 +15,10 @@ import pytest
 from glasslog.custody import Event, EventKind, Record
 from glasslog.custody.run_records import LOSS
 from glasslog_lab.recorder._budget import Budget
-from glasslog_lab.recorder._digests import content_root, new_hasher
-from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._pytorch import devices
 from glasslog_lab.recorder._pytorch.devices import Snapshot, read_later, rng_digest
+from glasslog_lab.recorder.digests import content_root, new_hasher
+from glasslog_lab.recorder.journal import read_journal
 from glasslog_lab.recorder.torch import attach, list_tensors
 from support.waiting import PATIENCE
 

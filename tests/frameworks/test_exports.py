@@ -17,7 +17,7 @@ import pytest
 
 import glasslog
 from glasslog_api.publish import lineage_discovery
-from glasslog_lab.recorder._artifact_locations import BaseInput, RunInputs, add_inputs
+from glasslog_lab.recorder.artifact_locations import BaseInput, RunInputs, add_inputs
 from glasslog_lab.recorder.torch import attach
 from support.command_line import COMMAND, run_cli
 from support.published_models import LAB, node_of

@@ -16,7 +16,7 @@ from glasslog.bundle.builder import make_dated_bundle
 from glasslog.detection.grading import recompute_grade
 from glasslog.encoding.statement import from_json
 from glasslog.predicates.examiner_results import GradedFinding
-from glasslog_lab._detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_lab.watermark.huggingface import WatermarkProcessor
 from support.bigram_models import SIZE, WORDS, draw_chances, save_model
 from support.command_line import invoke

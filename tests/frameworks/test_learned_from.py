@@ -26,8 +26,8 @@ from glasslog.predicates.training import TrainingRun
 from glasslog_artifacts.files.digest_cache import SETTLED_NS
 from glasslog_artifacts.files.file_listing import list_trusted_devices
 from glasslog_artifacts.weights.model_digests import measure
-from glasslog_lab.recorder._artifact_locations import read_inputs
-from glasslog_lab.recorder._journal import read_start
+from glasslog_lab.recorder.artifact_locations import read_inputs
+from glasslog_lab.recorder.journal import read_start
 from glasslog_store import Store
 from glasslog_trials.testnet import Testnet as Network
 from support.command_line import COMMAND, Outcome, run_cli
@@ -101,7 +101,7 @@ if os.environ.get("RANK", "0") == "0":
 COUNT_PASSES = """
 import os
 from glasslog_artifacts.weights.hashing import job
-from glasslog_lab.recorder import _checkpoint_files
+from glasslog_lab.recorder import checkpoint_files as _checkpoint_files
 
 def count(module, purpose, read_size):
     original = module.hash_file

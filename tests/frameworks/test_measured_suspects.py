@@ -20,9 +20,9 @@ from glasslog.detection.watermark.g_value_scoring import apply_tournament, corre
 from glasslog.detection.watermark.token_pair_score_table import Table, make_table
 from glasslog.predicates.schema import dump_record
 from glasslog_host.errors import OperatingError
-from glasslog_lab._detection.watermark.language_models import LanguageModel
-from glasslog_lab._detection.watermark.measurement_plan import describe_plan, read_plan
-from glasslog_lab._detection.watermark.suspect_measurement import SuspectMeasurement
+from glasslog_lab.detection.watermark.language_models import LanguageModel
+from glasslog_lab.detection.watermark.measurement_plan import describe_plan, read_plan
+from glasslog_lab.detection.watermark.suspect_measurement import SuspectMeasurement
 from support.bigram_models import SIZE, WORDS, Chances, draw_chances, save_model
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")

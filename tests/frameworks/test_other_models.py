@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from glasslog_lab.recorder._artifact_locations import BaseInput, read_inputs
+from glasslog_lab.recorder.artifact_locations import BaseInput, read_inputs
 from glasslog_lab.recorder.torch import attach
 from support.waiting import PATIENCE
 

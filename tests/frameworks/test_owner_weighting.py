@@ -24,7 +24,7 @@ import pytest
 
 from glasslog.detection.watermark.g_value_scoring import apply_tournament, derive_g_values
 from glasslog.detection.watermark.token_pair_score_table import Table
-from glasslog_lab._detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.key_file import ServingKey
 from glasslog_trials.testnet import Testnet as Network
 from support.bigram_models import SIZE, WORDS, Chances, draw_chances, save_model
 from support.command_line import COMMAND, Outcome, run_cli

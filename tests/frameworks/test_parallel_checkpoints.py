@@ -14,11 +14,11 @@ import glasslog
 from frameworks.stack_processes import require, run_python
 from glasslog.custody import Event, EventKind, Record
 from glasslog_artifacts.weights.model_digests import measure
-from glasslog_lab.recorder._artifact_locations import read_inputs
-from glasslog_lab.recorder._checkpoint_files import verify_checkpoint
-from glasslog_lab.recorder._digests import Memory, content_root
-from glasslog_lab.recorder._environment import SAME_RUN
-from glasslog_lab.recorder._journal import read_journal, read_start
+from glasslog_lab.recorder.artifact_locations import read_inputs
+from glasslog_lab.recorder.checkpoint_files import verify_checkpoint
+from glasslog_lab.recorder.digests import Memory, content_root
+from glasslog_lab.recorder.environment import SAME_RUN
+from glasslog_lab.recorder.journal import read_journal, read_start
 from support.command_line import run_cli
 from support.published_models import LAB, node_of
 

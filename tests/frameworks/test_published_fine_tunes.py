@@ -16,7 +16,7 @@ import pytest
 
 import glasslog
 from glasslog_cli.__main__ import run
-from glasslog_lab.recorder._journal import read_start
+from glasslog_lab.recorder.journal import read_start
 from support.hub_server import serve_hub
 from support.running_testnet import run_testnet
 from support.waiting import PATIENCE

@@ -15,8 +15,8 @@ from glasslog.detection.watermark.g_value_scoring import derive_key
 from glasslog.encoding.statement import from_json
 from glasslog.sealing.openings import encode_openings
 from glasslog_cli.__main__ import run
-from glasslog_lab._detection.watermark.key_file import ServingKey
-from glasslog_lab._detection.watermark.measurement_plan import describe_plan, read_plan
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.measurement_plan import describe_plan, read_plan
 from support.audit_ledger import write_tiles_folder
 from support.bigram_models import WORDS, draw_chances, save_model
 from support.watermark_ledger import EXAMINER, SECRET, Trial, learn

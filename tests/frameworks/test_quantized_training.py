@@ -10,8 +10,8 @@ import pytest
 
 from frameworks.stack_processes import require, run_python
 from glasslog.custody import Event, EventKind, Record
-from glasslog_lab.recorder._environment import WEIGHTS
-from glasslog_lab.recorder._journal import read_journal, read_start
+from glasslog_lab.recorder.environment import WEIGHTS
+from glasslog_lab.recorder.journal import read_journal, read_start
 
 require("bitsandbytes")
 pytestmark = pytest.mark.processes

@@ -16,11 +16,11 @@ from glasslog.custody import EventKind, Record
 from glasslog.predicates.training import TrainingSegment
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_lab.recorder import Recorder
-from glasslog_lab.recorder._artifact_locations import BaseInput, read_inputs
-from glasslog_lab.recorder._attestations import journal_statements
-from glasslog_lab.recorder._digests import content_root
-from glasslog_lab.recorder._journal import read_journal
-from glasslog_lab.recorder._tensor_lists import read_states
+from glasslog_lab.recorder.artifact_locations import BaseInput, read_inputs
+from glasslog_lab.recorder.attestations import journal_statements
+from glasslog_lab.recorder.digests import content_root
+from glasslog_lab.recorder.journal import read_journal
+from glasslog_lab.recorder.tensor_lists import read_states
 from glasslog_lab.recorder.torch import Attached, attach, find_model, list_tensors
 from support.waiting import PATIENCE
 

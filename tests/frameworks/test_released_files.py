@@ -18,9 +18,9 @@ from glasslog.encoding.statement import from_json
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
 from glasslog_artifacts.weights.model_digests import measure
-from glasslog_lab._derivation.model_linking import Weights, redo
-from glasslog_lab.recorder._journal import read_journal
-from glasslog_lab.recorder._tensor_lists import states_folder
+from glasslog_lab.derivation.model_linking import Weights, redo
+from glasslog_lab.recorder.journal import read_journal
+from glasslog_lab.recorder.tensor_lists import states_folder
 from support.command_line import invoke
 from support.waiting import PATIENCE
 

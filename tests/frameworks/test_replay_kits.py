@@ -13,12 +13,12 @@ from typing import Any
 import pytest
 
 from glasslog.custody import EventKind, Record
-from glasslog_lab.recorder._checkpoint_files import find_checkpoint
-from glasslog_lab.recorder._journal import read_journal, read_start
-from glasslog_lab.recorder._kit import Kit, kit_path, read_kit
-from glasslog_lab.recorder._replay.job_kits import JobKits
-from glasslog_lab.recorder._replay.kit_staging import stage_kit
-from glasslog_lab.recorder._replay.sandbox import BUBBLEWRAP, wrap
+from glasslog_lab.recorder.checkpoint_files import find_checkpoint
+from glasslog_lab.recorder.journal import read_journal, read_start
+from glasslog_lab.recorder.kit import Kit, kit_path, read_kit
+from glasslog_lab.recorder.replay.job_kits import JobKits
+from glasslog_lab.recorder.replay.kit_staging import stage_kit
+from glasslog_lab.recorder.replay.sandbox import BUBBLEWRAP, wrap
 from support.bubblewrap import require_bubblewrap
 from support.command_line import run_cli
 from support.waiting import PATIENCE

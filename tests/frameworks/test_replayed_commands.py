@@ -14,12 +14,12 @@ from typing import Any
 import pytest
 
 from glasslog.predicates.field_types import RECORDS
-from glasslog_lab.recorder._artifact_locations import read_inputs
-from glasslog_lab.recorder._journal import read_journal
-from glasslog_lab.recorder._kit import kit_path, read_kit
-from glasslog_lab.recorder._replay.command import CommandReplay
-from glasslog_lab.recorder._replay.job_kits import JobKits, JobSetup
-from glasslog_lab.recorder._replay.segments import draw_sample, list_eligible
+from glasslog_lab.recorder.artifact_locations import read_inputs
+from glasslog_lab.recorder.journal import read_journal
+from glasslog_lab.recorder.kit import kit_path, read_kit
+from glasslog_lab.recorder.replay.command import CommandReplay
+from glasslog_lab.recorder.replay.job_kits import JobKits, JobSetup
+from glasslog_lab.recorder.replay.segments import draw_sample, list_eligible
 from support.bubblewrap import find_obstacle
 from support.command_line import run_cli
 from support.waiting import PATIENCE

@@ -15,9 +15,9 @@ from typing import Any
 import pytest
 
 from glasslog.predicates.field_types import RECORDS
-from glasslog_lab.recorder._journal import read_journal, read_start
 from glasslog_lab.recorder._pytorch.loaded_weights import LoadedWeights, sample_tensor
-from glasslog_lab.recorder._replay.segments import draw_sample
+from glasslog_lab.recorder.journal import read_journal, read_start
+from glasslog_lab.recorder.replay.segments import draw_sample
 from support.bubblewrap import find_obstacle
 from support.command_line import run_cli
 from support.waiting import PATIENCE

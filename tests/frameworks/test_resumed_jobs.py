@@ -9,8 +9,8 @@ import sys
 import pytest
 
 from frameworks.test_replayed_jobs import replay
-from glasslog_lab.recorder._journal import read_journal
-from glasslog_lab.recorder._replay.segments import draw_sample
+from glasslog_lab.recorder.journal import read_journal
+from glasslog_lab.recorder.replay.segments import draw_sample
 from support.command_line import run_cli
 from support.released_sources import unpack_sources
 from support.single_operator import OPERATOR, init_log

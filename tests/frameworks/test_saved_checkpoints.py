@@ -13,10 +13,10 @@ from typing import Any
 import pytest
 
 from glasslog.custody import Event, EventKind, Record
-from glasslog_lab.recorder._artifact_locations import read_inputs
-from glasslog_lab.recorder._checkpoint_files import compute_root, hash_file
-from glasslog_lab.recorder._digests import content_root
-from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder.artifact_locations import read_inputs
+from glasslog_lab.recorder.checkpoint_files import compute_root, hash_file
+from glasslog_lab.recorder.digests import content_root
+from glasslog_lab.recorder.journal import read_journal
 from glasslog_lab.recorder.torch import attach, list_tensors
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed")

@@ -18,7 +18,7 @@ from glasslog.custody import Event, EventKind, Record, merge_ranks
 from glasslog.custody.run_records import ROWS
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_cli.__main__ import run
-from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder.journal import read_journal
 from support.running_testnet import run_testnet
 from support.waiting import PATIENCE
 

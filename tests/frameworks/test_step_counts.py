@@ -12,9 +12,9 @@ from contextlib import contextmanager, suppress
 import pytest
 
 from glasslog.custody import EventKind, Record
-from glasslog_lab.recorder._digests import content_root
-from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._pytorch.saved_checkpoints import SavedCheckpoints
+from glasslog_lab.recorder.digests import content_root
+from glasslog_lab.recorder.journal import read_journal
 from glasslog_lab.recorder.torch import attach, list_tensors
 
 torch = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")

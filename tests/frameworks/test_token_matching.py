@@ -10,11 +10,11 @@ from typing import Any
 import numpy as np
 import pytest
 
-from glasslog_lab._detection.watermark.language_models import LanguageModel
-from glasslog_lab._detection.watermark.owner_candidates import OwnerCandidates
-from glasslog_lab._detection.watermark.owner_score import ScoredPairs
-from glasslog_lab._detection.watermark.token_matching import UNMATCHED, MatchedModel, match_vocabularies
-from glasslog_lab._detection.watermark.tokenization import Tokenizer
+from glasslog_lab.detection.watermark.language_models import LanguageModel
+from glasslog_lab.detection.watermark.owner_candidates import OwnerCandidates
+from glasslog_lab.detection.watermark.owner_score import ScoredPairs
+from glasslog_lab.detection.watermark.token_matching import UNMATCHED, MatchedModel, match_vocabularies
+from glasslog_lab.detection.watermark.tokenization import Tokenizer
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 transformers: Any = pytest.importorskip("transformers", reason="transformers is not installed")

@@ -18,8 +18,8 @@ import pytest
 from frameworks.stack_processes import TWO_RANKS, require, run_python
 from glasslog_cli.__main__ import run
 from glasslog_lab.recorder import read_order
-from glasslog_lab.recorder._environment import SAME_RUN
-from glasslog_lab.recorder._journal import read_start
+from glasslog_lab.recorder.environment import SAME_RUN
+from glasslog_lab.recorder.journal import read_start
 
 require("deepspeed", "trl", "bitsandbytes")
 pytestmark = [pytest.mark.processes, pytest.mark.filterwarnings("ignore")]

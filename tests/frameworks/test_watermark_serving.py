@@ -21,8 +21,8 @@ import pytest
 
 from glasslog.detection.watermark.g_value_scoring import apply_tournament, correlate, derive_g_values
 from glasslog.detection.watermark.token_pair_score_table import make_table
-from glasslog_lab._detection.watermark.key_file import ServingKey
-from glasslog_lab._detection.watermark.token_eligibility import SequenceState
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.token_eligibility import SequenceState
 from glasslog_lab.watermark.huggingface import WatermarkProcessor
 from support.command_line import invoke
 from support.paths import SPECS

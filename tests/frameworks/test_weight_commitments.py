@@ -22,12 +22,12 @@ import pytest
 from glasslog.custody import Event, EventKind, Record
 from glasslog.custody.run_records import FROZEN_READ, LOSS
 from glasslog_lab.recorder import Memory, _budget, _recording
-from glasslog_lab.recorder._digests import State, content_root, read_state
-from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._pytorch import model_tracker, weight_hashing
 from glasslog_lab.recorder._pytorch.devices import Snapshot
-from glasslog_lab.recorder._tensor_lists import read_states
+from glasslog_lab.recorder.digests import State, content_root, read_state
 from glasslog_lab.recorder.huggingface import callback
+from glasslog_lab.recorder.journal import read_journal
+from glasslog_lab.recorder.tensor_lists import read_states
 from glasslog_lab.recorder.torch import attach, list_tensors
 from support.paths import TESTS
 from support.waiting import PATIENCE

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from glasslog_lab._detection.weight_watermark.embedding import STRENGTH, inspect_master, write_copy
-from glasslog_lab._detection.weight_watermark.master import open_model
-from glasslog_lab._detection.weight_watermark.measurement import measure_suspect
+from glasslog_lab.detection.weight_watermark.embedding import STRENGTH, inspect_master, write_copy
+from glasslog_lab.detection.weight_watermark.master import open_model
+from glasslog_lab.detection.weight_watermark.measurement import measure_suspect
 from support import disguises as d
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")

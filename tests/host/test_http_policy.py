@@ -11,8 +11,8 @@ from glasslog_cli.node.client import NodeClient
 from glasslog_host.errors import OperatingError
 from glasslog_host.http.http_client import ask
 from glasslog_host.http.http_routes import find_route
-from glasslog_lab._submission.node_address import NodeAddress
-from glasslog_lab._submission.node_connection import NodeConnection
+from glasslog_lab.submission.node_address import NodeAddress
+from glasslog_lab.submission.node_connection import NodeConnection
 from support.web_server import PAGE, Reply, serve
 
 ANSWER = Reply(body=b'{"name": "a"}')

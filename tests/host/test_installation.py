@@ -150,7 +150,7 @@ def test_pipx_keeps_its_extras(prefix: Path) -> None:
 @pytest.mark.parametrize(
     ("importer", "module", "wanted"),
     [
-        ("glasslog_cli.trials.demo", "numpy", f"glasslog[all] @ {FROM_GIT}"),
+        ("glasslog_cli.demo.command", "numpy", f"glasslog[all] @ {FROM_GIT}"),
         ("glasslog_lab.client", "httpx", f"glasslog[lab] @ {FROM_GIT}"),
         ("glasslog_cli.node.status", "httpx", f"glasslog[all] @ {FROM_GIT}"),
         ("glasslog_lab.recorder.torch", "torch.optim", "torch"),

@@ -9,8 +9,8 @@ import pytest
 from glasslog.encoding.statement import STATEMENT_TYPE, encode_statement
 from glasslog.predicates.base import statement_id
 from glasslog_host.errors import OperatingError
-from glasslog_lab._submission.combined_calls import Combiner
 from glasslog_lab.client import Client, ClientError, Receipt
+from glasslog_lab.submission.combined_calls import Combiner
 from support.waiting import PATIENCE, wait_until
 
 

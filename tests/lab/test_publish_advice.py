@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from glasslog_lab.recorder import Recorder
-from glasslog_lab.recorder._exit_report import NOTES, note, note_run, open_notes, report
+from glasslog_lab.recorder.exit_report import NOTES, note, note_run, open_notes, report
 
 
 @pytest.mark.parametrize(

@@ -10,10 +10,10 @@ import pytest
 from glasslog.encoding.statement import encode_statement
 from glasslog.predicates.base import statement_id
 from glasslog_host.errors import OperatingError
-from glasslog_lab._submission.publisher import relay
 from glasslog_lab.client import Client, ClientError
 from glasslog_lab.spool import pack
-from glasslog_reader._log_view import open_lookup
+from glasslog_lab.submission.publisher import relay
+from glasslog_reader.log_view import open_lookup
 from support.audit_ledger import LAB
 from support.running_publishers import Machine
 from support.scripted_sponsor import problem, run_sponsor

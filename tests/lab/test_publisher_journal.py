@@ -3,7 +3,7 @@
 import pytest
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab._submission.publisher.journal import open_journal
+from glasslog_lab.submission.publisher.journal import open_journal
 
 
 def test_a_missing_file_of_the_caller_is_not_blamed_on_the_journal(tmp_path):

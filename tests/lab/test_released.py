@@ -18,9 +18,9 @@ from glasslog.weights.tensors import content_root
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_cli.command_dispatch import build_app
 from glasslog_host.errors import OperatingError
-from glasslog_lab._derivation.model_linking import Weights, link_start, redo
+from glasslog_lab.derivation.model_linking import Weights, link_start, redo
 from glasslog_lab.recorder import Recorder
-from glasslog_lab.recorder._journal import BOUNDARY, MAGIC, RECORD, START, frame
+from glasslog_lab.recorder.journal import BOUNDARY, MAGIC, RECORD, START, frame
 from support.weights_files import Given, make_given, make_safetensors, tensors_of
 
 STEPS = 7

@@ -28,13 +28,13 @@ from glasslog.sealing.commitments import decode_item, seal_item
 from glasslog.sealing.disclosure_encryption import ReaderKey
 from glasslog.sealing.openings import decode_openings, open_member, read_openings
 from glasslog.sealing.sealed_evaluation_thresholds import LoggedAttestation, ThresholdState, list_thresholds
-from glasslog_cli.publish import vault as cli
+from glasslog_cli import vault as cli
 from glasslog_host.entry_preview import show_entry
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import destroy, make_private_folder, write_private
-from glasslog_lab._sealing import encryption_and_escrow, periodic_commitments
-from glasslog_lab._sealing.periodic_commitments import ClockState, Move, next_move, queue_item, tick
-from glasslog_lab._sealing.vault import Vault, name_item
+from glasslog_lab.sealing import encryption_and_escrow, periodic_commitments
+from glasslog_lab.sealing.periodic_commitments import ClockState, Move, next_move, queue_item, tick
+from glasslog_lab.sealing.vault import Vault, name_item
 from support.audit_ledger import LAB, World, make_sealed_entry, make_statement, make_world
 from support.example_counts import few
 

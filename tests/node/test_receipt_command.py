@@ -15,7 +15,7 @@ import trio
 from glasslog.consensus.effects import PublishedNote
 from glasslog.scitt.receipt_keys import Es256Signer, format_keyring
 from glasslog.scitt.transparent_statement import TransparentStatement
-from glasslog_cli.node import collect_scitt_receipts
+from glasslog_cli.log import receipt as collect_scitt_receipts
 from glasslog_host.errors import RequestError
 from glasslog_node.api.app import public_app
 from glasslog_node.api.scitt_routes import scitt_read_routes

@@ -14,7 +14,7 @@ from pathlib import Path
 from glasslog.audit import audit
 from glasslog.bundle.verifier import read_policy
 from glasslog_host.errors import OperatingError
-from glasslog_reader._sources import open_source
+from glasslog_reader.sources import open_source
 from glasslog_store import Store, create_guard, default_guard_path
 from support.audit_ledger import LAB, OTHER_LAB, World
 

@@ -18,7 +18,7 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.text.sentences import say
 from glasslog_api.logged_model import read_logged_model
 from glasslog_api.model_argument_resolution import WeightsIdentity
-from glasslog_reader._log_view import LogView
+from glasslog_reader.log_view import LogView
 from support.audit_ledger import LAB, OTHER_LAB, write_tiles_folder
 from support.claims_ledger import Said, Step, Story, model, names, root, subject
 from support.command_line import run_command

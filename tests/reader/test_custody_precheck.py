@@ -16,11 +16,11 @@ from glasslog.claims.verdict.release_status import release_status
 from glasslog.encoding.statement import Statement
 from glasslog.predicates.field_types import HEAD, RECORDS, TENSORS
 from glasslog_api.verify.start.facts import list_weights_claims
-from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._lineage_rules_precheck import Problem, find_problems, precheck
-from glasslog_reader._log_view import open_lookup
-from glasslog_reader._lookup import Entry
-from glasslog_reader._searching.related_attestations import find_lineage
+from glasslog_reader.entry_claims import make_claims
+from glasslog_reader.lineage_rules_precheck import Problem, find_problems, precheck
+from glasslog_reader.log_view import open_lookup
+from glasslog_reader.lookup import Entry
+from glasslog_reader.searching.related_attestations import find_lineage
 from support.audit_ledger import LAB, OTHER_LAB, World
 from support.claims_ledger import HONEST, Step, Story, cite_base, fixes, model, names, root, withdrawal, withdrawal_of
 

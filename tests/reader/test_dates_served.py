@@ -17,8 +17,8 @@ from glasslog.ledger.date_list import DateList
 from glasslog_api.proof_bundles import make_from_log
 from glasslog_cli.__main__ import run
 from glasslog_node.api.app import public_app, serve
-from glasslog_reader._mirror.sync import sync_mirror
-from glasslog_reader._sources import open_source
+from glasslog_reader.mirror.sync import sync_mirror
+from glasslog_reader.sources import open_source
 from glasslog_store import Store, create_guard, default_guard_path
 from glasslog_store.backup import backup_replica
 from glasslog_store.published_log_reader import PublishedLog

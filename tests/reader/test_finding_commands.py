@@ -147,8 +147,8 @@ def test_page_and_print_have_all_that_is_told() -> None:
     pytest.importorskip("fpdf", reason="PDFs of reports need fpdf2, of the extra `report`")
     pytest.importorskip("jinja2", reason="pages of reports need jinja2, of the extra `report`")
     pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")
-    from glasslog_reader._reporting.html_page import render_page
-    from glasslog_reader._reporting.pdf import render_pdf
+    from glasslog_reader.reporting.html_page import render_page
+    from glasslog_reader.reporting.pdf import render_pdf
 
     document = report_story(make_case(), model=root("student"))
     page = re.sub("<[^>]*>", "", render_page(document).decode().partition("</style>")[2])

@@ -15,10 +15,10 @@ from glasslog.predicates.field_types import TENSORS, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
 from glasslog.search_index.shards import SMALL
-from glasslog_cli.verify import audit
-from glasslog_explorer.search_index import update_index
+from glasslog_cli.audit import command as audit
 from glasslog_host.errors import OperatingError
-from glasslog_reader import _log_view
+from glasslog_reader import log_view as _log_view
+from glasslog_store.site.search_index import update_index
 from support.audit_ledger import LAB, OTHER_LAB, World, make_statement
 from support.claims_ledger import Step, Story, evidence, root, withdrawal
 from support.command_line import run_cli

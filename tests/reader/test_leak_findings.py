@@ -73,8 +73,8 @@ def test_reports_give_the_caveats_on_their_first_page(model: bytes | None) -> No
     pytest.importorskip("fpdf", reason="PDFs of reports need fpdf2, of the extra `report`")
     pytest.importorskip("jinja2", reason="pages of reports need jinja2, of the extra `report`")
     pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")
-    from glasslog_reader._reporting.html_page import render_page
-    from glasslog_reader._reporting.pdf import render_pdf
+    from glasslog_reader.reporting.html_page import render_page
+    from glasslog_reader.reporting.pdf import render_pdf
 
     document = report_story(make_leak(), model=model)
     first, _, rest = html.unescape(render_page(document).decode()).partition('<nav aria-label="Contents">')

@@ -20,7 +20,7 @@ from glasslog.crypto.tiles import TilePath, entries_path, split_entries, tile_pa
 from glasslog_host.http.http_connection import gunzip, read_encoded
 from glasslog_node.api import public_routes
 from glasslog_node.api.public_routes import EntryBundleCache, prefers_gzip
-from glasslog_reader._sources.http_log import LogAddress
+from glasslog_reader.sources.http_log import LogAddress
 from node.api_world import Api, with_api
 from node.author_world import Office
 from node.store_world import statement

@@ -29,14 +29,14 @@ from glasslog.search_index.search_keys import Role, make_key
 from glasslog.search_index.shard_and_list_parser import shard_number
 from glasslog.search_index.shards import SMALL, Range
 from glasslog_cli.__main__ import run
-from glasslog_explorer.search_index import update_index
 from glasslog_host.errors import OperatingError
-from glasslog_reader import _lookup as lookup_module
-from glasslog_reader._log_view import open_lookup
-from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching import bundle_cache
-from glasslog_reader._searching.query import Query, locate_types
-from glasslog_reader._searching.related_attestations import find_lineage
+from glasslog_reader import lookup as lookup_module
+from glasslog_reader.log_view import open_lookup
+from glasslog_reader.lookup import Lookup
+from glasslog_reader.searching import bundle_cache
+from glasslog_reader.searching.query import Query, locate_types
+from glasslog_reader.searching.related_attestations import find_lineage
+from glasslog_store.site.search_index import update_index
 from support.audit_ledger import LAB, OTHER_LAB, World, flip, make_statement, make_validator
 from support.claims_ledger import Story, model, names, root, subject
 from support.long_log import Served, serve_folder

@@ -11,10 +11,10 @@ from glasslog.claims.index import typed_attestation
 from glasslog.claims.verdict.release_status import release_status
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import STATEMENT, TENSORS
-from glasslog_reader._log_view import open_lookup
-from glasslog_reader._searching import allowance, log_entry, verified_bundle_reader
-from glasslog_reader._sources.static_tiles import TilesFolder
-from glasslog_reader._verdict_claims import VerdictStore
+from glasslog_reader.log_view import open_lookup
+from glasslog_reader.searching import allowance, log_entry, verified_bundle_reader
+from glasslog_reader.sources.static_tiles import TilesFolder
+from glasslog_reader.verdict_claims import VerdictStore
 from reader.test_lookup_publishers import withdraw
 from support.audit_ledger import LAB, OTHER_LAB
 from support.command_line import run_cli

@@ -14,8 +14,8 @@ from glasslog.search_index.search_keys import Role, make_key
 from glasslog.search_index.shard_and_list_parser import condense_shard, shard_number
 from glasslog.search_index.shards import SMALL, Range
 from glasslog_host.errors import OperatingError
-from glasslog_reader import _lookup
-from glasslog_reader._searching import attested_index
+from glasslog_reader import lookup as _lookup
+from glasslog_reader.searching import attested_index
 from reader.test_lookup import WITHDRAWAL, search
 from support.audit_ledger import LAB, OTHER_LAB, flip, make_statement
 from support.flooded_logs import fill_shard

@@ -12,7 +12,7 @@ from glasslog.bundle.verifier import read_policy, verify_bundle
 from glasslog.encoding.statement import decode_statement, to_json
 from glasslog.search_index.shards import SMALL
 from glasslog_host.node_address import ConfiguredNode
-from glasslog_reader._log_view import open_lookup
+from glasslog_reader.log_view import open_lookup
 from glasslog_trials import testnet as testnets
 from support.audit_ledger import make_statement
 from support.command_line import run_cli

@@ -18,14 +18,14 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.publishers.registry import Registry
 from glasslog.publishers.statements import OUTER_TYPES, verify_publisher_entry
 from glasslog_host.errors import OperatingError
-from glasslog_reader import _lookup as lookup_module
-from glasslog_reader._log_view import open_lookup
-from glasslog_reader._lookup import Progress
-from glasslog_reader._searching import allowance, publisher_history, raw_search
-from glasslog_reader._searching.log_entry import Entry
-from glasslog_reader._searching.query import Query
-from glasslog_reader._searching.related_attestations import find_lineage
-from glasslog_reader._verdict_claims import VerdictStore
+from glasslog_reader import lookup as lookup_module
+from glasslog_reader.log_view import open_lookup
+from glasslog_reader.lookup import Progress
+from glasslog_reader.searching import allowance, publisher_history, raw_search
+from glasslog_reader.searching.log_entry import Entry
+from glasslog_reader.searching.query import Query
+from glasslog_reader.searching.related_attestations import find_lineage
+from glasslog_reader.verdict_claims import VerdictStore
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import root
 from support.long_log import serve_folder

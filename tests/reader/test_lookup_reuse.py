@@ -7,10 +7,10 @@ import pytest
 from explorer.indexed_logs import export, grow
 from glasslog.crypto.tiles import TILE_WIDTH, entries_path
 from glasslog.ledger.entry import number_entry
-from glasslog_reader._log_view import open_lookup
-from glasslog_reader._searching import bundle_cache
-from glasslog_reader._searching.log_entry import ENTRIES_CACHED
-from glasslog_reader._searching.query import Query
+from glasslog_reader.log_view import open_lookup
+from glasslog_reader.searching import bundle_cache
+from glasslog_reader.searching.log_entry import ENTRIES_CACHED
+from glasslog_reader.searching.query import Query
 from support.audit_ledger import LAB, OTHER_LAB, World, make_statement
 
 

@@ -10,9 +10,9 @@ from glasslog.encoding.statement import encode_statement
 from glasslog.ledger.entry import number_entry
 from glasslog.search_index.attested_index_lists import HEAD_PATH, IndexHead, TailRoot
 from glasslog.search_index.shards import SMALL, Range
-from glasslog_explorer.search_index import check_index, update_index
 from glasslog_host.errors import OperatingError
-from glasslog_reader._log_view import open_lookup
+from glasslog_reader.log_view import open_lookup
+from glasslog_store.site.search_index import check_index, update_index
 from reader.test_lookup import BY_ID, WITHDRAWAL, bundles_read, search
 from support.audit_ledger import LAB, OTHER_LAB, World, make_statement
 from support.long_log import serve_folder

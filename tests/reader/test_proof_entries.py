@@ -11,11 +11,11 @@ from glasslog_api.parts.runs import check_training
 from glasslog_api.publish.author_search import AuthorSearch
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.withdraw.dependents import find_dependents
-from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._log_view import open_lookup
-from glasslog_reader._proof_entries import list_proof_entries
-from glasslog_reader._searching.related_attestations import find_origins
-from glasslog_reader._verdict_claims import VerdictStore
+from glasslog_reader.entry_claims import make_claims
+from glasslog_reader.log_view import open_lookup
+from glasslog_reader.proof_entries import list_proof_entries
+from glasslog_reader.searching.related_attestations import find_origins
+from glasslog_reader.verdict_claims import VerdictStore
 from support import claims_ledger as told
 from support.audit_ledger import LAB
 from support.claims_ledger import Step, fixes, names, root

@@ -14,11 +14,11 @@ from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model
 from glasslog.publishers.statements import RESTATED_FORMAT
 from glasslog_api.assess_model import assess as assess_log
-from glasslog_cli.investigate.assess_model import describe
+from glasslog_cli.model.assess import describe
 from glasslog_host.errors import OperatingError
-from glasslog_reader._auditing.auditor import AuditOptions, open_auditor
-from glasslog_reader._auditing.parallel import PackingReader, pack, unpack
-from glasslog_reader._auditing.sqlite_attestation_store import SqliteClaimStore
+from glasslog_reader.auditing.auditor import AuditOptions, open_auditor
+from glasslog_reader.auditing.parallel import PackingReader, pack, unpack
+from glasslog_reader.auditing.sqlite_attestation_store import SqliteClaimStore
 from support.audit_ledger import LAB, OTHER_LAB
 from support.audit_workers import Scouts
 from support.claims_ledger import root, subject

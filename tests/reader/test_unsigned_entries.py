@@ -6,12 +6,12 @@ from explorer.indexed_logs import bundles_of, export, grow, vouch
 from glasslog.ledger.entry import number_entry
 from glasslog.predicates.base import statement_id
 from glasslog.search_index.shards import SMALL
-from glasslog_cli.publish.beacon import list_beacons, make_beacon
-from glasslog_explorer.search_index import update_index
+from glasslog_cli.node.beacon import list_beacons, make_beacon
 from glasslog_host.errors import OperatingError
-from glasslog_reader._entry_listing import open_listing
-from glasslog_reader._log_view import open_lookup
-from glasslog_reader._searching.query import Query
+from glasslog_reader.entry_listing import open_listing
+from glasslog_reader.log_view import open_lookup
+from glasslog_reader.searching.query import Query
+from glasslog_store.site.search_index import update_index
 from support.audit_ledger import LAB, OTHER_LAB, World, make_keys, make_statement
 from support.command_line import run_cli
 from support.flooded_logs import Victim

@@ -195,21 +195,21 @@ def list_importers(name: str) -> set[str]:
 
 
 def test_only_the_view_opens_a_log_for_its_entries_and_applies_its_witnesses() -> None:
-    view = {"glasslog_reader/_log_view.py", "glasslog_reader/_searching/newest_checkpoint.py"}
+    view = {"glasslog_reader/log_view.py", "glasslog_reader/searching/newest_checkpoint.py"}
     assert list_importers("limit_to_witnessed") == view
     assert list_importers("open_source") == view | {
-        "glasslog_reader/_auditing/parallel.py",  # the workers of the view's audit
+        "glasslog_reader/auditing/parallel.py",  # the workers of the view's audit
         "glasslog_trials/bench/audit.py",  # a baseline that only hashes leaves
         # These copy or compare files.
-        "glasslog_cli/context_commands.py",
-        "glasslog_cli/investigate/log/mirror.py",
+        "glasslog_cli/context.py",
+        "glasslog_cli/log/mirror.py",
         "glasslog_cli/node/log_copies.py",
-        "glasslog_reader/_mirror/explorer_site/check.py",
+        "glasslog_reader/mirror/explorer_site/check.py",
         # These read checkpoints and proofs, which they verify.
         "glasslog_api/policy_update.py",
-        "glasslog_cli/investigate/log/witness.py",
-        "glasslog_reader/_witnessing/published_log.py",
-        "glasslog_reader/light/_client.py",
+        "glasslog_cli/log/witness.py",
+        "glasslog_reader/witnessing/published_log.py",
+        "glasslog_reader/light/client.py",
     }
 
 

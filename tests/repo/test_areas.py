@@ -57,7 +57,7 @@ def test_every_landing_test_file_and_journey_is_selected_by_an_area():
 @pytest.mark.parametrize(
     ("file", "area"),
     [
-        ("node/glasslog_lab/recorder/_journal.py", "runs"),
+        ("node/glasslog_lab/recorder/journal.py", "runs"),
         ("node/glasslog_api/verify/rules/derivations.py", "runs"),
         ("node/glasslog_api/verify/rules/selection.py", "api"),
         ("protocol/glasslog/sealing/__init__.py", "sealing"),

@@ -29,7 +29,7 @@ PLANTED = [
     ("glasslog.sealing.commitments", "glasslog.sealing.field_commitments", True),  # core, in a part's package
     ("glasslog_artifacts.files.file_listing", "glasslog_kernel", True),
     ("glasslog_api.withdraw.pins", "glasslog.sealing.commitments", False),
-    ("glasslog_lab._sealing.vault", "glasslog_lab._formats.dvc", False),
+    ("glasslog_lab.sealing.vault", "glasslog_lab.formats.dvc", False),
 ]
 
 

@@ -18,7 +18,7 @@ from glasslog.consensus.wire import decode_proposal
 from glasslog.ledger.block import Ref
 from glasslog.ledger.entry import number_entry
 from glasslog.ledger.ledger import Tip
-from glasslog_reader._sources import open_source
+from glasslog_reader.sources import open_source
 from glasslog_store import Store, create_guard, default_guard_path
 from glasslog_store.archive_writer import archive_store
 from glasslog_store.log_repair import LogRepair

@@ -9,8 +9,8 @@ import pytest
 
 from glasslog.consensus.effects import EpochBegun, FinalHeight
 from glasslog_host.errors import StoreError
-from glasslog_reader._mirror.store_records import read_records
-from glasslog_reader._sources.static_tiles import TilesFolder
+from glasslog_reader.mirror.store_records import read_records
+from glasslog_reader.sources.static_tiles import TilesFolder
 from glasslog_store import Store, backup_replica, own_rows, schema
 from glasslog_store.archive_writer import archive_store
 from glasslog_store.backup import backup_full, stage_copy, stage_records

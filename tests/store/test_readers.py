@@ -9,7 +9,7 @@ import lmdb.verify
 import pytest
 
 from glasslog_host.errors import StoreError
-from glasslog_reader._sources.lmdb_store import ReplicaFolder
+from glasslog_reader.sources.lmdb_store import ReplicaFolder
 from glasslog_store import Store
 from glasslog_store.backup import backup_replica, count_waiting, open_replica, stage_copy
 from glasslog_store.lmdb_environment import DATA_FILE, LOCK_FILE, open_environment

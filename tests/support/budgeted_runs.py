@@ -13,9 +13,9 @@ from glasslog.predicates.coverage import Coverage
 from glasslog.predicates.field_types import RECORDS
 from glasslog.predicates.training import Consumed
 from glasslog.weights.tensors import content_root
-from glasslog_lab.recorder._data_order import FORMAT
-from glasslog_lab.recorder._environment import BATCH_FORMAT, KIT
-from glasslog_lab.recorder._journal import BOUNDARY, MAGIC, RECORD, START, frame
+from glasslog_lab.recorder.data_order import FORMAT
+from glasslog_lab.recorder.environment import BATCH_FORMAT, KIT
+from glasslog_lab.recorder.journal import BOUNDARY, MAGIC, RECORD, START, frame
 from support.claims_ledger import Story, fixes
 from support.weights_files import Given, make_safetensors, tensors_of
 

@@ -18,7 +18,7 @@ from typing import Any, TypeAlias
 import numpy as np
 
 from glasslog_artifacts.weights.logical_tensors import find_logical_tensors
-from glasslog_lab._derivation.rounding_bounds import round_to, to_bits
+from glasslog_lab.derivation.rounding_bounds import round_to, to_bits
 
 Weights: TypeAlias = dict[str, Any]
 TABLE, HEAD, FINAL_NORM = "model.embed_tokens.weight", "lm_head.weight", "model.norm.weight"

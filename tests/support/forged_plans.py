@@ -6,9 +6,9 @@ import shutil
 from pathlib import Path
 
 from glasslog.detection.watermark.g_value_scoring import derive_g_values
-from glasslog_lab._detection.watermark.key_file import ServingKey
-from glasslog_lab._detection.watermark.measurement_plan import read_plan
-from glasslog_lab._detection.watermark.probabilities_file import (
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.measurement_plan import read_plan
+from glasslog_lab.detection.watermark.probabilities_file import (
     OwnerProbabilities,
     check_prepared,
     encode_probabilities,

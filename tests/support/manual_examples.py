@@ -64,9 +64,9 @@ def write_plan_inputs() -> None:
 
 def prepare_plan() -> None:
     """Stand in for the served model, which would need PyTorch: a prepared plan is logged without running it."""
-    from glasslog_lab._detection.watermark.measurement_plan import read_plan
-    from glasslog_lab._detection.watermark.plan_settings import find_given_model
-    from glasslog_lab._detection.watermark.probabilities_file import describe_inputs
+    from glasslog_lab.detection.watermark.measurement_plan import read_plan
+    from glasslog_lab.detection.watermark.plan_settings import find_given_model
+    from glasslog_lab.detection.watermark.probabilities_file import describe_inputs
     from support.weights_files import Given, make_safetensors
 
     shutil.copyfile("plan/prompts.jsonl", "plan/texts.jsonl")

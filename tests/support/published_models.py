@@ -18,9 +18,9 @@ from glasslog.predicates.field_types import Resource
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_lab.client import Client
 from glasslog_lab.recorder import Memory, Recorder
-from glasslog_lab.recorder._artifact_locations import RunInputs
-from glasslog_reader._log_view import open_lookup
-from glasslog_reader._searching.query import Query
+from glasslog_lab.recorder.artifact_locations import RunInputs
+from glasslog_reader.log_view import open_lookup
+from glasslog_reader.searching.query import Query
 from glasslog_trials.testnet import Testnet as Network
 from support.weights_files import Given, make_safetensors
 

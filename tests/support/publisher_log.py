@@ -4,7 +4,7 @@ from explorer.indexed_logs import bundles_of, export, grow, make_blocks, vouch
 from glasslog.encoding.statement import encode_statement
 from glasslog.ledger.entry import number_entry
 from glasslog.search_index.shards import SMALL
-from glasslog_explorer.search_index import update_index
+from glasslog_store.site.search_index import update_index
 from support.audit_ledger import LAB, OTHER_LAB, World, make_statement
 from support.publishers import FakePublisher
 

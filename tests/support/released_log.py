@@ -10,7 +10,7 @@ from glasslog.predicates.release import Release
 from glasslog.trust.policy import replace_validators
 from glasslog_api.publish.submission import make_proof
 from glasslog_artifacts.weights.attestation import make_model, make_model_attestation
-from glasslog_reader._log_view import open_lookup
+from glasslog_reader.log_view import open_lookup
 from support.audit_ledger import LAB
 from support.command_line import run_cli
 from verdict.downloads import get_download

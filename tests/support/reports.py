@@ -7,7 +7,7 @@ from pathlib import Path
 
 from glasslog.audit import Side, Source
 from glasslog.report import ReportDocument, ReportInputs, Software
-from glasslog_reader._reporting.report_bundle import PublishedLog, add_report, examine, open_bundle, write_bundle
+from glasslog_reader.reporting.report_bundle import PublishedLog, add_report, examine, open_bundle, write_bundle
 from support.audit_ledger import MemorySource
 from support.claims_ledger import Story, root
 

@@ -14,10 +14,10 @@ from glasslog.predicates.publishers import Admission
 from glasslog.publishers.registry import Registry
 from glasslog.publishers.request import decode_request
 from glasslog.publishers.statements import encode_key, make_admission, verify_publisher_entry
-from glasslog_lab._submission.publisher import verified_log
 from glasslog_lab.spool import MEDIA_TYPES, cut_items
-from glasslog_reader._log_view import open_lookup
-from glasslog_reader._searching.log_entry import Entry
+from glasslog_lab.submission.publisher import verified_log
+from glasslog_reader.log_view import open_lookup
+from glasslog_reader.searching.log_entry import Entry
 from support.audit_ledger import LAB
 from support.publisher_log import PublisherLog
 from support.publishers import FakePublisher

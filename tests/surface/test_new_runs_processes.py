@@ -15,10 +15,10 @@ import glasslog
 from glasslog.custody import EventKind
 from glasslog.encoding.statement import encode_statement, from_json
 from glasslog_lab.recorder import Memory, Recorder
-from glasslog_lab.recorder._attestations import PUBLISHABLE, RunDetails, journal_statements, replay_statement
-from glasslog_lab.recorder._environment import BUDGET
-from glasslog_lab.recorder._journal import read_journal
-from glasslog_lab.recorder._replay.segments import Replayed, replay_run
+from glasslog_lab.recorder.attestations import PUBLISHABLE, RunDetails, journal_statements, replay_statement
+from glasslog_lab.recorder.environment import BUDGET
+from glasslog_lab.recorder.journal import read_journal
+from glasslog_lab.recorder.replay.segments import Replayed, replay_run
 from support.budgeted_runs import make_saved, make_steps, root_after, save_after, write_run
 from support.released_sources import unpack_sources
 from surface.stored import RELEASES

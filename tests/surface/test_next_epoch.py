@@ -18,8 +18,8 @@ from glasslog.ledger.entry import MEMBERSHIP_START, HeightEnd, decode_leaf
 from glasslog.ledger.ledger import LedgerState
 from glasslog.ledger.membership import read_genesis
 from glasslog_host.keys.key_files import Purpose, key_path, read_key
-from glasslog_reader._sources import open_source
 from glasslog_reader.light import LightClient
+from glasslog_reader.sources import open_source
 from support.audit_ledger import Keys, World, make_keys, write_tiles_folder
 from support.command_line import run_command
 from surface.outputs import TRUST

@@ -12,8 +12,8 @@ import pytest
 from glasslog.encoding.statement import encode_statement, from_json
 from glasslog.predicates.training import TrainingRun
 from glasslog_lab.recorder import Recorder
-from glasslog_lab.recorder._attestations import PUBLISHABLE, RunDetails, journal_statements
-from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder.attestations import PUBLISHABLE, RunDetails, journal_statements
+from glasslog_lab.recorder.journal import read_journal
 from glasslog_lab.spool import Spool
 from glasslog_reader.light import Claim, LightClient
 from support.command_line import run_command

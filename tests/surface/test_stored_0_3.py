@@ -10,11 +10,11 @@ import pytest
 
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import read_order
-from glasslog_lab.recorder._artifact_locations import read_inputs
-from glasslog_lab.recorder._checkpoint_files import verify_checkpoint
-from glasslog_lab.recorder._journal import read_start
-from glasslog_lab.recorder._kit import read_kit
-from glasslog_lab.recorder._tensor_lists import read_states
+from glasslog_lab.recorder.artifact_locations import read_inputs
+from glasslog_lab.recorder.checkpoint_files import verify_checkpoint
+from glasslog_lab.recorder.journal import read_start
+from glasslog_lab.recorder.kit import read_kit
+from glasslog_lab.recorder.tensor_lists import read_states
 from surface.outputs_0_3 import LOG, MONITOR, POLICY, PUBLISHER, QUESTION, REPLAY, WATERMARK_TEST, read_alerts
 from surface.stored import SINCE_0_3, STORED_ROOT
 from surface.stored_user import StoredUser

@@ -12,7 +12,7 @@ import pytest
 from glasslog.bundle.model_proof import ModelProof
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder._form_lists import read_forms
-from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder.journal import read_journal
 from glasslog_reader.light import LightClient
 from glasslog_store import SearchIndex, Store
 from support.web_server import Reply, serve

@@ -12,7 +12,7 @@ from zipfile import ZipFile
 import lmdb
 import pytest
 
-from glasslog_lab.recorder._artifact_locations import read_inputs
+from glasslog_lab.recorder.artifact_locations import read_inputs
 from glasslog_store.schema import META_SCHEMA
 from support.consortium import Consortium
 from surface.outputs import split_lines

@@ -19,10 +19,10 @@ from glasslog.errors import DecodeError
 from glasslog.reconfiguration.approvals import decode_decision
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Recorder
-from glasslog_lab.recorder._artifact_locations import read_inputs
-from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._journal_cache import JournalCache
-from glasslog_lab.recorder._replay.job_kits import JobKits
+from glasslog_lab.recorder.artifact_locations import read_inputs
+from glasslog_lab.recorder.journal import read_journal
+from glasslog_lab.recorder.replay.job_kits import JobKits
 from glasslog_lab.spool import Spool
 from glasslog_store.schema import META_SCHEMA
 from node.submission.test_rejection_processes import reconfigure, submit

@@ -28,7 +28,7 @@ from glasslog_artifacts.datasets.facts import MEASURED
 from glasslog_cli.command_table import build_tree
 from glasslog_host import contexts
 from glasslog_host.errors import OperatingError
-from glasslog_lab._detection.watermark import plan_settings
+from glasslog_lab.detection.watermark import plan_settings
 from glasslog_node.config import NodeConfig
 
 CHOSEN_NAME = "NAME"

@@ -19,9 +19,9 @@ import lmdb
 from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.search_index.name_lists import list_name_paths
 from glasslog.search_index.shards import cut_ranges, cut_tail
-from glasslog_explorer.index_steps import choose_steps
 from glasslog_host.files.checked_folder import CHECKSUMS
 from glasslog_host.native_extension import SWITCH, derive_lookup_keys
+from glasslog_store.site.index_steps import choose_steps
 from glasslog_trials.bench.synthetic_log import AUTHOR, ReplicaMaker, create_replica
 from glasslog_trials.bench.varied_attestations import VariedAttestations
 from support.native_switch import has_loaded_kernel, needs_kernel, needs_proc

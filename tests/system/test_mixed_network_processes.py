@@ -14,9 +14,9 @@ from explorer.indexed_logs import bundles_of
 from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.search_index.attested_index_lists import HEAD_PATH, IndexHead, read_attested_tail
 from glasslog.search_index.shards import SMALL
-from glasslog_explorer.search_index import check_index
 from glasslog_host.native_extension import SWITCH
 from glasslog_store import Store
+from glasslog_store.site.search_index import check_index
 from glasslog_trials.bench.load_client import connect_as_member
 from glasslog_trials.bench.varied_attestations import VariedAttestations
 from glasslog_trials.testnet import new_testnet

@@ -152,7 +152,7 @@ def test_log_is_audited_over_http_and_as_a_mirror(scene):
 
 AUDIT_IN_WORKERS = """
 import multiprocessing, glasslog
-from glasslog_reader._auditing import auditor
+from glasslog_reader.auditing import auditor
 auditor.PARALLEL_LEAVES_MIN = 1
 seen = []
 result = glasslog.audit(

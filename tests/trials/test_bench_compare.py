@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from glasslog_cli.__main__ import run
-from glasslog_cli.trials.bench_compare import format_result, summarise
+from glasslog_cli.bench.compare import format_result, summarise
 from glasslog_trials.bench.compare.result_types import BenchSettings, Pairs, Result, Row, Verdict
 from glasslog_trials.bench.compare.runner import choose
 from glasslog_trials.testnet_runner import THIS

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from glasslog_cli.__main__ import run
-from glasslog_lab._detection.fingerprint import findings
+from glasslog_lab.detection.fingerprint import findings
 from glasslog_trials.calibration.condition_names import describe
 from glasslog_trials.calibration.fingerprint import begin, measure_accuracy, train
 from support.fingerprint_models import make_model, save

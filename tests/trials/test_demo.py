@@ -23,10 +23,10 @@ from glasslog.encoding.statement import encode_statement, from_json
 from glasslog.ledger.entry import number_entry
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import HEAD, STATEMENT
-from glasslog_cli.trials import demo as demo_command
+from glasslog_cli.demo import command as demo_command
 from glasslog_host.errors import OperatingError
-from glasslog_reader._mirror.explorer_site import check_site
-from glasslog_reader._trust_files import load_policy
+from glasslog_reader.mirror.explorer_site import check_site
+from glasslog_reader.trust_files import load_policy
 from glasslog_trials.demo import training
 from glasslog_trials.demo.cli_driver import open_command_server
 from glasslog_trials.demo.lineage_trace import LineageWalker

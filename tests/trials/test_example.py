@@ -29,8 +29,8 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_host.errors import OperatingError
-from glasslog_lab.recorder._digests import content_root
-from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder.digests import content_root
+from glasslog_lab.recorder.journal import read_journal
 from glasslog_trials.digits import data, digits, training
 from glasslog_trials.digits.data import PIXELS, Digit, load_digits, read_digits, write_digits
 from glasslog_trials.digits.perceptron import HIDDEN, SHAPES, Perceptron, Tensors, memories

@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from glasslog_cli.__main__ import run
-from glasslog_cli.trials import demo as demo_command
+from glasslog_cli.demo import command as demo_command
 from glasslog_host.errors import OperatingError
 from glasslog_trials.watermark_demo import report
 from glasslog_trials.watermark_demo.scenario import Suspect, WatermarkDemo

@@ -28,7 +28,7 @@ from explorer.mirrors import write_mirror
 from glasslog.claims.lineage.lineage import trace
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.verify.rules import checkpoint_age
-from glasslog_reader._log_view import open_lookup
+from glasslog_reader.log_view import open_lookup
 from support.command_line import run_cli
 from verdict import readers
 from verdict.answer_checks import list_faults, requiring_distinct_names

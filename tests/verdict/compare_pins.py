@@ -11,8 +11,8 @@ from tempfile import TemporaryDirectory
 
 from explorer.mirrors import write_mirror
 from glasslog.claims.verdict.release_status import list_confirming, release_status
-from glasslog_reader._log_view import open_lookup
-from glasslog_reader._verdict_claims import VerdictStore
+from glasslog_reader.log_view import open_lookup
+from glasslog_reader.verdict_claims import VerdictStore
 from verdict import readers
 from verdict.compare import ALERTED
 from verdict.expected import Expected

@@ -26,7 +26,7 @@ from glasslog.search_index.shards import SMALL
 from glasslog_api.verify.files.model_files import cite_main
 from glasslog_artifacts.weights.attestation import make_model, make_model_attestation
 from glasslog_artifacts.weights.manifest import MANIFEST_NAME
-from glasslog_explorer.search_index import update_index
+from glasslog_store.site.search_index import update_index
 from support import claims_ledger, graded_findings
 from support.audit_ledger import LAB, OTHER_LAB, make_author, make_statement
 from support.monitored_log import THIRD_LAB

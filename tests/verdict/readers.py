@@ -16,7 +16,7 @@ from glasslog_api.monitor import runner
 from glasslog_api.monitor.watchlist import Watchlist, read_watches
 from glasslog_api.publish.plan import ReleasePlan
 from glasslog_host.errors import OperatingError
-from glasslog_reader._auditing.auditor import measure_software
+from glasslog_reader.auditing.auditor import measure_software
 
 NEVER_STALE = 10**10  # the log's clock is fixed
 _measure_software_once = cache(measure_software)

@@ -19,8 +19,8 @@ from glasslog.predicates.field_types import SEALED, STATEMENT, TENSORS, Commitme
 from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.predicates.weight_watermark import WeightWatermarkCommitment, WeightWatermarkPlan
 from glasslog_artifacts.weights.attestation import make_model, make_model_attestation
-from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
-from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
+from glasslog_lab.detection.fingerprint.attestations import make_fingerprint_attestation
+from glasslog_lab.detection.fingerprint.extraction import compute_fingerprint
 from support import claims_ledger
 from support.command_line import run_cli
 from support.graded_findings import LEAK, UNABLE

@@ -9,7 +9,7 @@ from glasslog.predicates.base import Subject, statement_id
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Resource
 from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.predicates.release import Release
-from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
+from glasslog_lab.detection.fingerprint.attestations import make_fingerprint_attestation
 from support import claims_ledger
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import root

@@ -8,7 +8,7 @@ import pytest
 import glasslog
 from explorer.mirrors import write_mirror
 from glasslog_api.publish.own_entries import OwnEntries
-from glasslog_reader._log_view import open_lookup
+from glasslog_reader.log_view import open_lookup
 from support.audit_ledger import LAB
 from support.command_line import run_cli
 from verdict import readers

@@ -183,7 +183,7 @@ def read_statements(path: Path) -> list[Statement]:
 def parse_statements(data: bytes, path: Path) -> list[Statement]:
     """Return the statements in the contents of a file; raises as ``read_statements``."""
     from glasslog.bundle.encoding import is_bundle
-    from glasslog_lab._strict_json import load_json
+    from glasslog_lab.strict_json import load_json
 
     if is_bundle(data):
         step = f"give the attestation's own file; `{format_command('verify', path, '--json')}` prints its statement"
@@ -250,8 +250,8 @@ def _read_spool(word: str, spool: Path | None) -> Statement | None:
 def _read_logged(word: str, log: str, places: LookupSources) -> Statement:
     from glasslog.bundle.encoding import PUBLISHER_HEAD
     from glasslog_api.proof_bundles import make_from_log
-    from glasslog_lab._verified_attestations import read_logged, read_trust_policy
-    from glasslog_reader._witnessing.witnessed_bundles import load_policy_for_bundles
+    from glasslog_lab.verified_attestations import read_logged, read_trust_policy
+    from glasslog_reader.witnessing.witnessed_bundles import load_policy_for_bundles
 
     required = None if places.policy is None else read_trust_policy(places.policy, witnesses=True)
     try:

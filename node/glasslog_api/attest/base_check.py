@@ -13,7 +13,7 @@ from glasslog_artifacts.files.locations import Location
 from glasslog_artifacts.hub.hub_addresses import HubPin
 from glasslog_host.contexts import resolve_log, resolve_node, resolve_policy
 from glasslog_host.errors import OperatingError
-from glasslog_reader._log_view import open_lookup
+from glasslog_reader.log_view import open_lookup
 
 
 def choose_cited_commit(

@@ -348,7 +348,7 @@ def _read_description(path: Path | None) -> tuple[Croissant | None, tuple[Facts 
     """Return the Croissant description in a file, if one is given, and its facts with the remarks on them."""
     if path is None:
         return None, (None, ())
-    from glasslog_lab._formats.croissant_input import open_croissant, read_croissant_facts  # slow to import
+    from glasslog_lab.formats.croissant_input import open_croissant, read_croissant_facts  # slow to import
 
     croissant = open_croissant(path)
     return croissant, read_croissant_facts(croissant)
@@ -379,7 +379,7 @@ class _OverlapPlan:
     ) -> IndexMaker:
         """Return the n-gram index's writer. Each sampling seed (epoch) has its own file beside the records index."""
         from glasslog_artifacts.datasets.ngrams.ngram_index import IndexMaker
-        from glasslog_lab._detection.overlap.challenge_sampling import find_owner
+        from glasslog_lab.detection.overlap.challenge_sampling import find_owner
 
         case, path = self.case, location.path or Path(location.name)
         place = add_suffix(index, ".overlap" + ("" if case is None else f"-{self.epoch.hex()[:8]}"))

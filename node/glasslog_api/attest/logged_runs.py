@@ -12,10 +12,10 @@ from glasslog.predicates.base import list_subjects
 from glasslog.predicates.field_types import HEAD
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog_host.text_files import quote
-from glasslog_reader._searching.indexed_claims import open_author_claims
+from glasslog_reader.searching.indexed_claims import open_author_claims
 
 if TYPE_CHECKING:
-    from glasslog_reader._lookup import Lookup
+    from glasslog_reader.lookup import Lookup
 
 
 def find_logged_run(head: bytes, lookup: Lookup | None, author: str) -> Statement | None:

@@ -21,9 +21,9 @@ from glasslog_host.text_files import quote
 
 if TYPE_CHECKING:
     from glasslog_artifacts.weights.model_digests import ModelMeasurement
-    from glasslog_lab._derivation.model_linking import Link, Weights
-    from glasslog_lab._derivation.run_states import Run
-    from glasslog_lab._derivation.state_search import Search
+    from glasslog_lab.derivation.model_linking import Link, Weights
+    from glasslog_lab.derivation.run_states import Run
+    from glasslog_lab.derivation.state_search import Search
 
 _RUNS_NAMED = 3
 
@@ -32,8 +32,8 @@ def open_runs(journals: Path | None) -> list[Run]:
     """Return the runs of a journal, or of a folder of journals. Raises OperatingError RECORD-nn if there is none."""
     if journals is None:
         return []
-    from glasslog_lab._derivation.run_states import read_runs
-    from glasslog_lab.recorder._journal import list_journals
+    from glasslog_lab.derivation.run_states import read_runs
+    from glasslog_lab.recorder.journal import list_journals
 
     return read_runs(list_journals(journals))
 
@@ -53,7 +53,7 @@ def find_model_origin(
         NoOriginError: The model comes from none of the runs.
         OperatingError: MODEL-nn, RECORD-nn; LOCATION-06 the commit of a source is unknown.
     """
-    from glasslog_lab._derivation.model_linking import Weights
+    from glasslog_lab.derivation.model_linking import Weights
 
     if not measured.tensors:
         fact = f"no tensors were read from {quote(str(location))}, so it cannot be linked to a run or to source weights"
@@ -83,11 +83,11 @@ def link_to_sources(
 
 
 def _link(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], operation: str | None) -> Link:
-    from glasslog_lab._derivation.model_linking import link_found
-    from glasslog_lab._derivation.recipe_planner import Planner
-    from glasslog_lab._derivation.state_search import Search
-    from glasslog_lab._derivation.tensor_names import is_adapter
-    from glasslog_lab._derivation.unchecked_links import make_unchecked_link
+    from glasslog_lab.derivation.model_linking import link_found
+    from glasslog_lab.derivation.recipe_planner import Planner
+    from glasslog_lab.derivation.state_search import Search
+    from glasslog_lab.derivation.tensor_names import is_adapter
+    from glasslog_lab.derivation.unchecked_links import make_unchecked_link
 
     planner = Planner()
     search, adapts = Search(model, runs, planner), is_adapter(model.measured.tensors)
@@ -110,7 +110,7 @@ def _link(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], opera
 
 def _check_sources(model: Weights, link: Link, sources: Sequence[Weights], operation: str | None) -> None:
     """Reject a declared operation or source that contradicts the derivation that was found."""
-    from glasslog_lab._derivation.model_linking import link_start
+    from glasslog_lab.derivation.model_linking import link_start
 
     names = {done.name for done in link.fields["operations"]}
     if sources and operation not in (None, EXPORT, *names) and not names.isdisjoint(OPERATIONS):
@@ -130,7 +130,7 @@ def _check_sources(model: Weights, link: Link, sources: Sequence[Weights], opera
 
 def _name_operation(sources: Sequence[Weights], operation: str | None) -> str:
     """Return the operation that the caller named, or else the one that the sources suggest."""
-    from glasslog_lab._derivation.tensor_names import is_adapter
+    from glasslog_lab.derivation.tensor_names import is_adapter
 
     if any(is_adapter(source.measured.tensors) for source in sources) and len(sources) > 1:
         return operation or "merged-adapter"
@@ -138,9 +138,9 @@ def _name_operation(sources: Sequence[Weights], operation: str | None) -> str:
 
 
 def _recompute(model: Weights, runs: Sequence[Run], sources: Sequence[Weights], operation: str) -> Link:
-    from glasslog_lab._derivation.model_linking import link_average, link_files
-    from glasslog_lab._derivation.recipe_planner import Planner
-    from glasslog_lab._derivation.tensor_names import is_adapter
+    from glasslog_lab.derivation.model_linking import link_average, link_files
+    from glasslog_lab.derivation.recipe_planner import Planner
+    from glasslog_lab.derivation.tensor_names import is_adapter
 
     adapters = [source for source in sources if is_adapter(source.measured.tensors)]
     models = [source for source in sources if source not in adapters]
@@ -159,9 +159,9 @@ def _attest_unchecked(
     model: Weights, runs: Sequence[Run], sources: Sequence[Weights], operation: str, search: Search
 ) -> Link:
     """Attest an operation as self-reported. Its inputs are the source weights, or else the run's final weights."""
-    from glasslog_lab._derivation.recipe_planner import Planner
-    from glasslog_lab._derivation.state_search import Search, UncheckedError
-    from glasslog_lab._derivation.unchecked_links import (
+    from glasslog_lab.derivation.recipe_planner import Planner
+    from glasslog_lab.derivation.state_search import Search, UncheckedError
+    from glasslog_lab.derivation.unchecked_links import (
         declare_operation,
         link_despite,
         link_to_end,
@@ -197,7 +197,7 @@ def _explain_no_origin(model: Weights, runs: Sequence[Run], search: Search) -> N
 
 def _list_bases(model: Weights, link: Link, sources: Sequence[Weights]) -> list[Weights]:
     """Return the sources to cite as base models: all but the run's own adapters and checkpoints."""
-    from glasslog_lab._derivation.tensor_names import is_adapter
+    from glasslog_lab.derivation.tensor_names import is_adapter
 
     names = {operation.name for operation in link.fields["operations"]}
     if not link.fields["recorded"] or is_adapter(model.measured.tensors) or names.isdisjoint(OPERATIONS):
@@ -222,7 +222,7 @@ def _cite(source: Weights, lookups: LookupSources, *, is_proved: bool) -> Resour
 
 def _write_proof(model: Weights, link: Link, path: Path | None) -> list[str]:
     """Write the proof of the model's step if a path is given, and return the command that verifies it."""
-    from glasslog_lab._derivation.tensor_list_guessing import is_state
+    from glasslog_lab.derivation.tensor_list_guessing import is_state
 
     if path is None:
         return []

@@ -24,7 +24,7 @@ def read_case(folder: Path, policy: Path | None, on_note: OnNote) -> OverlapCase
             not verify; EXPORT-nn or IMPORT-nn for a malformed attestation file.
     """
     from glasslog.detection.overlap.overlap_inputs import OverlapCase
-    from glasslog_lab._verified_attestations import read_trust_policy
+    from glasslog_lab.verified_attestations import read_trust_policy
 
     trusted, files = None if policy is None else read_trust_policy(policy), list_files(folder)
     if trusted is None:
@@ -51,7 +51,7 @@ def _read_stated(path: Path, policy: Policy | None) -> Iterator[CaseAttestation]
     """Yield the attestations in a file. Other kinds of file, such as an overlap challenge, yield nothing."""
     from glasslog.bundle.encoding import BUNDLE_BYTES_MAX, is_bundle
     from glasslog.detection.overlap.overlap_inputs import CaseAttestation, read_bundle
-    from glasslog_reader._trust_files import about_file
+    from glasslog_reader.trust_files import about_file
 
     with path.open("rb") as file:
         head = file.read(32)

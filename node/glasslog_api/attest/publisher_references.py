@@ -27,11 +27,11 @@ from glasslog_host.contexts import ADDRESS_PREFIXES, URL_PREFIXES, resolve_log, 
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.node_address import read_config
 from glasslog_lab.client import Client
-from glasslog_reader._lineage_rules_precheck import make_pending_claims
-from glasslog_reader._log_view import open_lookup
-from glasslog_reader._lookup import Entry, Lookup
-from glasslog_reader._searching.log_entry import select
-from glasslog_reader._searching.query import Query
+from glasslog_reader.lineage_rules_precheck import make_pending_claims
+from glasslog_reader.log_view import open_lookup
+from glasslog_reader.lookup import Entry, Lookup
+from glasslog_reader.searching.log_entry import select
+from glasslog_reader.searching.query import Query
 
 RESTATED_MAX = 64
 _RESTATES = "Repeats the origin that the cited publishers declare, for verifiers that know no publishers."

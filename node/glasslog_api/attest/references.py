@@ -35,7 +35,7 @@ from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import OperatingError, as_operating
 from glasslog_host.files.file_io import digest_file
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._digest_algorithms import DIGEST_HEX
+from glasslog_lab.digest_algorithms import DIGEST_HEX
 
 if TYPE_CHECKING:
     from glasslog.predicates.reference_fields import ReferenceTarget

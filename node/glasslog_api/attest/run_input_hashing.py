@@ -21,8 +21,8 @@ from glasslog_artifacts.weights.model_digests import ModelMeasurement, measure
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import cannot_write, make_private_folder
 from glasslog_host.files.locks import hold_lock
-from glasslog_lab._dataset_input import DatasetInput
-from glasslog_lab.recorder._artifact_locations import BaseInput, OtherModel, RunInputs
+from glasslog_lab.dataset_input import DatasetInput
+from glasslog_lab.recorder.artifact_locations import BaseInput, OtherModel, RunInputs
 
 _DETAILED_DATASETS_MAX = 10  # with more, progress counts datasets instead of the stages of each
 

@@ -23,11 +23,11 @@ from glasslog_api.attest.attestation_lookup import LookupSources
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._submission.node_address import find_node
+from glasslog_lab.submission.node_address import find_node
 
 if TYPE_CHECKING:
     from glasslog_lab.client import Receipt
-    from glasslog_reader._lineage_rules_precheck import Problem
+    from glasslog_reader.lineage_rules_precheck import Problem
 
 
 NOT_SENT = "nothing was sent, because "
@@ -81,7 +81,7 @@ def list_warnings(statements: Sequence[Statement], node: str | None, *, refuses:
         return []
     lines: list[str] = []
     try:
-        from glasslog_reader._lineage_rules_precheck import precheck
+        from glasslog_reader.lineage_rules_precheck import precheck
 
         try:
             problems, size = _check_against_log(statements, node, lines)
@@ -108,7 +108,7 @@ def _check_against_log(
 
     Warnings that come from no custody rule are added to ``lines``.
     """
-    from glasslog_reader._lineage_rules_precheck import precheck
+    from glasslog_reader.lineage_rules_precheck import precheck
 
     if resolve_node(node) is None:
         return None, None

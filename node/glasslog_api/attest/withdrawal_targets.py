@@ -17,11 +17,11 @@ from glasslog_api.attest.attestation_lookup import LookupSources, find_statement
 from glasslog_api.attest.publisher_references import list_places, open_own_log
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import OperatingError, as_operating
-from glasslog_lab._submission.budget_wait import fetch_budget_wait
 from glasslog_lab.client import Client
-from glasslog_reader._lineage_rules_precheck import make_pending_entries
-from glasslog_reader._lookup import Entry, Lookup
-from glasslog_reader._searching.query import Query
+from glasslog_lab.submission.budget_wait import fetch_budget_wait
+from glasslog_reader.lineage_rules_precheck import make_pending_entries
+from glasslog_reader.lookup import Entry, Lookup
+from glasslog_reader.searching.query import Query
 
 _CONTENT_NAMES = {RECORDS: "records root", TENSORS: "content root", HEAD: "head"}
 

@@ -26,13 +26,13 @@ from glasslog_api.monitor.log_index import IndexWriter, LogIndex
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.native_extension import find_entry_screen
 from glasslog_host.shell_commands import format_command
-from glasslog_reader._mirror.verified_copy import require_entries
-from glasslog_reader._sources import Upstream
-from glasslog_reader._sources.entry_reader import SourceReader
-from glasslog_reader._sources.static_tiles import TlogSource
-from glasslog_reader.light._client import LightClient
-from glasslog_reader.light._state_file import StateFile
-from glasslog_reader.light._trust_root import follow_saved, read_trust_root
+from glasslog_reader.light.client import LightClient
+from glasslog_reader.light.state_file import StateFile
+from glasslog_reader.light.trust_root import follow_saved, read_trust_root
+from glasslog_reader.mirror.verified_copy import require_entries
+from glasslog_reader.sources import Upstream
+from glasslog_reader.sources.entry_reader import SourceReader
+from glasslog_reader.sources.static_tiles import TlogSource
 
 READ_SECONDS = 10.0  # of reading before the progress is saved
 _PATIENCE_SECONDS = 120.0

@@ -21,7 +21,7 @@ from glasslog.ledger.entry import Genesis
 from glasslog.ledger.membership import Membership, read_genesis
 from glasslog.publishers.statements import ParsedAdmission, VerifiedKeySet
 from glasslog.reconfiguration.epoch_history import EpochHistory, EpochMembership
-from glasslog_reader._auditing.sqlite_attestation_store import SqliteClaimStore
+from glasslog_reader.auditing.sqlite_attestation_store import SqliteClaimStore
 
 _TABLES = (
     "TABLE IF NOT EXISTS setting (name TEXT PRIMARY KEY, value)",

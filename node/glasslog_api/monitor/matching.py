@@ -27,7 +27,7 @@ from glasslog_api.monitor.log_index import Event, EventKind, LogIndex
 from glasslog_api.monitor.outbox import Alert
 from glasslog_api.monitor.ownership import Ownership, Prepared, find_root
 from glasslog_api.monitor.watchlist import Watch, Watchlist
-from glasslog_reader._trusted_examiners import apply_trust
+from glasslog_reader.trusted_examiners import apply_trust
 
 # The index's relations: the dependencies that an entry with a digest affects, the names that were found, the
 # authors of the releases that are watched because they list a watched file, and the pins of each pinned dependency.

@@ -26,7 +26,7 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_write, make_private_folder
 from glasslog_host.files.locks import hold_lock
 from glasslog_host.on_demand_node import is_own_current_store
-from glasslog_reader._auditing.auditor import measure_software
+from glasslog_reader.auditing.auditor import measure_software
 
 OUTAGE_SECONDS = 60.0  # for which a running monitor's copy may be unreadable without an alert
 _RETRY_SECONDS_MAX = 300.0

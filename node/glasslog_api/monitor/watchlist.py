@@ -30,7 +30,7 @@ from glasslog_artifacts.files.locations import as_location, is_url, mask_credent
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import TextError, on_one_line, parse_table, quote
-from glasslog_reader._trust_files import about_file
+from glasslog_reader.trust_files import about_file
 
 if TYPE_CHECKING:
     from glasslog_api.parts.fingerprints import MatrixSigns

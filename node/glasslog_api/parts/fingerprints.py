@@ -12,15 +12,15 @@ from glasslog.encoding.statement import Statement
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.pin.relatives import FINGERPRINTS_MAX, RelativeFinder
 from glasslog_artifacts.files.locations import Location
-from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation, read_logged
-from glasslog_lab._detection.fingerprint.extraction import (
+from glasslog_lab.detection.fingerprint.attestations import make_fingerprint_attestation, read_logged
+from glasslog_lab.detection.fingerprint.extraction import (
     Fingerprinter,
     MatrixSigns,
     ModelFingerprint,
     TooFewMatricesError,
     compute_fingerprint,
 )
-from glasslog_lab._detection.fingerprint.watched_fingerprint import WatchedFingerprint
+from glasslog_lab.detection.fingerprint.watched_fingerprint import WatchedFingerprint
 
 if TYPE_CHECKING:
     from glasslog.weights.tensors import Tensor
@@ -68,7 +68,7 @@ def measure_closeness(
     pair: bool,
 ) -> Closeness:
     """Return the distances between the differing tensors of two models, and with ``pair`` their matrices' pairing."""
-    from glasslog_lab._detection.comparison import counterpart_summary  # only `model diff` needs it
+    from glasslog_lab.detection.comparison import counterpart_summary  # only `model diff` needs it
 
     first, second = (counterpart_summary.read_side(path, listed, main=main, follow=follow) for path, listed in sides)
     return counterpart_summary.compare_sides(first, second, found, on_progress, pair=pair)

@@ -20,8 +20,8 @@ from glasslog_artifacts.hub.hub_requests import asking_hub
 from glasslog_artifacts.hub.hub_transfers import read_past_cache
 from glasslog_artifacts.hub.repository_names import find_repository
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.huggingface import UNREADABLE_BASE, DeclaredFacts, add_adapter_base, read_declared
-from glasslog_lab._formats.safe_yaml import load_yaml
+from glasslog_lab.formats.huggingface import UNREADABLE_BASE, DeclaredFacts, add_adapter_base, read_declared
+from glasslog_lab.formats.safe_yaml import load_yaml
 
 CARD_NAME = "README.md"
 ADAPTER_CONFIGURATION = "adapter_config.json"

@@ -18,7 +18,7 @@ from glasslog.predicates.pin import Pin, is_on_hub
 from glasslog.predicates.withdrawal import UnreadableWithdrawal, Withdrawal
 from glasslog_api.pin.targets import Target
 from glasslog_api.publish.own_entries import OwnEntries
-from glasslog_reader._lookup import Lookup
+from glasslog_reader.lookup import Lookup
 
 
 def require_lookup(own: OwnEntries) -> Lookup:

@@ -58,9 +58,9 @@ from glasslog_artifacts.weights.model_digests import ModelMeasurement
 from glasslog_artifacts.weights.model_files import list_entries
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_reader._lineage_rules_precheck import make_pending_entries
-from glasslog_reader._searching.log_entry import Entry
-from glasslog_reader._verdict_claims import VerdictStore
+from glasslog_reader.lineage_rules_precheck import make_pending_entries
+from glasslog_reader.searching.log_entry import Entry
+from glasslog_reader.verdict_claims import VerdictStore
 
 if TYPE_CHECKING:
     from glasslog_api.parts.fingerprints import RelativeFinder

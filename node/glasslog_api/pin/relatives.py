@@ -16,14 +16,14 @@ from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.predicates.pin import Pin, digest_source
 from glasslog_api.pin.result import Declared, Relative
 from glasslog_api.publish.own_entries import OwnEntries
-from glasslog_lab._detection.fingerprint.attestations import decode_fingerprint, decode_logged
-from glasslog_lab._detection.fingerprint.extraction import MatrixSigns
-from glasslog_lab._detection.fingerprint.sign_table import list_lengths
-from glasslog_lab._detection.fingerprint.watched_fingerprint import WatchedFingerprint
-from glasslog_reader._lookup import BUNDLES_MAX, Lookup
-from glasslog_reader._searching.indexed_claims import open_claims
-from glasslog_reader._searching.log_entry import Entry
-from glasslog_reader._searching.query import Query
+from glasslog_lab.detection.fingerprint.attestations import decode_fingerprint, decode_logged
+from glasslog_lab.detection.fingerprint.extraction import MatrixSigns
+from glasslog_lab.detection.fingerprint.sign_table import list_lengths
+from glasslog_lab.detection.fingerprint.watched_fingerprint import WatchedFingerprint
+from glasslog_reader.lookup import BUNDLES_MAX, Lookup
+from glasslog_reader.searching.indexed_claims import open_claims
+from glasslog_reader.searching.log_entry import Entry
+from glasslog_reader.searching.query import Query
 
 FINGERPRINTS_MAX = 100_000  # the newest ones in each read of the log; each takes up to 20 KB of memory
 _TYPES = frozenset([*Pin.type_uris(), *WeightFingerprint.type_uris()])

@@ -30,8 +30,8 @@ from glasslog_artifacts.hub.hub_addresses import find_hub_repository
 from glasslog_artifacts.hub.repository_names import find_repository
 from glasslog_artifacts.weights.loader_references import LoaderReference
 from glasslog_host.errors import OperatingError
-from glasslog_reader._searching.log_entry import select
-from glasslog_reader._searching.query import Query
+from glasslog_reader.searching.log_entry import select
+from glasslog_reader.searching.query import Query
 
 _REFERENCES_BYTES_MAX = 8_000  # so that a pin has room for its files
 _ADDRESS_CHARACTERS_MAX = 2_000  # of any URI in an attestation

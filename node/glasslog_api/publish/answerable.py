@@ -14,7 +14,7 @@ from glasslog_artifacts.datasets.index.index_file import IndexMetadata, RecordsI
 from glasslog_artifacts.datasets.options import ReadOptions
 from glasslog_artifacts.datasets.text_lookup import TEXT_FIELD
 from glasslog_host.errors import OperatingError
-from glasslog_lab._dataset_input import DatasetInput
+from glasslog_lab.dataset_input import DatasetInput
 
 DISCLOSURE = (
     "People can ask whether their text is in {}, if you make it answerable. The log then also shows the root of a "

@@ -56,9 +56,9 @@ from glasslog_artifacts.weights.model_files import Progress, list_entries
 from glasslog_artifacts.weights.variant_roots import cite_variants
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_reader._lineage_rules_precheck import Problem, make_pending_entries, precheck
-from glasslog_reader._searching.log_entry import select
-from glasslog_reader._verdict_claims import VerdictStore
+from glasslog_reader.lineage_rules_precheck import Problem, make_pending_entries, precheck
+from glasslog_reader.searching.log_entry import select
+from glasslog_reader.verdict_claims import VerdictStore
 
 if TYPE_CHECKING:
     from glasslog_api.parts.fingerprints import Fingerprinter

@@ -14,9 +14,9 @@ from glasslog.predicates.base import Predicate, read_subjects
 from glasslog.predicates.publishers import Admission
 from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_host.errors import OperatingError
-from glasslog_reader._searching.indexed_claims import IndexedClaimStore
-from glasslog_reader._searching.log_entry import Entry, select
-from glasslog_reader._searching.query import DIGEST_ROLES, SUBJECT_ROLES, Query
+from glasslog_reader.searching.indexed_claims import IndexedClaimStore
+from glasslog_reader.searching.log_entry import Entry, select
+from glasslog_reader.searching.query import DIGEST_ROLES, SUBJECT_ROLES, Query
 
 PUBLISHERS_MAX = 256  # each costs one more search
 _AUTHOR_PREFIX = re.compile(r"((?:[a-z0-9.-]+@)?[a-z0-9-]+(?:\.[a-z0-9-]+)+|[0-9a-f]{64})/(.+)", re.DOTALL)

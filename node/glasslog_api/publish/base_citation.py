@@ -29,9 +29,9 @@ from glasslog_artifacts.weights.model_digests import measure
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
-from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching.indexed_claims import open_author_claims, open_claims
-from glasslog_reader._searching.log_entry import Entry
+from glasslog_reader.lookup import Lookup
+from glasslog_reader.searching.indexed_claims import open_author_claims, open_claims
+from glasslog_reader.searching.log_entry import Entry
 
 _INDEX_DIGITS_MAX = 19
 

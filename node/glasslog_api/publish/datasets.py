@@ -24,7 +24,7 @@ from glasslog_artifacts.datasets.passage_lookup import find_answerable
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_host.text_files import quote
-from glasslog_lab._dataset_input import DatasetInput
+from glasslog_lab.dataset_input import DatasetInput
 
 SOURCES: tuple[str, ...] = get_args(SourceCategory)
 UNKNOWN_LICENSE = "unknown"

@@ -20,17 +20,17 @@ from glasslog_artifacts.model_layout import RECORDS_FOLDER
 from glasslog_artifacts.weights.model_digests import ModelMeasurement
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import TextError, parse_table, quote
-from glasslog_lab._derivation.model_linking import Link, Start, link_files, link_model, link_start
-from glasslog_lab._derivation.recipe_planner import Planner
-from glasslog_lab._derivation.run_catalog import RunCatalog
-from glasslog_lab._derivation.run_states import Run
-from glasslog_lab._derivation.state_search import UncheckedError, UnrelatedExportError
-from glasslog_lab._derivation.tensor_names import is_adapter
-from glasslog_lab._derivation.tensor_reader import Weights
-from glasslog_lab._derivation.unchecked_links import link_despite, link_to_end
-from glasslog_lab.recorder._artifact_locations import RunInputs, read_inputs
-from glasslog_lab.recorder._environment import SAME_RUN
-from glasslog_lab.recorder._journal import list_journals, read_start, sharing_journals
+from glasslog_lab.derivation.model_linking import Link, Start, link_files, link_model, link_start
+from glasslog_lab.derivation.recipe_planner import Planner
+from glasslog_lab.derivation.run_catalog import RunCatalog
+from glasslog_lab.derivation.run_states import Run
+from glasslog_lab.derivation.state_search import UncheckedError, UnrelatedExportError
+from glasslog_lab.derivation.tensor_names import is_adapter
+from glasslog_lab.derivation.tensor_reader import Weights
+from glasslog_lab.derivation.unchecked_links import link_despite, link_to_end
+from glasslog_lab.recorder.artifact_locations import RunInputs, read_inputs
+from glasslog_lab.recorder.environment import SAME_RUN
+from glasslog_lab.recorder.journal import list_journals, read_start, sharing_journals
 
 _ADAPTER_CONFIG = "adapter_config.json"
 _CONFIG_BYTES_MAX = 1 << 20

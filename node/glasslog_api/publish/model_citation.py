@@ -45,8 +45,8 @@ from glasslog_artifacts.hub.hub_addresses import HubPin, find_hub_repository, pa
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_reader._lookup import query_name
-from glasslog_reader._searching.log_entry import Entry, select
+from glasslog_reader.lookup import query_name
+from glasslog_reader.searching.log_entry import Entry, select
 
 _WEB_PREFIXES = ("http://", "https://")
 _ROLE_OPTIONS = "--teacher or --evaluator"

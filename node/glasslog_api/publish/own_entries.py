@@ -16,13 +16,13 @@ from glasslog.claims.verdict.version_check import check_version
 from glasslog.encoding.statement import Statement
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._lineage_rules_precheck import make_pending_entries
-from glasslog_reader._searching.indexed_claims import open_author_claims
-from glasslog_reader._searching.log_entry import Entry
+from glasslog_reader.entry_claims import make_claims
+from glasslog_reader.lineage_rules_precheck import make_pending_entries
+from glasslog_reader.searching.indexed_claims import open_author_claims
+from glasslog_reader.searching.log_entry import Entry
 
 if TYPE_CHECKING:
-    from glasslog_reader._lookup import Lookup
+    from glasslog_reader.lookup import Lookup
 
 
 @dataclass(frozen=True, slots=True)

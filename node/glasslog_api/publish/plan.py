@@ -35,7 +35,7 @@ from glasslog_artifacts.weights.variant_roots import cite_variants
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
-from glasslog_reader._searching.log_entry import select
+from glasslog_reader.searching.log_entry import select
 
 _RESULT = re.compile(
     r"(?P<metric>[^=]+)=(?P<value>[-+]?(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d{1,2})?)@(?P<data>.+)", re.ASCII

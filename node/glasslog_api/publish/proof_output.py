@@ -27,8 +27,8 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.output_files import write_output
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
-from glasslog_reader._lookup import Lookup
-from glasslog_reader._proof_entries import list_proof_entries
+from glasslog_reader.lookup import Lookup
+from glasslog_reader.proof_entries import list_proof_entries
 
 
 @dataclass(frozen=True, slots=True)

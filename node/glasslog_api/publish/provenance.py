@@ -14,8 +14,8 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.training import ModelRole
 from glasslog_api.publish.base_commit import is_recomputed
 from glasslog_artifacts.files.locations import Location
-from glasslog_lab._dataset_input import DatasetInput
-from glasslog_reader._lookup import Lookup
+from glasslog_lab.dataset_input import DatasetInput
+from glasslog_reader.lookup import Lookup
 
 
 @dataclass(frozen=True, slots=True)

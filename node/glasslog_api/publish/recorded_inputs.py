@@ -15,11 +15,11 @@ from glasslog_api.publish.provenance import RecordedModel, RunModels
 from glasslog_artifacts.hub.hub_addresses import find_hub_repository, parse_hub_url
 from glasslog_artifacts.weights.reading_versions import is_weights
 from glasslog_host.errors import OperatingError
-from glasslog_lab.recorder._artifact_locations import OtherModel, RunInputs
-from glasslog_lab.recorder._attestations import run_statement
-from glasslog_lab.recorder._checkpoint_files import FileDigest, hash_file
-from glasslog_lab.recorder._kit import kit_path, read_kit
-from glasslog_reader._lookup import Lookup
+from glasslog_lab.recorder.artifact_locations import OtherModel, RunInputs
+from glasslog_lab.recorder.attestations import run_statement
+from glasslog_lab.recorder.checkpoint_files import FileDigest, hash_file
+from glasslog_lab.recorder.kit import kit_path, read_kit
+from glasslog_reader.lookup import Lookup
 
 
 def cite_datasets(

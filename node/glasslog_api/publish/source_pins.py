@@ -15,8 +15,8 @@ from glasslog.predicates.pin import HUB_PREFIX, Pin, digest_source, is_on_hub
 from glasslog_api.publish.author_search import AuthorSearch
 from glasslog_api.verify.search.pinned_names import ALL_PINS, HubNames, find_by_names, list_repositories, query_subject
 from glasslog_artifacts.hub.hub_errors import Failure
-from glasslog_reader._searching.log_entry import Entry, select
-from glasslog_reader._searching.query import Query
+from glasslog_reader.searching.log_entry import Entry, select
+from glasslog_reader.searching.query import Query
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,14 +22,14 @@ from glasslog_artifacts.files.locations import Location
 from glasslog_artifacts.weights.model_digests import ModelMeasurement
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.text_files import quote
-from glasslog_lab._derivation.model_linking import Link, Start, link_model, link_start
-from glasslog_lab._derivation.run_catalog import RunCatalog, TrainedWeights, ensure_segment
-from glasslog_lab._derivation.run_states import Run
-from glasslog_lab._derivation.tensor_reader import Weights
-from glasslog_lab.recorder._artifact_locations import RunInputs, read_inputs
-from glasslog_lab.recorder._attestations import RunDetails, journal_statements
-from glasslog_lab.recorder._environment import DATASETS, describe_claim
-from glasslog_reader._lookup import Lookup
+from glasslog_lab.derivation.model_linking import Link, Start, link_model, link_start
+from glasslog_lab.derivation.run_catalog import RunCatalog, TrainedWeights, ensure_segment
+from glasslog_lab.derivation.run_states import Run
+from glasslog_lab.derivation.tensor_reader import Weights
+from glasslog_lab.recorder.artifact_locations import RunInputs, read_inputs
+from glasslog_lab.recorder.attestations import RunDetails, journal_statements
+from glasslog_lab.recorder.environment import DATASETS, describe_claim
+from glasslog_reader.lookup import Lookup
 
 _NAME_CHARACTERS = 48
 

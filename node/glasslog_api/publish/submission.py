@@ -34,15 +34,15 @@ from glasslog_host.contexts import ADDRESS_PREFIXES, OPTION, Setting, resolve_po
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.http.submission_client import explain_budget_wait, read_budget_wait
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._submission.budget_wait import fetch_budget_wait
-from glasslog_lab._submission.rejected_keys import skip_rejected
 from glasslog_lab.client import Client, ClientError
 from glasslog_lab.spool import Waiting, pack
-from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._log_view import open_lookup
-from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching.log_entry import Entry, read_id, select
-from glasslog_reader._trust_files import load_policy
+from glasslog_lab.submission.budget_wait import fetch_budget_wait
+from glasslog_lab.submission.rejected_keys import skip_rejected
+from glasslog_reader.entry_claims import make_claims
+from glasslog_reader.log_view import open_lookup
+from glasslog_reader.lookup import Lookup
+from glasslog_reader.searching.log_entry import Entry, read_id, select
+from glasslog_reader.trust_files import load_policy
 
 TIMEOUT_SECONDS = 600.0
 _POLL_SECONDS = 10

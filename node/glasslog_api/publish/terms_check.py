@@ -15,7 +15,7 @@ from glasslog_api.publish.own_entries import OwnEntries
 from glasslog_api.verify.result import Reason
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
-from glasslog_reader._lineage_rules_precheck import Problem, precheck
+from glasslog_reader.lineage_rules_precheck import Problem, precheck
 
 _FOUND_ROLES = (ModelRole.PART, ModelRole.UNSTATED)  # the recorder finds these, and the lab names the others
 _PROHIBITED, _ROLE_NOT_STATED = "prohibited-use", "role-not-stated"

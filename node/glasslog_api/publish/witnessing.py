@@ -21,10 +21,10 @@ from glasslog_host.files.checked_folder import CheckedFolder
 from glasslog_host.files.static_log_files import LogFolder
 from glasslog_host.node_address import ConfiguredNode
 from glasslog_node.config import load_config
-from glasslog_reader._sources import Upstream
-from glasslog_reader._sources.http_log import LogAddress
-from glasslog_reader._witnessing.feeder import Feeder, RefusedError
-from glasslog_reader._witnessing.published_log import Log, read_note
+from glasslog_reader.sources import Upstream
+from glasslog_reader.sources.http_log import LogAddress
+from glasslog_reader.witnessing.feeder import Feeder, RefusedError
+from glasslog_reader.witnessing.published_log import Log, read_note
 from glasslog_store.witness_config import Witnessing
 
 _FEEDER_SECONDS = 20.0

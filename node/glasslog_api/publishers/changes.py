@@ -20,12 +20,12 @@ from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import write_private
 from glasslog_host.keys.key_files import SEED_BYTES, Purpose, decode_key, key_path, read_private_file
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._submission.publisher.folder import NEXT_KEY, PublisherFolder
-from glasslog_lab._submission.publisher.journal import COUNTER_MAX, open_journal
-from glasslog_lab._submission.publisher.relay_requests import RelayRequests
-from glasslog_lab._submission.publisher.verified_log import poll_log
 from glasslog_lab.client import PATIENCE_SECONDS
-from glasslog_reader._log_view import open_lookup
+from glasslog_lab.submission.publisher.folder import NEXT_KEY, PublisherFolder
+from glasslog_lab.submission.publisher.journal import COUNTER_MAX, open_journal
+from glasslog_lab.submission.publisher.relay_requests import RelayRequests
+from glasslog_lab.submission.publisher.verified_log import poll_log
+from glasslog_reader.log_view import open_lookup
 
 PUBLISH_SECONDS = 30
 _OTHER_MEMBER = "run the command again with --via URL, the relay of another member"

@@ -22,12 +22,12 @@ from glasslog_host.files.file_io import write_private
 from glasslog_host.keys.key_files import SEED_BYTES, KeyEncryption, Purpose, SecretKey, create_keys_folder, key_path
 from glasslog_host.keys.key_files import encode_key as encode_key_file
 from glasslog_host.text_files import in_utf8, quote
-from glasslog_lab._submission.publisher.folder import POLICY_FILE, SETTINGS_FILE, PublisherFolder
-from glasslog_lab._submission.publisher.relay_requests import describe_relay
 from glasslog_lab.client import PATIENCE_SECONDS
-from glasslog_reader._log_view import open_lookup
-from glasslog_reader._lookup import Lookup
-from glasslog_reader._trust_files import read_policy_file
+from glasslog_lab.submission.publisher.folder import POLICY_FILE, SETTINGS_FILE, PublisherFolder
+from glasslog_lab.submission.publisher.relay_requests import describe_relay
+from glasslog_reader.log_view import open_lookup
+from glasslog_reader.lookup import Lookup
+from glasslog_reader.trust_files import read_policy_file
 
 SECRET_PREFIX = "glasslog-publisher-key:"  # noqa: S105 - only the prefix
 

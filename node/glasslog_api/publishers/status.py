@@ -12,11 +12,11 @@ from glasslog.publishers.registry import KeySetRecord
 from glasslog.publishers.statements import encode_key
 from glasslog_host.errors import OperatingError
 from glasslog_host.keys.key_files import Purpose, key_path
-from glasslog_lab._submission.publisher.folder import NEXT_KEY, PublisherFolder
-from glasslog_lab._submission.publisher.journal import CANCELLED, open_journal
-from glasslog_lab._submission.publisher.relay_requests import RelayRequests
-from glasslog_lab._submission.publisher.verified_log import Standing, read_standing
-from glasslog_reader._lookup import Entry, Lookup, PublisherRecord
+from glasslog_lab.submission.publisher.folder import NEXT_KEY, PublisherFolder
+from glasslog_lab.submission.publisher.journal import CANCELLED, open_journal
+from glasslog_lab.submission.publisher.relay_requests import RelayRequests
+from glasslog_lab.submission.publisher.verified_log import Standing, read_standing
+from glasslog_reader.lookup import Entry, Lookup, PublisherRecord
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,9 +16,9 @@ from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_api.withdraw.veto import name_release
-from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._lookup import Entry, Lookup
-from glasslog_reader._searching.query import Query, split_keys
+from glasslog_reader.entry_claims import make_claims
+from glasslog_reader.lookup import Entry, Lookup
+from glasslog_reader.searching.query import Query, split_keys
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,11 +14,11 @@ from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog_api.attest.publisher_references import list_places
 from glasslog_host.contexts import resolve_log, resolve_node, resolve_policy
 from glasslog_host.errors import refuse
-from glasslog_lab.recorder._attestations import segment_statement
-from glasslog_lab.recorder._journal import Journal
-from glasslog_reader._log_view import open_lookup
-from glasslog_reader._lookup import Entry, Lookup
-from glasslog_reader._searching.log_entry import select
+from glasslog_lab.recorder.attestations import segment_statement
+from glasslog_lab.recorder.journal import Journal
+from glasslog_reader.log_view import open_lookup
+from glasslog_reader.lookup import Entry, Lookup
+from glasslog_reader.searching.log_entry import select
 
 
 def find_beacon(

@@ -20,9 +20,9 @@ from glasslog_artifacts.datasets.readers.format_detection import RECORD_FORMS
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.temporary_files import temporary_folder
 from glasslog_host.text_files import quote
-from glasslog_lab.recorder._artifact_locations import read_inputs
-from glasslog_lab.recorder._environment import list_dataset_roots
-from glasslog_lab.recorder._journal import read_start
+from glasslog_lab.recorder.artifact_locations import read_inputs
+from glasslog_lab.recorder.environment import list_dataset_roots
+from glasslog_lab.recorder.journal import read_start
 
 _ASK_FOR_FOLDER = "ask the lab for the folder datasets in its records folder"
 

@@ -16,11 +16,11 @@ from glasslog_artifacts.model_layout import PROOF_NAME, is_configuration
 from glasslog_artifacts.weights.model_digests import ModelMeasurement, measure
 from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
-from glasslog_lab._derivation.model_linking import link_start
-from glasslog_lab._derivation.run_states import Run
-from glasslog_lab._derivation.tensor_reader import Weights
-from glasslog_lab.recorder._checkpoint_files import list_entries
-from glasslog_lab.recorder._kit import HUB_FILE
+from glasslog_lab.derivation.model_linking import link_start
+from glasslog_lab.derivation.run_states import Run
+from glasslog_lab.derivation.tensor_reader import Weights
+from glasslog_lab.recorder.checkpoint_files import list_entries
+from glasslog_lab.recorder.kit import HUB_FILE
 
 _TEXTS = ".py", ".md", ".yaml", ".yml"
 _NEXT = (

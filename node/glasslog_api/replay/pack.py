@@ -21,14 +21,14 @@ from glasslog_artifacts.datasets.index.stored_index import open_index_file
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_read, cannot_write
 from glasslog_host.files.temporary_files import temporary_folder
-from glasslog_lab._dataset_input import DatasetInput
-from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs, list_late_inputs, read_inputs
-from glasslog_lab.recorder._checkpoint_files import list_entries, manifest_path
-from glasslog_lab.recorder._journal import read_journal
-from glasslog_lab.recorder._kit import Kit, write_kit
-from glasslog_lab.recorder._replay.checkpoint_copies import PACKED, CheckpointCopy
-from glasslog_lab.recorder._replay.job_kits import JobKits
-from glasslog_lab.recorder._tensor_lists import read_states, write_state
+from glasslog_lab.dataset_input import DatasetInput
+from glasslog_lab.recorder.artifact_locations import RunInputs, add_inputs, list_late_inputs, read_inputs
+from glasslog_lab.recorder.checkpoint_files import list_entries, manifest_path
+from glasslog_lab.recorder.journal import read_journal
+from glasslog_lab.recorder.kit import Kit, write_kit
+from glasslog_lab.recorder.replay.checkpoint_copies import PACKED, CheckpointCopy
+from glasslog_lab.recorder.replay.job_kits import JobKits
+from glasslog_lab.recorder.tensor_lists import read_states, write_state
 
 _CHECKPOINTS = Path(PACKED)
 _TRAINER_ARGUMENTS = "training_args.bin"  # a Trainer pickles its `hub_token` into this file of every checkpoint

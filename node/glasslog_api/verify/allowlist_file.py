@@ -20,7 +20,7 @@ from glasslog_host.contexts import ADDRESS_PREFIXES, Setting, describe_policy, i
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import read_small
 from glasslog_host.text_files import TextError, parse_table
-from glasslog_reader._trusted_examiners import read_trust
+from glasslog_reader.trusted_examiners import read_trust
 
 _SOURCE = "the allowlist"
 

@@ -32,9 +32,9 @@ from glasslog_api.verify.search.entry_search import EntrySearch
 from glasslog_api.verify.search.log_search import LogSearch
 from glasslog_api.verify.search.pinned_commits import ReferenceJudge
 from glasslog_host.errors import refuse
-from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching.log_entry import Entry, select
-from glasslog_reader._searching.query import Query
+from glasslog_reader.lookup import Lookup
+from glasslog_reader.searching.log_entry import Entry, select
+from glasslog_reader.searching.query import Query
 
 ASSUMPTION = (
     "The files are assumed to match, and references in them, such as an adapter's base, are seen only if a pin "

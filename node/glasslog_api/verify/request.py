@@ -17,7 +17,7 @@ from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_artifacts.files.locations import Location
 from glasslog_host.contexts import Setting, find_selected, resolve_explicit, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_reader._trust_files import load_policy
+from glasslog_reader.trust_files import load_policy
 
 if TYPE_CHECKING:
     from glasslog_api.verify.result import AllowlistUsed

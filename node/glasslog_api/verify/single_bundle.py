@@ -8,8 +8,8 @@ from glasslog.bundle.verifier import Verified, verify_bundle
 from glasslog.errors import ProofError, UndecidedError
 from glasslog.trust.policy import select_validators
 from glasslog_host.errors import refuse
-from glasslog_reader._trust_files import load_policy
-from glasslog_reader._witnessing.witnessed_bundles import load_policy_for_bundles
+from glasslog_reader.trust_files import load_policy
+from glasslog_reader.witnessing.witnessed_bundles import load_policy_for_bundles
 
 
 def verify_single_bundle(data: bytes, policy: Path, log: str | None) -> Verified:
@@ -37,7 +37,7 @@ def verify_single_bundle(data: bytes, policy: Path, log: str | None) -> Verified
 
 def _check_in_log(verified: Verified, log: str, policy: Path, *, is_witnessed: bool) -> None:
     """Check that the log has the entry. It must also credit a publisher's entry, which must not be disowned."""
-    from glasslog_reader._log_view import open_lookup  # slow to import
+    from glasslog_reader.log_view import open_lookup  # slow to import
 
     with open_lookup(log or refuse("VERIFY-06", "--log is empty", "give an address or a folder"), policy) as lookup:
         if lookup.size < verified.size:

@@ -24,9 +24,9 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog_api.publish.author_search import AuthorSearch, is_search_limit, list_uris
 from glasslog_host.errors import OperatingError
-from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._searching.log_entry import Entry, select
-from glasslog_reader._searching.query import Query, split_keys
+from glasslog_reader.entry_claims import make_claims
+from glasslog_reader.searching.log_entry import Entry, select
+from glasslog_reader.searching.query import Query, split_keys
 
 SEARCHES_MAX = 1_000  # one for each model, run and dataset that is reached
 CARD_BUNDLES_MAX = 64  # entry bundles that are read for the model cards that they quote

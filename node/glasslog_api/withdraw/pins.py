@@ -35,7 +35,7 @@ from glasslog_artifacts.hub.hub_addresses import respell_revision
 from glasslog_host.errors import refuse
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
-from glasslog_reader._searching.log_entry import Entry, select
+from glasslog_reader.searching.log_entry import Entry, select
 
 _SOURCE = re.compile(r"[A-Za-z][A-Za-z0-9+.-]+:[!-~]+")
 _COMMIT_PREFIX = re.compile("[0-9a-f]{4,40}")

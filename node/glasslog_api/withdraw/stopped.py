@@ -26,8 +26,8 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_api.publish.author_search import AuthorSearch
 from glasslog_api.withdraw.veto import PinCopy, name_release
-from glasslog_reader._searching.log_entry import Entry, select
-from glasslog_reader._searching.query import split_keys
+from glasslog_reader.searching.log_entry import Entry, select
+from glasslog_reader.searching.query import split_keys
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,8 +25,8 @@ from glasslog_api.verify.files.model_files import MAIN_FILE
 from glasslog_api.verify.rules.requirements import split_name
 from glasslog_api.verify.search.pinned_names import VETO_COPY
 from glasslog_host.errors import refuse
-from glasslog_reader._lookup import query_name
-from glasslog_reader._searching.log_entry import Entry, select
+from glasslog_reader.lookup import query_name
+from glasslog_reader.searching.log_entry import Entry, select
 
 _SOURCE_CHARACTERS_MAX = 2_000  # of any URI in an attestation
 

@@ -1,6 +1,6 @@
 """Select the files that a Croissant description names, and verify its declared digests (D10).
 
-The caller parses the description, with ``glasslog_lab._formats.croissant_input``. Nothing is downloaded. An invalid
+The caller parses the description, with ``glasslog_lab.formats.croissant_input``. Nothing is downloaded. An invalid
 digest (a URL, a wrong length, one repeated digit) is reported as declared and unverified.
 """
 

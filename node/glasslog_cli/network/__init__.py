@@ -1,1 +1,1 @@
-"""Commands that bootstrap and reconfigure a network."""
+"""The ``network`` commands, which bootstrap and reconfigure a network."""

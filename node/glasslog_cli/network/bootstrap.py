@@ -25,15 +25,15 @@ from glasslog_host.files.output_files import write_output
 from glasslog_host.keys.checkpoint_keys import open_for_new_keys, parse_token_uri
 from glasslog_host.keys.governance_key import describe_token_key, open_governance
 from glasslog_host.keys.pkcs11_uri import is_uri
-from glasslog_host.member_cards import (
+from glasslog_host.shell_commands import format_command
+from glasslog_node.config import load_config
+from glasslog_node.member_cards import (
     BootstrapFiles,
     check_addresses,
     print_card,
     print_signature,
     read_bootstrap_files,
 )
-from glasslog_host.shell_commands import format_command
-from glasslog_node.config import load_config
 from glasslog_node.operations.bootstrap import (
     BIND,
     MemberDetails,
@@ -235,7 +235,7 @@ def _join(node: NewcomerNode, log: str, policy: Path, *, json: bool) -> None:
     from glasslog.trust.policy import Policy
     from glasslog_cli.node.log_copies import Trust, read_copy_genesis, stage_audited
     from glasslog_host.unchecked_witnesses import skip_witnesses
-    from glasslog_reader._trust_files import about_file, read_policy_file
+    from glasslog_reader.trust_files import about_file, read_policy_file
     from glasslog_store.store import Store
 
     with about_file(policy):

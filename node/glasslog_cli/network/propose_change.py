@@ -38,9 +38,9 @@ from glasslog_host.keys.membership_requests import (
     create_candidate,
     find_new_folder,
 )
-from glasslog_host.member_cards import is_card, read_bootstrap_files
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
+from glasslog_node.member_cards import is_card, read_bootstrap_files
 from glasslog_node.operations.peer_settings import add_peers
 from glasslog_node.operations.reconfiguration import begin_change, decide_change, open_log
 from glasslog_store.lmdb_environment import OWNER_FILE

@@ -1,1 +1,1 @@
-"""Commands that operate a node or talk to one."""
+"""The ``node`` commands, which run and repair a node."""

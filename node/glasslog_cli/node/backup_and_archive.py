@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from glasslog.crypto.tiles import TILE_WIDTH
+from glasslog_cli.audit.command import show_progress
 from glasslog_cli.node.client import find_policy
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_json, print_line, print_lines
-from glasslog_cli.verify.audit import show_progress
 from glasslog_host.files.node_owner import share_owner
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import load_config

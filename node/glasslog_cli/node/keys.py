@@ -21,7 +21,7 @@ from glasslog_host.keys.key_files import KeyEncryption, Purpose, check_private_f
 from glasslog_host.keys.passphrases import FILE_VARIABLE, ask_new_passphrase, read_passphrase
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
-from glasslog_reader._trust_files import read_policy_file
+from glasslog_reader.trust_files import read_policy_file
 
 if TYPE_CHECKING:
     from glasslog.scitt.receipt_keys import ReceiptSigner
@@ -86,8 +86,8 @@ def collect_receipt_keys(
 
     The result is a keys file for `glasslog log receipt` and `glasslog verify`.
     """
-    from glasslog_cli.verify.audit import show_audit_progress
-    from glasslog_reader._log_view import LogView
+    from glasslog_cli.audit.command import show_audit_progress
+    from glasslog_reader.log_view import LogView
 
     declared = ReceiptKeyListener()
     with LogView(log, policy, progress=show_audit_progress) as view:

@@ -15,17 +15,17 @@ from glasslog.errors import ProtocolError
 from glasslog.ledger.entry import MEMBERSHIP_START
 from glasslog.ledger.membership import read_genesis
 from glasslog.trust.policy import Policy
-from glasslog_cli.verify.audit import show_audit_progress, show_progress
+from glasslog_cli.audit.command import show_audit_progress, show_progress
 from glasslog_host.errors import OperatingError, StoreError
 from glasslog_host.files.genesis_file import NetworkGenesis
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig
-from glasslog_reader._log_view import LogView
-from glasslog_reader._mirror.store_records import read_records
-from glasslog_reader._sources import open_source
-from glasslog_reader._sources.entry_reader import SourceReader
-from glasslog_reader._sources.static_tiles import TlogSource
-from glasslog_reader.light._trust_root import follow_source
+from glasslog_reader.light.trust_root import follow_source
+from glasslog_reader.log_view import LogView
+from glasslog_reader.mirror.store_records import read_records
+from glasslog_reader.sources import open_source
+from glasslog_reader.sources.entry_reader import SourceReader
+from glasslog_reader.sources.static_tiles import TlogSource
 from glasslog_store.backup import StagedCopy, stage_copy, stage_records
 
 

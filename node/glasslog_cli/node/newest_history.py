@@ -24,10 +24,10 @@ from glasslog_host.errors import as_operating, refuse
 from glasslog_host.files.last_checkpoint import locate_last_checkpoint, read_last_size
 from glasslog_host.http.http_messages import NoResponseError
 from glasslog_node.config import NodeConfig
-from glasslog_reader._checkpoint_files import read_checkpoint
-from glasslog_reader._seen_log import read_seen_checkpoints
-from glasslog_reader._sources import open_side
-from glasslog_reader._witnessing.feeder import WitnessClient
+from glasslog_reader.checkpoint_files import read_checkpoint
+from glasslog_reader.seen_log import read_seen_checkpoints
+from glasslog_reader.sources import open_side
+from glasslog_reader.witnessing.feeder import WitnessClient
 from glasslog_store.backup import count_waiting
 from glasslog_store.finalized_log_reader import Ledger
 from glasslog_store.witness_config import WitnessSettings

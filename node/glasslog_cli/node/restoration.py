@@ -28,7 +28,7 @@ from glasslog_node.operations.bootstrap import RebuiltNode
 from glasslog_node.operations.single_operator import choose_settings
 from glasslog_node.repair.derived_files import discard_all
 from glasslog_node.startup import check_keys, find_member
-from glasslog_reader._trust_files import load_policy
+from glasslog_reader.trust_files import load_policy
 from glasslog_store.backup import StagedCopy
 from glasslog_store.finalized_log_reader import Ledger
 from glasslog_store.store import Store

@@ -1,1 +1,1 @@
-"""Commands that record, attest, seal and publish: ``record``, ``publish``, ``attest`` and ``vault``."""
+"""The ``publish`` command, which logs a model with its lineage."""

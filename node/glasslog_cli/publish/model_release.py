@@ -16,9 +16,9 @@ import typer
 from glasslog.text.plurals import count_of
 from glasslog_artifacts.progress import show_stages
 from glasslog_artifacts.progress_steps import Steps
+from glasslog_cli.attest.model_role_options import EvaluatorOption, TeacherOption
 from glasslog_cli.options import AsIs, JsonFlag, TokenOption, Waivers, location_argument, location_option, with_headings
 from glasslog_cli.output import print_error, print_json, print_lines, print_prompt
-from glasslog_cli.publish.model_role_options import EvaluatorOption, TeacherOption
 from glasslog_cli.publish.release_summary import describe_publication, is_summarised
 from glasslog_host.contexts import ADDRESS_PREFIXES, resolve_policy
 from glasslog_host.errors import OperatingError, refuse

@@ -1,1 +1,1 @@
-"""The ``verify`` and ``audit`` commands, with the verifiers for each type of proof."""
+"""The ``verify`` command, with the verifiers for each type of proof."""

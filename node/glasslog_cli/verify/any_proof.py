@@ -225,7 +225,7 @@ def _restore_text(data: bytes) -> bytes:
     """Undo the pasting of a checkpoint or tlog-proof, whose signature lines begin with an em dash."""
     if "\u2014".encode() not in in_utf8(data):
         return data
-    from glasslog_reader._checkpoint_files import restore_signed_text
+    from glasslog_reader.checkpoint_files import restore_signed_text
 
     return restore_signed_text(data)
 
@@ -350,7 +350,7 @@ def _delegate(command: Callable[_P, None], *arguments: _P.args, **options: _P.kw
 
 def _verify_tensor(given: _ProofInput) -> None:
     from glasslog_artifacts.weights.model_identity import read_root
-    from glasslog_cli.publish.model_weights import verify_tensor
+    from glasslog_cli.attest.model import verify_tensor
 
     given.need(given.statement or given.root, "add --statement with the model's attestation")
     read_root(given.root, given.statement)
@@ -366,7 +366,7 @@ def _verify_step(given: _ProofInput) -> None:
 
 
 def _verify_record(given: _ProofInput) -> None:
-    from glasslog_cli.investigate.record_proofs import check_attestation, is_exclusion_proof, verify_record
+    from glasslog_cli.dataset.prove import check_attestation, is_exclusion_proof, verify_record
 
     given.need(given.statement or given.root, "add --statement with the dataset's attestation")
     query, sources = given.record, {"statement": given.statement, "root": given.root}
@@ -406,7 +406,7 @@ def _verify_record(given: _ProofInput) -> None:
 
 
 def _verify_journal(given: _ProofInput) -> None:
-    from glasslog_cli.publish.training_run import show_journal
+    from glasslog_cli.attest.run import show_journal
 
     if not given.json and given.file.is_dir():
         print_line(f"{given.file} is a folder of run journals. No model is verified.")
@@ -414,7 +414,7 @@ def _verify_journal(given: _ProofInput) -> None:
 
 
 def _verify_answer(given: _ProofInput) -> None:
-    from glasslog_cli.investigate.text_questions import print_verdict, read_answer
+    from glasslog_cli.dataset.ask import print_verdict, read_answer
 
     answer = read_answer(given.file, given.data)
     given.need(given.statement, "add --statement with the dataset's attestation")
@@ -426,7 +426,7 @@ def _verify_answer(given: _ProofInput) -> None:
 
 
 def _open_disclosure(given: _ProofInput) -> None:
-    from glasslog_cli.publish.vault import decrypt
+    from glasslog_cli.vault import decrypt
 
     given.need(given.key or None, "add --key with your private key")
     _delegate(decrypt, given.file, Path(given.key[0]), given.trusted, json=given.json)
@@ -438,7 +438,7 @@ def _verify_report(given: _ProofInput) -> Outcome:
 
 def verify_report(path: Path, expected: Sequence[str]) -> Outcome:
     """Verify a report against the signature beside it. ``expected`` lists keys that must have signed."""
-    from glasslog_reader._reporting.signature import SIGNATURE_BYTES_MAX, verify_signature
+    from glasslog_reader.reporting.signature import SIGNATURE_BYTES_MAX, verify_signature
 
     signature = read_small(path.with_name(path.name + ".sig"), SIGNATURE_BYTES_MAX)
     signers = verify_signature(read_small(path, _BYTES_MAX), signature, expected)
@@ -480,7 +480,7 @@ def _refuse_table(given: _ProofInput) -> None:
 
 def _refuse_damaged_text(given: _ProofInput) -> None:
     """Give no verdict on a checkpoint that cannot be parsed: mail programs cause that, and a forger would not."""
-    from glasslog_reader._checkpoint_files import check_signed_text
+    from glasslog_reader.checkpoint_files import check_signed_text
 
     try:
         check_signed_text(given.data)
@@ -505,7 +505,7 @@ def _refuse_unknown(given: _ProofInput) -> None:
 
 def _parse_policy(given: _ProofInput) -> Policy:
     from glasslog.trust.policy import Policy
-    from glasslog_reader._trust_files import about_file, read_policy_file
+    from glasslog_reader.trust_files import about_file, read_policy_file
 
     with about_file(given.trusted):
         return Policy.parse(read_policy_file(given.trusted))
@@ -532,7 +532,7 @@ def _verify_tlog_proof(given: _ProofInput) -> Outcome:
 
 
 def _show_checkpoint(given: _ProofInput, note: bytes) -> Outcome:
-    from glasslog_cli.investigate.log.witness import check_note
+    from glasslog_cli.log.witness import check_note
 
     checkpoint, names = check_note(note, str(given.file), _parse_policy(given))
     log = {"origin": checkpoint.origin, "size": checkpoint.size, "root": checkpoint.root.hex(), "cosigned": names}

@@ -16,7 +16,7 @@ from glasslog.trust.policy import Bft, Policy
 from glasslog_host.files.file_io import read_small
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import pasted_lines
-from glasslog_reader._trust_files import about_file, read_policy_file
+from glasslog_reader.trust_files import about_file, read_policy_file
 
 KEYS_FILE = "receipt-keys"
 

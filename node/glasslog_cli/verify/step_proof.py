@@ -97,7 +97,7 @@ def _check_model(model: str, proof: StepProof, params: bytes | None) -> str:
     """Check that a model has the weights that the step proof records, and return its location for printing."""
     from glasslog_artifacts.files.locations import resolve
     from glasslog_artifacts.weights.model_digests import measure
-    from glasslog_lab._derivation.tensor_list_guessing import is_state
+    from glasslog_lab.derivation.tensor_list_guessing import is_state
 
     if params is None:
         fact = "the proved record has no weight commitment, so no weights can be compared with it"

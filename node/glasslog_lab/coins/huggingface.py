@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from glasslog_lab._detection.watermark.logits_update import Array, Watermarker
+from glasslog_lab.detection.watermark.logits_update import Array, Watermarker
 from glasslog_lab.watermark.huggingface import Model, WatermarkProcessor
 
 _NOT_GIVEN: Any = object()  # not None, which programs pass when they assign the watermarker later

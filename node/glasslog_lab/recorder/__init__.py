@@ -4,9 +4,9 @@ Use ``Recorder`` in a custom loop, or the modules ``torch``, ``jax``, ``huggingf
 """
 
 from glasslog.custody import Level
-from glasslog_lab.recorder._data_order import Consumed, MicroBatch, read_order
-from glasslog_lab.recorder._digests import Memory
 from glasslog_lab.recorder._pytorch.loaders import digest_batch
 from glasslog_lab.recorder._recording import Recorder
+from glasslog_lab.recorder.data_order import Consumed, MicroBatch, read_order
+from glasslog_lab.recorder.digests import Memory
 
 __all__ = ["Consumed", "Level", "Memory", "MicroBatch", "Recorder", "digest_batch", "read_order"]

@@ -17,8 +17,8 @@ from typing import Any
 
 from blake3 import blake3
 
-from glasslog_lab.recorder._checkpoint_files import FileDigest, hash_file
 from glasslog_lab.recorder._saved_files import move
+from glasslog_lab.recorder.checkpoint_files import FileDigest, hash_file
 
 _WRITTEN_MAX = 1_000
 _waiting = weakref.WeakSet["BufferedSaves"]()

@@ -18,8 +18,8 @@ from glasslog.weights.tensor_proofs import LIST_BYTES_MAX, decode_list, encode_l
 from glasslog.weights.tensors import Tensor
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import read_small, write_durably
-from glasslog_lab.recorder._journal import Journal
-from glasslog_lab.recorder._tensor_lists import STATES_BYTES_MAX, STATES_MAX
+from glasslog_lab.recorder.journal import Journal
+from glasslog_lab.recorder.tensor_lists import STATES_BYTES_MAX, STATES_MAX
 
 LABEL = "glasslog/run-forms/v1"
 AVERAGE = "average"

@@ -10,7 +10,7 @@ from pathlib import Path
 from glasslog_artifacts.files.digest_cache import Cache, find_cache_folder, flush_writes, is_reusable
 from glasslog_artifacts.files.file_listing import SMALL_BYTES, list_trusted_devices, lstat_all
 from glasslog_host.files.locks import hold_lock
-from glasslog_lab.recorder._checkpoint_files import FileDigest, hash_file
+from glasslog_lab.recorder.checkpoint_files import FileDigest, hash_file
 
 
 def hash_input(path: Path, locks: Path) -> FileDigest:

@@ -23,7 +23,7 @@ from glasslog.custody import Chain, Counts, Roots
 from glasslog.custody.hash_chain import PAGE_BYTES
 from glasslog.custody.run_records import RECORD_BYTES_MAX
 from glasslog_host.files.file_io import write_durably
-from glasslog_lab.recorder._journal import (
+from glasslog_lab.recorder.journal import (
     FRAME_OVERHEAD,
     Journal,
     continue_journal,

@@ -12,11 +12,11 @@ from typing import TypeAlias
 from glasslog.custody import Chain, RunStart
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.locks import is_held
-from glasslog_lab.recorder._environment import DATASETS, WEIGHTS, is_same_model
-from glasslog_lab.recorder._journal import Journal, JournalFile, read_start
 from glasslog_lab.recorder._journal_cache import JournalCache
 from glasslog_lab.recorder._resume_record import FOREIGN_WEIGHTS, commits_to_saves
 from glasslog_lab.recorder._start_origin import find_earlier_run
+from glasslog_lab.recorder.environment import DATASETS, WEIGHTS, is_same_model
+from glasslog_lab.recorder.journal import Journal, JournalFile, read_start
 
 _WeightsTest: TypeAlias = Callable[[Path, Chain], bool]
 # Given a journal, whether the job loaded weights that are neither a base model nor what that run began with.

@@ -17,7 +17,8 @@ from functools import partial
 from glasslog.custody import Chain, Counts, Event, EventKind, RunEnd, count_event, end_of
 from glasslog.custody.run_records import FROZEN_READ
 from glasslog.errors import ProtocolError
-from glasslog_lab.recorder._digests import (
+from glasslog_lab.recorder._journal_cache import JournalCache
+from glasslog_lab.recorder.digests import (
     Deferred,
     Form,
     Later,
@@ -28,9 +29,8 @@ from glasslog_lab.recorder._digests import (
     resolve,
     root_of,
 )
-from glasslog_lab.recorder._exit_report import note, note_run
-from glasslog_lab.recorder._journal import BOUNDARY, RECORD, JournalFile
-from glasslog_lab.recorder._journal_cache import JournalCache
+from glasslog_lab.recorder.exit_report import note, note_run
+from glasslog_lab.recorder.journal import BOUNDARY, RECORD, JournalFile
 
 QUEUE_MAX = 4_096
 SYNC_SECONDS = 1.0

@@ -22,12 +22,12 @@ from functools import wraps
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs
-from glasslog_lab.recorder._checkpoint_files import FileDigest, hash_file, list_entries
-from glasslog_lab.recorder._environment import KIT, describe_environment
-from glasslog_lab.recorder._exit_report import print_warning
 from glasslog_lab.recorder._input_digests import hash_input
-from glasslog_lab.recorder._kit import (
+from glasslog_lab.recorder.artifact_locations import RunInputs, add_inputs
+from glasslog_lab.recorder.checkpoint_files import FileDigest, hash_file, list_entries
+from glasslog_lab.recorder.environment import KIT, describe_environment
+from glasslog_lab.recorder.exit_report import print_warning
+from glasslog_lab.recorder.kit import (
     FILE_BYTES_MAX,
     FILES_BYTES_MAX,
     HUB_FILE,

@@ -16,9 +16,14 @@ from typing import Any, Self
 from glasslog.custody import Chain, Counts, Event, EventKind, Level, Roots, RunEnd, RunStart
 from glasslog.custody.run_records import ABORTED
 from glasslog_host.errors import OperatingError
-from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs, name_models
 from glasslog_lab.recorder._budget import Budget
-from glasslog_lab.recorder._digests import (
+from glasslog_lab.recorder._job_failure import has_failed, is_in_signal_handler
+from glasslog_lab.recorder._journal_cache import JournalCache
+from glasslog_lab.recorder._journal_choice import OriginTest, open_journal
+from glasslog_lab.recorder._journal_writer import Draft, MergeHeads, Values, Writer
+from glasslog_lab.recorder._resume_record import FOREIGN_WEIGHTS, describe_resume, is_foreign
+from glasslog_lab.recorder.artifact_locations import RunInputs, add_inputs, name_models
+from glasslog_lab.recorder.digests import (
     Deferred,
     Later,
     Memory,
@@ -28,7 +33,7 @@ from glasslog_lab.recorder._digests import (
     hash_tensors,
     root_of,
 )
-from glasslog_lab.recorder._environment import (
+from glasslog_lab.recorder.environment import (
     BUDGET,
     DATASETS,
     LOSS_CURVE,
@@ -37,13 +42,9 @@ from glasslog_lab.recorder._environment import (
     describe_environment,
     read_kit_digest,
 )
-from glasslog_lab.recorder._exit_report import note, print_warning
-from glasslog_lab.recorder._job_failure import has_failed, is_in_signal_handler
-from glasslog_lab.recorder._journal import Journal, JournalFile
-from glasslog_lab.recorder._journal_cache import JournalCache
-from glasslog_lab.recorder._journal_choice import OriginTest, open_journal
-from glasslog_lab.recorder._journal_writer import Draft, MergeHeads, Values, Writer
-from glasslog_lab.recorder._recorder_options import (
+from glasslog_lab.recorder.exit_report import note, print_warning
+from glasslog_lab.recorder.journal import Journal, JournalFile
+from glasslog_lab.recorder.recorder_options import (
     DEFAULT_EVERY,
     DEFAULT_SECONDS,
     check_dataset_count,
@@ -53,8 +54,7 @@ from glasslog_lab.recorder._recorder_options import (
     fit_start,
     list_commits,
 )
-from glasslog_lab.recorder._resume_record import FOREIGN_WEIGHTS, describe_resume, is_foreign
-from glasslog_lab.recorder._tensor_lists import SavedState, write_state
+from glasslog_lab.recorder.tensor_lists import SavedState, write_state
 
 CLOSE_SECONDS = 10.0
 FLUSH_SECONDS = 2.0

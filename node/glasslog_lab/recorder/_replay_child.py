@@ -18,8 +18,8 @@ from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
-from glasslog_lab.recorder._digests import State, join_states
-from glasslog_lab.recorder._environment import STEP_RULE, WEIGHTS, is_same_model
+from glasslog_lab.recorder.digests import State, join_states
+from glasslog_lab.recorder.environment import STEP_RULE, WEIGHTS, is_same_model
 
 if TYPE_CHECKING:
     from glasslog_lab.recorder._pytorch.model_tracker import Training

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from glasslog.custody import Chain, Event, EventKind, Level
-from glasslog_lab.recorder._environment import STEP_RULE
+from glasslog_lab.recorder.environment import STEP_RULE
 
 FOREIGN_WEIGHTS = "the job resumed from weights that the run never committed to"
 _UNKNOWN = "its parameters are none of those recorded"

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from glasslog.custody import RunStart
 from glasslog.text.plurals import count_of
-from glasslog_lab.recorder._environment import EVERY_UPDATE, WEIGHTS, describe_runs
+from glasslog_lab.recorder.environment import EVERY_UPDATE, WEIGHTS, describe_runs
 
 LINES_MAX = 10  # runs that are listed; the rest are counted
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from glasslog_artifacts.model_layout import PROOF_NAME
-from glasslog_lab.recorder._checkpoint_files import list_entries
+from glasslog_lab.recorder.checkpoint_files import list_entries
 
 _CLOCK_SECONDS = 0.02  # file times come from a coarse clock
 

@@ -13,9 +13,9 @@ from glasslog.errors import ProtocolError
 from glasslog.predicates.training import ModelRole
 from glasslog_host.errors import OperatingError
 from glasslog_host.shell_commands import format_command
-from glasslog_lab.recorder._artifact_locations import OtherModel, RunInputs, read_inputs
-from glasslog_lab.recorder._environment import SAME_RUN
-from glasslog_lab.recorder._journal import MAGIC, RECORD, read_frames, read_start
+from glasslog_lab.recorder.artifact_locations import OtherModel, RunInputs, read_inputs
+from glasslog_lab.recorder.environment import SAME_RUN
+from glasslog_lab.recorder.journal import MAGIC, RECORD, read_frames, read_start
 
 _SAVING_SECONDS = 2  # a job may save an average just after its last record
 _ROLES = {

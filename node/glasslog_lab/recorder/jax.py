@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from importlib import import_module
 from typing import Any
 
-from glasslog_lab.recorder._digests import Memory
 from glasslog_lab.recorder._recording import Recorder
+from glasslog_lab.recorder.digests import Memory
 
 _DTYPES = {"f": "F", "i": "I", "u": "U", "b": "BOOL", "c": "C"}
 

@@ -18,9 +18,6 @@ from pathlib import Path
 from typing import Any
 
 from glasslog.custody import Level
-from glasslog_lab.recorder._artifact_locations import RunInputs
-from glasslog_lab.recorder._digests import Memory
-from glasslog_lab.recorder._environment import BUDGET, UNWATCHED
 from glasslog_lab.recorder._pytorch.batches import watch_training
 from glasslog_lab.recorder._pytorch.devices import is_capturing, rng_digest, watch_graph_replays
 from glasslog_lab.recorder._pytorch.forward_hooks import ForwardHooks
@@ -43,6 +40,9 @@ from glasslog_lab.recorder._pytorch.step_hooks import HOOKS, patch
 from glasslog_lab.recorder._pytorch.unrecorded_training import warn_of_loose_tensors, warn_of_sharding
 from glasslog_lab.recorder._recording import Recorder, warn
 from glasslog_lab.recorder._run_summary import ClosedRun, describe_closed
+from glasslog_lab.recorder.artifact_locations import RunInputs
+from glasslog_lab.recorder.digests import Memory
+from glasslog_lab.recorder.environment import BUDGET, UNWATCHED
 
 __all__ = ["Attached", "attach", "find_model", "gather_roots", "list_tensors", "rng_digest", "unwrap"]
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from glasslog.detection.watermark.g_value_scoring import derive_g_value
 from glasslog.detection.watermark.token_pair_score_table import Table, make_table
-from glasslog_lab._detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.key_file import ServingKey
 
 __all__ = ["ServingKey", "pick_candidate", "tabulate_choices"]
 

@@ -16,8 +16,8 @@ from copy import copy
 from pathlib import Path
 from typing import Any, Self, TypeAlias
 
-from glasslog_lab._detection.watermark.logits_update import Array, Watermarker
-from glasslog_lab._detection.watermark.token_eligibility import SequenceState, Tokenizer, Vocabulary
+from glasslog_lab.detection.watermark.logits_update import Array, Watermarker
+from glasslog_lab.detection.watermark.token_eligibility import SequenceState, Tokenizer, Vocabulary
 
 Model: TypeAlias = Any  # transformers is optional
 

@@ -25,9 +25,9 @@ from pathlib import Path
 from typing import Any, TypeAlias
 
 from glasslog_host.errors import refuse
-from glasslog_lab._detection.watermark.key_file import ServingKey
-from glasslog_lab._detection.watermark.logits_update import Array, Watermarker
-from glasslog_lab._detection.watermark.token_eligibility import SequenceState, Vocabulary
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.logits_update import Array, Watermarker
+from glasslog_lab.detection.watermark.token_eligibility import SequenceState, Vocabulary
 
 VARIABLE = "GLASSLOG_COINS_KEY"
 TRUST_VARIABLE = "GLASSLOG_COINS_TRUST_REQUESTS"

@@ -39,9 +39,9 @@ from glasslog_host.keys.key_files import (
     read_private_file,
 )
 from glasslog_host.keys.membership_requests import KEYS_OF_ROLE, MEMBER_KEYS, list_folders, read_owner, signing_key
-from glasslog_host.member_cards import OTHER_GENESIS, Signature, check_addresses, check_signatures
 from glasslog_host.node_address import split_address
 from glasslog_node.config import InvalidConfigError, NodeConfig, parse_config
+from glasslog_node.member_cards import OTHER_GENESIS, Signature, check_addresses, check_signatures
 from glasslog_store.operator_requests import OperatorRequests
 from glasslog_store.rollback_guard import NEW_KEYS, adopt_guard, create_guard, default_guard_path, read_guard
 

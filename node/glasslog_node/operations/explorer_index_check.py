@@ -10,10 +10,10 @@ from functools import partial
 from pathlib import Path
 
 from glasslog.crypto.tiles import split_entries, tile_width
-from glasslog_explorer.search_index import check_index
 from glasslog_host.files.checked_folder import CheckedFolder
 from glasslog_node.repair.derived_files import SITE_SUFFIX, locate_derived
 from glasslog_node.repair.file_checks import report_checks
+from glasslog_store.site.search_index import check_index
 from glasslog_store.store import Store
 
 

@@ -17,12 +17,12 @@ from functools import partial
 from pathlib import Path
 
 from glasslog.crypto.tiles import split_entries, tile_width
-from glasslog_explorer.search_index import IndexState, update_index
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.checked_folder import CheckedFolder
 from glasslog_host.files.node_owner import share_owner
 from glasslog_host.files.static_log_files import LogFolder
 from glasslog_node.repair.derived_files import discard
+from glasslog_store.site.search_index import IndexState, update_index
 from glasslog_store.store import Store
 
 _NICENESS = 10  # about a tenth of a contended CPU, so the index lags but does not starve

@@ -27,9 +27,7 @@ from glasslog.ledger.entry import Genesis
 from glasslog.reconfiguration.epoch_history import EpochMembership
 from glasslog.search_index.attested_index_lists import HEAD_PATH, TailRoot
 from glasslog.search_index.shards import SMALL, Range
-from glasslog_explorer.mirror_site_builder import PAGE, POLICY, SiteFiles, attest_site, choose_epoch, make_site_files
 from glasslog_explorer.page import read_copies
-from glasslog_explorer.search_index import IndexState, classify_index_path
 from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.files.checked_folder import CheckedFolder
 from glasslog_host.files.file_io import cannot_read, describe_os_error
@@ -40,6 +38,8 @@ from glasslog_node.repair.file_checks import run_check
 from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_node.submission.service import Author
 from glasslog_store.finalized_log_reader import Ledger
+from glasslog_store.site.mirror_site_builder import PAGE, POLICY, SiteFiles, attest_site, choose_epoch, make_site_files
+from glasslog_store.site.search_index import IndexState, classify_index_path
 from glasslog_store.verified_reader import VerifiedLedger
 
 # The indexer's reply. Python warnings may precede it.

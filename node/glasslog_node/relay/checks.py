@@ -26,6 +26,7 @@ from glasslog.gate.submission_check import Gate
 from glasslog.ledger.entry import Member
 from glasslog.limits import HEADER_LEAF_BYTES_MAX
 from glasslog.predicates.field_types import PUBLISHER, STATEMENT
+from glasslog.predicates.protective_entries import is_protective
 from glasslog.publishers.statements import (
     ParsedAdmission,
     PublisherEntry,
@@ -35,7 +36,6 @@ from glasslog.publishers.statements import (
 )
 from glasslog.rule_versions import BUDGETS_FROM, Rules
 from glasslog_host.errors import RequestError
-from glasslog_host.protective_entries import is_protective
 from glasslog_node.config import NodeConfig
 from glasslog_node.relay.state import DAY_SECONDS, PENDING, Item, RelayState, View, today
 from glasslog_node.submission.request_body_parser import PresubmissionError, read_batch

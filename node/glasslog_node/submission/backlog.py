@@ -12,7 +12,7 @@ from math import ceil
 
 import trio
 
-from glasslog_host.protective_entries import DependencyIndex, Protection
+from glasslog.predicates.protective_entries import DependencyIndex, Protection
 from glasslog_store.store import Store
 
 _READ_BYTES = 4 << 20  # in one transaction (S8)

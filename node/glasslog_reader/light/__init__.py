@@ -14,9 +14,9 @@ from glasslog.light.epoch_transitions import Head
 from glasslog.light.errors import Claim, EpochError, ForkError, LightError, RollbackError, UnknowableError
 
 if TYPE_CHECKING:
-    from glasslog_reader.light._client import LightClient
+    from glasslog_reader.light.client import LightClient
 else:
-    __getattr__ = export_lazily(__name__, {"glasslog_reader.light._client": ["LightClient"]})
+    __getattr__ = export_lazily(__name__, {"glasslog_reader.light.client": ["LightClient"]})
 
 __all__ = [
     "Claim",

@@ -17,7 +17,7 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.process_pool import open_process_pool
 from glasslog_host.processor_count import count_processors
 from glasslog_host.task_executors import Executor
-from glasslog_reader._sources import open_source
+from glasslog_reader.sources import open_source
 from glasslog_trials.bench.resource_usage import anonymous_rss, list_family
 
 _LOOK_SECONDS = 0.1  # sampling more often would itself use noticeable CPU

@@ -20,9 +20,9 @@ from glasslog.predicates.publishers import Admission, Quota
 from glasslog.predicates.release import Release
 from glasslog.publishers.statements import make_admission, publisher_id, sign_envelope, sign_key_set
 from glasslog_api.model_argument_resolution import read_model
-from glasslog_explorer.search_index import IndexState, attest_index, update_index
 from glasslog_host.errors import OperatingError
 from glasslog_store import Store
+from glasslog_store.site.search_index import IndexState, attest_index, update_index
 from glasslog_trials.bench.compare.process_cost import Cost, run
 from glasslog_trials.bench.synthetic_log import AUTHOR, HEIGHT_ENTRIES, ReplicaMaker, create_replica, make_keys
 from glasslog_trials.testnet_runner import THIS

@@ -21,15 +21,15 @@ from glasslog.detection.overlap.confidence_interval import WHOLE, bound_share
 from glasslog_artifacts.weights.dequantize import Array
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_artifacts.weights.model_files import Progress
-from glasslog_lab._detection.fingerprint.attestations import (
+from glasslog_lab.detection.fingerprint.attestations import (
     LoggedFingerprint,
     LoggedFingerprints,
     make_fingerprint_attestation,
     read_logged,
 )
-from glasslog_lab._detection.fingerprint.extraction import PUBLIC, SEALED, compute_fingerprint
-from glasslog_lab._detection.fingerprint.model_matching import ModelMatch, match_weights
-from glasslog_lab._detection.fingerprint.significance import MATCH
+from glasslog_lab.detection.fingerprint.extraction import PUBLIC, SEALED, compute_fingerprint
+from glasslog_lab.detection.fingerprint.model_matching import ModelMatch, match_weights
+from glasslog_lab.detection.fingerprint.significance import MATCH
 from glasslog_trials.calibration.condition_names import describe
 from glasslog_trials.calibration.weight_modifications import Weights, add_noise, prune, quantize_rows, save
 from glasslog_trials.digits.data import CLASSES, PIXELS, load_digits

@@ -12,9 +12,9 @@ import numpy as np
 
 from glasslog_artifacts.files.locations import Location
 from glasslog_artifacts.weights.dequantize import Array, read_numbers
-from glasslog_lab._detection.fingerprint.extraction import PUBLIC, SEALED, compute_fingerprint
-from glasslog_lab._detection.fingerprint.matrix_comparison import compare_weights
-from glasslog_lab._detection.fingerprint.matrix_sampling import Matrix, find_matrices, scan_matrices
+from glasslog_lab.detection.fingerprint.extraction import PUBLIC, SEALED, compute_fingerprint
+from glasslog_lab.detection.fingerprint.matrix_comparison import compare_weights
+from glasslog_lab.detection.fingerprint.matrix_sampling import Matrix, find_matrices, scan_matrices
 from glasslog_trials.calibration.condition_names import describe
 from glasslog_trials.digits.weights_file import write_encoded
 

@@ -114,7 +114,7 @@ class CommandServer:
 async def open_command_server() -> AsyncGenerator[CommandServer]:
     """Run a command server for the duration of the block."""
     process = await trio.lowlevel.open_process(
-        [sys.executable, "-P", "-m", "glasslog_cli.trials.command_server"],
+        [sys.executable, "-P", "-m", "glasslog_cli.demo.command_server"],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         stderr=subprocess.DEVNULL,

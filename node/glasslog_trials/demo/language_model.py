@@ -17,9 +17,9 @@ from numpy.typing import NDArray
 from glasslog_api.arguments import ignore_note, ignore_progress
 from glasslog_api.attest.run_input_hashing import measure_inputs
 from glasslog_lab.recorder import Memory, Recorder
-from glasslog_lab.recorder._digests import batch_digest, content_root
-from glasslog_lab.recorder._exit_report import DEFAULT_FOLDER
-from glasslog_lab.recorder._replay.segments import Replayed
+from glasslog_lab.recorder.digests import batch_digest, content_root
+from glasslog_lab.recorder.exit_report import DEFAULT_FOLDER
+from glasslog_lab.recorder.replay.segments import Replayed
 
 Floats: TypeAlias = NDArray[np.float32]
 Tokens: TypeAlias = NDArray[np.int64]

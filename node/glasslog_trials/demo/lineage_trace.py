@@ -29,7 +29,7 @@ from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError
-from glasslog_reader._trust_files import load_policy
+from glasslog_reader.trust_files import load_policy
 from glasslog_store import SearchIndex, Store
 from glasslog_store.published_log_reader import PublishedLog
 

@@ -21,8 +21,8 @@ from glasslog_artifacts.datasets.record_digests import NORMAL_FORM
 from glasslog_artifacts.weights.attestation import make_model
 from glasslog_artifacts.weights.attestation import make_model_attestation as state_weights
 from glasslog_artifacts.weights.model_digests import measure
-from glasslog_lab.recorder._attestations import PUBLISHABLE, RunDetails, run_statement, segment_statement
-from glasslog_lab.recorder._journal import Journal
+from glasslog_lab.recorder.attestations import PUBLISHABLE, RunDetails, run_statement, segment_statement
+from glasslog_lab.recorder.journal import Journal
 from glasslog_trials.digits import perceptron
 from glasslog_trials.digits.training import NAME
 

@@ -22,9 +22,9 @@ from glasslog.encoding.statement import to_json
 from glasslog_artifacts.datasets.dataset_digests import DatasetMeasurement, measure_dataset
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import cannot_write
-from glasslog_lab.recorder._attestations import replay_statement
-from glasslog_lab.recorder._journal import Journal, read_journal
-from glasslog_lab.recorder._replay.segments import replay_run
+from glasslog_lab.recorder.attestations import replay_statement
+from glasslog_lab.recorder.journal import Journal, read_journal
+from glasslog_lab.recorder.replay.segments import replay_run
 from glasslog_trials.digits import attestations
 from glasslog_trials.digits.attestations import Attestation
 from glasslog_trials.digits.data import Digit, load_digits, read_digits, write_digits

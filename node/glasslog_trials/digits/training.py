@@ -11,9 +11,9 @@ from glasslog.custody import EventKind, Record
 from glasslog_artifacts.datasets.dataset_digests import DatasetMeasurement
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Level, Recorder
-from glasslog_lab.recorder._digests import batch_digest, content_root
-from glasslog_lab.recorder._journal import Journal
-from glasslog_lab.recorder._replay.segments import Replayed
+from glasslog_lab.recorder.digests import batch_digest, content_root
+from glasslog_lab.recorder.journal import Journal
+from glasslog_lab.recorder.replay.segments import Replayed
 from glasslog_trials.digits.data import CLASSES, Digit
 from glasslog_trials.digits.perceptron import (
     HIDDEN,

@@ -18,10 +18,10 @@ from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.model import Model
 from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkPlan
-from glasslog_lab._detection.watermark.key_file import ServingKey
-from glasslog_lab._detection.watermark.plan_settings import find_root
-from glasslog_reader._entry_listing import EntryFilter, ListedEntry, list_entries, open_listing
-from glasslog_reader._log_view import LogView
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.plan_settings import find_root
+from glasslog_reader.entry_listing import EntryFilter, ListedEntry, list_entries, open_listing
+from glasslog_reader.log_view import LogView
 from glasslog_trials.watermark_demo.scenario import KEY_FILE, Suspect, WatermarkDemo
 
 _DESCRIPTIONS = {

@@ -17,7 +17,7 @@ import trio
 
 from glasslog.detection.grading import EVIDENCE_BOUND
 from glasslog_host.shell_commands import format_command
-from glasslog_lab._detection.watermark.measurement_plan import Choice
+from glasslog_lab.detection.watermark.measurement_plan import Choice
 from glasslog_trials.demo.cli_driver import (
     PATIENCE_SECONDS,
     describe_failure,

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import numpy as np
 
-from glasslog_lab._detection.watermark.measurement_plan import INPUTS, SETTINGS, Choice, read_plan
+from glasslog_lab.detection.watermark.measurement_plan import INPUTS, SETTINGS, Choice, read_plan
 from glasslog_trials.digits.data import INK_MAX, load_digits
 from glasslog_trials.watermark_demo.classifier import Classifier, Labels, Numbers
 

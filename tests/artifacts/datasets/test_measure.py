@@ -36,10 +36,10 @@ from glasslog_artifacts.datasets.dataset_digests import DatasetMeasurement, meas
 from glasslog_artifacts.datasets.facts import size_band
 from glasslog_artifacts.datasets.index.index_file import RecordsIndex
 from glasslog_artifacts.datasets.options import ReadOptions
-from glasslog_cli.investigate.record_proofs import prove_record, verify_record
-from glasslog_cli.publish.attest_dataset import attest_dataset
+from glasslog_cli.attest.dataset import attest_dataset
+from glasslog_cli.dataset.prove import prove_record, verify_record
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.croissant_input import open_croissant, read_croissant_facts
+from glasslog_lab.formats.croissant_input import open_croissant, read_croissant_facts
 
 ROWS: list[dict[str, Any]] = [{"id": number, "text": f"row {number} é"} for number in range(700)]
 

@@ -17,10 +17,10 @@ from glasslog_artifacts.datasets.canonical_json import JsonError, parse
 from glasslog_artifacts.datasets.croissant import DigestCheck
 from glasslog_artifacts.datasets.dataset_digests import load_measurement
 from glasslog_artifacts.datasets.record_digests import digest_normal
-from glasslog_cli.investigate.record_proofs import prove_record, verify_record
-from glasslog_cli.publish.attest_dataset import attest_dataset
+from glasslog_cli.attest.dataset import attest_dataset
+from glasslog_cli.dataset.prove import prove_record, verify_record
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.croissant_input import open_croissant
+from glasslog_lab.formats.croissant_input import open_croissant
 from support.example_counts import few
 
 ROWS = [{"id": 1, "text": "Grüße  aus\u00a0Köln", "score": 0.5}, {"id": 2, "text": "yes", "score": 12.0}]

@@ -47,7 +47,7 @@ def test_the_names_of_weights_files_belong_to_a_version():
 
 def test_the_command_and_the_function_default_to_the_newest_version(tmp_path):
     """The command repeats the number, because importing the table would slow down `--help`."""
-    from glasslog_cli.publish import model_weights
+    from glasslog_cli.attest import model as model_weights
 
     newest = newest_version().number
     commands = [value for value in vars(model_weights).values() if inspect.isfunction(value)]

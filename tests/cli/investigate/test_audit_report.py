@@ -11,7 +11,7 @@ import pytest
 
 from glasslog.encoding.statement import from_json
 from glasslog.predicates.examiner_results import AuditReport
-from glasslog_reader._auditing.auditor import measure_software
+from glasslog_reader.auditing.auditor import measure_software
 from support.audit_ledger import flip, write_tiles_folder
 from support.claims_ledger import Story, root
 from support.command_line import Outcome, run_cli, run_process

@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 
 from glasslog.encoding.statement import from_json
-from glasslog_lab._detection.fingerprint import matrix_search, shared_matrices
+from glasslog_lab.detection.fingerprint import matrix_search, shared_matrices
 from support.audit_ledger import LAB, OTHER_LAB
 from support.command_line import run_cli
 from support.fingerprint_models import draw, make_model, save, tune

@@ -13,8 +13,8 @@ from glasslog.predicates.base import read_subjects
 from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog.sealing.publisher_commitments import attest_item
 from glasslog_host.errors import OperatingError
-from glasslog_lab._detection.fingerprint.model_matching import PUBLISHERS_MAX
-from glasslog_lab._sealing.vault import Vault
+from glasslog_lab.detection.fingerprint.model_matching import PUBLISHERS_MAX
+from glasslog_lab.sealing.vault import Vault
 from support.audit_ledger import LAB, OTHER_LAB
 from support.command_line import invoke, run_command
 from support.fingerprint_models import make_model, save

@@ -16,10 +16,10 @@ from glasslog.ledger.entry import SealedEntry, encode_leaf
 from glasslog.sealing.commitments import seal_item
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_cli.__main__ import run
-from glasslog_lab._sealing.vault import Vault
 from glasslog_lab.recorder import Memory, Recorder
-from glasslog_lab.recorder._attestations import run_statement
-from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder.attestations import run_statement
+from glasslog_lab.recorder.journal import read_journal
+from glasslog_lab.sealing.vault import Vault
 from support.audit_ledger import World, write_tiles_folder
 from support.fingerprint_models import OWNER, make_model, quantise, save
 from support.weights_files import (

@@ -17,8 +17,8 @@ from glasslog.ledger.entry import HeightEnd, decode_leaf
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.sealing.openings import encode_openings
 from glasslog_cli.__main__ import run
-from glasslog_lab._detection.watermark.key_file import ServingKey
-from glasslog_reader._watermark_null_distribution import sample_null_distribution
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_reader.watermark_null_distribution import sample_null_distribution
 from support.audit_ledger import seed, write_tiles_folder
 from support.watermark_ledger import EXAMINER, LIST, SUSPECT, Trial, answer, learn, measure, think
 

@@ -20,8 +20,8 @@ from glasslog.encoding.statement import Statement, decode_statement
 from glasslog.ledger.entry import SealedEntry, StatementEntry, decode_leaf
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.weight_watermark import WeightWatermarkPlan
-from glasslog_lab._sealing.vault import Vault
 from glasslog_lab.client import Client
+from glasslog_lab.sealing.vault import Vault
 from glasslog_store import Store
 from glasslog_trials.testnet import Testnet as Network
 from support.command_line import COMMAND, Outcome, run_command

@@ -22,11 +22,11 @@ from glasslog.errors import ProofError
 from glasslog.ledger.block import decode_header_leaf
 from glasslog.ledger.entry import HeaderLeaf, HeightEnd, SealedEntry, StatementEntry, decode_leaf
 from glasslog_cli.command_dispatch import build_app
-from glasslog_cli.investigate.log.list_entries import ENTRY_COLUMNS, WORDS, name_type, to_row, write_csv
+from glasslog_cli.log.list_entries import ENTRY_COLUMNS, WORDS, name_type, to_row, write_csv
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.locks import hold_lock
-from glasslog_reader._entry_listing import EntryFilter, ListedEntry, list_entries, open_listing, read_followers
-from glasslog_reader._sources import open_source
+from glasslog_reader.entry_listing import EntryFilter, ListedEntry, list_entries, open_listing, read_followers
+from glasslog_reader.sources import open_source
 from glasslog_store import SearchIndex, Store, create_guard, default_guard_path
 from glasslog_store.lmdb_environment import OWNER_FILE
 from support.audit_ledger import LAB, OTHER_LAB, START, World, make_sealed_entry, write_tiles_folder

@@ -86,7 +86,7 @@ def test_an_unknown_publisher_is_an_error_whose_next_step_works(story):
 
 
 def test_an_envelope_that_cannot_be_checked_is_credited_to_no_publisher(story, monkeypatch):
-    monkeypatch.setattr("glasslog_reader._lookup.UNINDEXED_MAX", 1)
+    monkeypatch.setattr("glasslog_reader.lookup.UNINDEXED_MAX", 1)
     with serve_folder(story.site) as served:
         rows = run(story, "list", "--json", "--type", "model", log=served.url).json["entries"]
     assert [(row["index"], row["author"], row["publisher"]) for row in rows[:2]] == [
@@ -116,7 +116,7 @@ def test_a_search_lists_members_first_and_credits_envelopes(story, tmp_path, cop
 def test_a_flood_of_envelopes_hides_no_members_hit(story, monkeypatch):
     for name in ("claims.index.digest_search.HITS_MAX", "claims.index.digest_search.ENVELOPE_HITS_MAX"):
         monkeypatch.setattr(f"glasslog.{name}", 1)
-    monkeypatch.setattr("glasslog_cli.investigate.log.search.ENVELOPE_HITS_MAX", 1)
+    monkeypatch.setattr("glasslog_cli.log.search.ENVELOPE_HITS_MAX", 1)
     value = run(story, "search", ROOT, "--json").json
     assert (value["count"], [hit["index"] for hit in value["found"]]) == (4, [story.own, story.first])
     assert "at most 1 hits in envelopes" in run(story, "search", ROOT).stdout

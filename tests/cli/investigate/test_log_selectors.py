@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from glasslog.encoding.statement import from_json
-from glasslog_cli.investigate import overlap_case
+from glasslog_cli.dataset import overlap_case
 from support.audit_ledger import LAB, OTHER_LAB, write_tiles_folder
 from support.command_line import run_cli
 from support.overlap_cases import EXAMINER, CaseFolder, find_index, make_texts, run, write_rows

@@ -20,10 +20,10 @@ from glasslog.report.summary import describe_claim
 from glasslog.search_index.name_lists import read_named
 from glasslog.text.sentences import say
 from glasslog_artifacts.weights.model_digests import measure
-from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
-from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
-from glasslog_lab._detection.fingerprint.withdrawn_matches import describe_withdrawals, withdrawals_to_value
-from glasslog_reader._reporting.html_page import render_page
+from glasslog_lab.detection.fingerprint.attestations import make_fingerprint_attestation
+from glasslog_lab.detection.fingerprint.extraction import compute_fingerprint
+from glasslog_lab.detection.fingerprint.withdrawn_matches import describe_withdrawals, withdrawals_to_value
+from glasslog_reader.reporting.html_page import render_page
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import root
 from support.command_line import run_cli

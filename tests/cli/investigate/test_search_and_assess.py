@@ -23,8 +23,8 @@ from glasslog.report.builder import PARTS_MAX, truncate_lineage
 from glasslog_artifacts.weights.attestation import make_model, make_model_attestation
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_artifacts.weights.model_identity import list_digests
-from glasslog_cli.investigate.lineage_text import draw_text
-from glasslog_reader._lineage.svg import draw_svg
+from glasslog_cli.model.lineage_text import draw_text
+from glasslog_reader.lineage.svg import draw_svg
 from support.audit_ledger import LAB, write_tiles_folder
 from support.claims_ledger import Step, Story, root
 from support.command_line import Outcome, run_cli, run_command, run_process

@@ -16,8 +16,8 @@ from glasslog.encoding.statement import from_json
 from glasslog.predicates.examiner_results import GradedFinding
 from glasslog.sealing.openings import encode_openings
 from glasslog_cli.__main__ import run
-from glasslog_lab._detection.watermark.key_file import ServingKey
-from glasslog_lab._detection.watermark.measurement_plan import describe_plan, read_plan
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.measurement_plan import describe_plan, read_plan
 from support.audit_ledger import seed, write_tiles_folder
 from support.watermark_ledger import EXAMINER, Trial
 from support.witnessed_log import cosign, require_witnesses

@@ -15,7 +15,7 @@ import pytest
 from glasslog.crypto.identity import VerifierKey
 from glasslog.trust.witness_protocol import demand_witnesses
 from glasslog_node.config import load_config
-from glasslog_reader._trust_files import load_policy
+from glasslog_reader.trust_files import load_policy
 from support.command_line import run_cli, run_process
 from support.independent_witness import Witness, make_handler
 from support.ports import free_ports

@@ -19,9 +19,9 @@ from glasslog.predicates.model import Model, pin_base
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog_lab.recorder import Memory, Recorder
-from glasslog_lab.recorder._digests import content_root
-from glasslog_lab.recorder._journal import read_journal
-from glasslog_lab.recorder._replay.segments import Replayed
+from glasslog_lab.recorder.digests import content_root
+from glasslog_lab.recorder.journal import read_journal
+from glasslog_lab.recorder.replay.segments import Replayed
 from support.command_line import invoke
 from support.waiting import PATIENCE
 from support.weights_files import make_raw_safetensors

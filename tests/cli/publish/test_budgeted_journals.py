@@ -13,9 +13,9 @@ from glasslog.crypto import merkle
 from glasslog.custody import EventKind, prove_step
 from glasslog.predicates.coverage import Coverage
 from glasslog.predicates.training import TrainingRun, TrainingSegment
-from glasslog_lab.recorder._attestations import journal_statements
-from glasslog_lab.recorder._data_order import MicroBatch, OrderFile, commit_batch
-from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder.attestations import journal_statements
+from glasslog_lab.recorder.data_order import MicroBatch, OrderFile, commit_batch
+from glasslog_lab.recorder.journal import read_journal
 from support.budgeted_runs import ENVIRONMENT, SALT, make_saved, make_steps, save_after, write_run
 from support.command_line import run_command
 

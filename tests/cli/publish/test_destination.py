@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from glasslog.encoding.statement import Statement, encode_statement, from_json
-from glasslog_cli.publish.destination import Destination, emit
+from glasslog_cli.attest.destination import Destination, emit
 from glasslog_host.errors import OperatingError
 from glasslog_lab.spool import Spool, read_submissions
 

@@ -20,8 +20,8 @@ from glasslog.predicates.publishers import Envelope, KeySet
 from glasslog.predicates.registry import PREDICATES, read_statement
 from glasslog.predicates.schema import list_members
 from glasslog_api.attest.references import References
-from glasslog_cli.publish.facts_file import build_statement, explain_kind, format_template, read_facts, read_subjects
-from glasslog_cli.publish.generated_attest import make_command
+from glasslog_cli.attest.facts_file import build_statement, explain_kind, format_template, read_facts, read_subjects
+from glasslog_cli.attest.generated_commands import make_command
 from glasslog_host.errors import OperatingError
 from support.command_line import invoke
 from support.example_counts import few

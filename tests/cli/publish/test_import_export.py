@@ -17,13 +17,13 @@ from glasslog.encoding.statement import Statement, encode_statement, from_json, 
 from glasslog.predicates.base import statement_id
 from glasslog.predicates.import_record import ImportRecord
 from glasslog_api.attest.attestation_lookup import read_statements
+from glasslog_cli.attest.destination import PUBLISHABLE
+from glasslog_cli.attest.export_formats import export
+from glasslog_cli.attest.import_formats import import_
 from glasslog_cli.output import explain
-from glasslog_cli.publish.destination import PUBLISHABLE
-from glasslog_cli.publish.export_formats import export
-from glasslog_cli.publish.import_formats import import_
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.to_attestations import GROUPS
-from glasslog_lab.recorder import _attestations as recorder
+from glasslog_lab.formats.to_attestations import GROUPS
+from glasslog_lab.recorder import attestations as recorder
 from lab.formats.world import (
     ROOT,
     all_statements,

@@ -9,7 +9,7 @@ import numpy as np
 import pytest
 
 from glasslog_artifacts.weights.logical_tensors import LogicalTensor
-from glasslog_lab._detection.comparison import counterparts
+from glasslog_lab.detection.comparison import counterparts
 from support.command_line import run_cli
 from support.disguises import (
     DOWN,

@@ -11,7 +11,7 @@ from glasslog.predicates.base import list_subjects, statement_id
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.field_types import STATEMENT, TENSORS
 from glasslog.predicates.model import Model
-from glasslog_reader._log_view import open_lookup
+from glasslog_reader.log_view import open_lookup
 from lab.formats.world import ROOT, evaluation_statement, model_statement, run_statement
 from support.audit_ledger import LAB, OTHER_LAB
 from support.command_line import run_cli

@@ -16,11 +16,11 @@ from glasslog.predicates.field_types import TENSORS, Commitment, Resource
 from glasslog.predicates.model import Model
 from glasslog.sealing.commitments import decode_item
 from glasslog.sealing.sealed_evaluation_thresholds import LoggedAttestation, ThresholdState, list_thresholds
-from glasslog_cli.publish.beacon import list_beacons, open_own_log
-from glasslog_lab._detection.watermark.key_file import ServingKey
-from glasslog_lab._submission.publisher.folder import PublisherFolder
+from glasslog_cli.node.beacon import list_beacons, open_own_log
 from glasslog_lab.client import Client
-from glasslog_reader._log_view import LogView
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.submission.publisher.folder import PublisherFolder
+from glasslog_reader.log_view import LogView
 from support.running_publishers import Machine
 from support.running_testnet import wait_for_replicas
 from support.watermark_ledger import BASE, SUSPECT

@@ -20,11 +20,11 @@ from glasslog.predicates.training import ModelRole, TrainingRun
 from glasslog_api.attest.dataset import attest_dataset
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_lab.recorder import Recorder
-from glasslog_lab.recorder._artifact_locations import BaseInput, OtherModel, RunInputs
-from glasslog_lab.recorder._attestations import RunDetails, run_statement
-from glasslog_lab.recorder._environment import DATASETS, TIED
-from glasslog_lab.recorder._journal import read_start
-from glasslog_lab.recorder._recorder_options import DATASETS_MAX
+from glasslog_lab.recorder.artifact_locations import BaseInput, OtherModel, RunInputs
+from glasslog_lab.recorder.attestations import RunDetails, run_statement
+from glasslog_lab.recorder.environment import DATASETS, TIED
+from glasslog_lab.recorder.journal import read_start
+from glasslog_lab.recorder.recorder_options import DATASETS_MAX
 from support.command_line import run_cli
 from support.hub_server import Hub, serve_hub
 from support.waiting import PATIENCE
@@ -276,7 +276,7 @@ def test_inputs_that_are_too_long_for_a_variable_reach_the_command(tmp_path: Pat
     datasets = [{"location": f"/{n}" + "x" * 200, "root": "ab" * 32, "index": None, "secret": None} for n in range(600)]
     options = {"folder": str(tmp_path), "inputs": {"base": None, "datasets": datasets, "outputs": []}}
     code = (
-        "import json, sys; from glasslog_lab.recorder._launch import launch;"
+        "import json, sys; from glasslog_lab.recorder.launch import launch;"
         "launch([sys.executable, '-c', 'pass'], json.load(sys.stdin))"
     )
     done = subprocess.run(

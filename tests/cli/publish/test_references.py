@@ -26,10 +26,10 @@ from glasslog.predicates.usage_terms_and_reports import ApiUsage, Rights
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_api.attest.references import References, parse_resource
 from glasslog_artifacts.datasets.dataset_digests import measure_dataset
+from glasslog_cli.attest.generated_commands import make_command
 from glasslog_cli.command_dispatch import build_app
 from glasslog_cli.command_table import COMMANDS
-from glasslog_cli.publish.generated_attest import make_command
-from glasslog_cli.publish.record import _resolve_datasets
+from glasslog_cli.record import _resolve_datasets
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.spool import Spool, pack

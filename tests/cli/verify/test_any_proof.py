@@ -15,7 +15,7 @@ from glasslog.encoding import codec
 from glasslog.weights.tensor_proofs import prove_tensor
 from glasslog.weights.tensors import Tensor, content_root
 from glasslog_cli.__main__ import run
-from glasslog_reader._reporting.signature import ExaminerKeys
+from glasslog_reader.reporting.signature import ExaminerKeys
 from support.audit_ledger import make_world
 from support.small_log import seed
 

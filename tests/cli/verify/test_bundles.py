@@ -12,7 +12,7 @@ import pytest
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.ledger.timestamps import format_timestamp
 from glasslog_cli.__main__ import run
-from glasslog_cli.verify import audit as audit_command
+from glasslog_cli.audit import command as audit_command
 from support.audit_ledger import World, flip, make_dated_world, make_world, write_tiles_folder
 
 ENTRY = 8

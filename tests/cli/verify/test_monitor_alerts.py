@@ -12,9 +12,9 @@ from glasslog.predicates.reference_fields import add_role
 from glasslog.predicates.training import ModelRole
 from glasslog.text.sentences import say as say_sentence
 from glasslog_api.monitor.watchlist import fold_name
-from glasslog_lab._detection.fingerprint.attestations import make_fingerprint_attestation
-from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
-from glasslog_lab._detection.fingerprint.watched_fingerprint import WatchedFingerprint
+from glasslog_lab.detection.fingerprint.attestations import make_fingerprint_attestation
+from glasslog_lab.detection.fingerprint.extraction import compute_fingerprint
+from glasslog_lab.detection.fingerprint.watched_fingerprint import WatchedFingerprint
 from support import claims_ledger
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Story, names, root

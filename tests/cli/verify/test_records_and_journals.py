@@ -10,7 +10,7 @@ import pytest
 
 from glasslog.custody import Level
 from glasslog_lab.recorder import Recorder
-from glasslog_lab.recorder._journal import MAGIC
+from glasslog_lab.recorder.journal import MAGIC
 from support.command_line import run_command
 
 Run = Callable[[str], tuple[int, str]]

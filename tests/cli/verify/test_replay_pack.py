@@ -10,10 +10,10 @@ import pytest
 
 from glasslog_api.attest.run_input_hashing import measure_inputs
 from glasslog_lab.recorder import Recorder
-from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs, read_inputs
-from glasslog_lab.recorder._checkpoint_files import commit_checkpoint, hash_file, list_entries
-from glasslog_lab.recorder._kit import Kit, write_kit
-from glasslog_lab.recorder._tensor_lists import read_states
+from glasslog_lab.recorder.artifact_locations import RunInputs, add_inputs, read_inputs
+from glasslog_lab.recorder.checkpoint_files import commit_checkpoint, hash_file, list_entries
+from glasslog_lab.recorder.kit import Kit, write_kit
+from glasslog_lab.recorder.tensor_lists import read_states
 from lab.recorder.test_replay_processes import BEACON, state
 from support.command_line import run_cli
 

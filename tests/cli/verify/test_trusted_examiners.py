@@ -14,8 +14,8 @@ from glasslog.predicates.field_types import HEAD, STATEMENT, TENSORS, Commitment
 from glasslog.predicates.release import Release
 from glasslog_api.publish.submission import make_proof
 from glasslog_artifacts.weights.attestation import make_model, make_model_attestation
-from glasslog_reader._auditing.auditor import AuditOptions, open_auditor
-from glasslog_reader._log_view import open_lookup
+from glasslog_reader.auditing.auditor import AuditOptions, open_auditor
+from glasslog_reader.log_view import open_lookup
 from reader.auditing.test_reused_results import PicklingExecutor
 from support import claims_ledger
 from support.approved_models import COMMIT, make_pin

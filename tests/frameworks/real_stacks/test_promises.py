@@ -14,8 +14,8 @@ import pytest
 from frameworks.real_stacks.journey import FIRST_DATA, HANG_AT, LAST, SAVED, create_project
 from frameworks.real_stacks.stack_table import STACKS
 from frameworks.stack_processes import require
-from glasslog_lab.recorder._journal import read_journal
-from glasslog_lab.recorder._replay.segments import draw_sample, list_eligible
+from glasslog_lab.recorder.journal import read_journal
+from glasslog_lab.recorder.replay.segments import draw_sample, list_eligible
 from support.lab_environment import create_lab_environment
 from support.single_operator import OPERATOR
 

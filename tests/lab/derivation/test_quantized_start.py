@@ -10,7 +10,7 @@ import pytest
 
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_host.errors import OperatingError
-from glasslog_lab._derivation.model_linking import Weights, link_start
+from glasslog_lab.derivation.model_linking import Weights, link_start
 from glasslog_lab.recorder import Memory, Recorder
 
 TYPES = {"float32": "F32", "float16": "F16", "uint8": "U8"}

@@ -17,11 +17,11 @@ from glasslog.encoding import codec
 from glasslog_artifacts.files.locations import Where, resolve
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_host.errors import OperatingError
-from glasslog_lab._derivation import recipe as nodes
-from glasslog_lab._derivation.model_linking import Link, Weights, link_average, link_model, redo
-from glasslog_lab._derivation.recipe import Node, Recipe, TensorSet
-from glasslog_lab._derivation.recipe_planner import Planner
-from glasslog_lab._derivation.rounding_bounds import to_bits
+from glasslog_lab.derivation import recipe as nodes
+from glasslog_lab.derivation.model_linking import Link, Weights, link_average, link_model, redo
+from glasslog_lab.derivation.recipe import Node, Recipe, TensorSet
+from glasslog_lab.derivation.recipe_planner import Planner
+from glasslog_lab.derivation.rounding_bounds import to_bits
 from support.weights_files import Given, make_safetensors
 
 LORA = "base_model.model.layer.lora_"

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from glasslog_lab._detection.fingerprint.attestations import LoggedFingerprint
-from glasslog_lab._detection.fingerprint.closest import Relative, Share, rank
+from glasslog_lab.detection.fingerprint.attestations import LoggedFingerprint
+from glasslog_lab.detection.fingerprint.closest import Relative, Share, rank
 from support.paths import ROOT
 
 VECTORS = json.loads((ROOT / "tests/vectors/closest_models.json").read_text())

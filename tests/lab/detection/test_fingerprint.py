@@ -19,29 +19,29 @@ from glasslog.predicates.fingerprint import WeightFingerprint
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_artifacts.weights.model_files import OpenFile
 from glasslog_host.errors import OperatingError
-from glasslog_lab._detection.fingerprint.attestations import (
+from glasslog_lab.detection.fingerprint.attestations import (
     LoggedFingerprint,
     LoggedFingerprints,
     make_fingerprint_attestation,
     read_logged,
 )
-from glasslog_lab._detection.fingerprint.extraction import (
+from glasslog_lab.detection.fingerprint.extraction import (
     PUBLIC,
     SEALED,
     MatrixSigns,
     ModelFingerprint,
     compute_fingerprint,
 )
-from glasslog_lab._detection.fingerprint.findings import (
+from glasslog_lab.detection.fingerprint.findings import (
     SearchedLog,
     Suspect,
     describe_exclusions,
     describe_outcome,
     make_findings,
 )
-from glasslog_lab._detection.fingerprint.model_matching import ModelMatch, match_weights
-from glasslog_lab._detection.fingerprint.significance import MATCH, compare_signs, sidak_correction
-from glasslog_lab._detection.fingerprint.simhash import EPOCH, choose, count_signs, read_signs
+from glasslog_lab.detection.fingerprint.model_matching import ModelMatch, match_weights
+from glasslog_lab.detection.fingerprint.significance import MATCH, compare_signs, sidak_correction
+from glasslog_lab.detection.fingerprint.simhash import EPOCH, choose, count_signs, read_signs
 from support.fingerprint_models import LAYERS, OTHER, OWNER, Weights, draw, make_model, quantise, save
 from support.weights_files import (
     Given,

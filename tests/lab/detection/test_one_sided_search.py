@@ -7,17 +7,17 @@ import numpy as np
 import pytest
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab._detection.fingerprint import matrix_comparison, matrix_search, row_screening, shared_matrices
-from glasslog_lab._detection.fingerprint.attestations import (
+from glasslog_lab.detection.fingerprint import matrix_comparison, matrix_search, row_screening, shared_matrices
+from glasslog_lab.detection.fingerprint.attestations import (
     LoggedFingerprint,
     LoggedFingerprints,
     make_fingerprint_attestation,
     read_logged,
 )
-from glasslog_lab._detection.fingerprint.extraction import MatrixSigns, compute_fingerprint
-from glasslog_lab._detection.fingerprint.findings import SearchedLog, describe_reasons
-from glasslog_lab._detection.fingerprint.model_matching import match_weights
-from glasslog_lab._detection.fingerprint.watched_fingerprint import WatchedFingerprint
+from glasslog_lab.detection.fingerprint.extraction import MatrixSigns, compute_fingerprint
+from glasslog_lab.detection.fingerprint.findings import SearchedLog, describe_reasons
+from glasslog_lab.detection.fingerprint.model_matching import match_weights
+from glasslog_lab.detection.fingerprint.watched_fingerprint import WatchedFingerprint
 from support.fingerprint_models import OTHER, OWNER, draw, quantise, save, tune
 
 ROWS, COLUMNS, COUNT = 128, 576, 6

@@ -6,9 +6,9 @@ import pytest
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_cli.__main__ import run
 from glasslog_host.errors import OperatingError
-from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
-from glasslog_lab._detection.fingerprint.matrix_comparison import compare_weights
-from glasslog_lab._detection.fingerprint.matrix_sampling import find_matrices
+from glasslog_lab.detection.fingerprint.extraction import compute_fingerprint
+from glasslog_lab.detection.fingerprint.matrix_comparison import compare_weights
+from glasslog_lab.detection.fingerprint.matrix_sampling import find_matrices
 from support.disguises import load_weights, save_weights
 from support.quantized_vectors import load_layer, write_model
 from support.weights_files import Given

@@ -6,11 +6,11 @@ import numpy as np
 import pytest
 
 from glasslog_artifacts.weights.readers.tensor_layout import Span
-from glasslog_lab._detection.fingerprint.extraction import PUBLIC, compute_fingerprint
-from glasslog_lab._detection.fingerprint.matrix_sampling import Matrix
-from glasslog_lab._detection.fingerprint.sign_sampler import SignSampler
-from glasslog_lab._detection.fingerprint.simhash import EPOCH
-from glasslog_lab._detection.fingerprint.watched_fingerprint import WatchedFingerprint
+from glasslog_lab.detection.fingerprint.extraction import PUBLIC, compute_fingerprint
+from glasslog_lab.detection.fingerprint.matrix_sampling import Matrix
+from glasslog_lab.detection.fingerprint.sign_sampler import SignSampler
+from glasslog_lab.detection.fingerprint.simhash import EPOCH
+from glasslog_lab.detection.fingerprint.watched_fingerprint import WatchedFingerprint
 from support.fingerprint_models import draw, make_model, save, tune
 
 

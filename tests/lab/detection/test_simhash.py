@@ -9,7 +9,7 @@ from typing import Any
 import numpy as np
 import pytest
 
-from glasslog_lab._detection.fingerprint.simhash import EPOCH, choose, draw_directions, read_signs
+from glasslog_lab.detection.fingerprint.simhash import EPOCH, choose, draw_directions, read_signs
 from support.fingerprint_models import draw
 
 
@@ -49,7 +49,7 @@ def test_directions_are_drawn_once_however_few_rows_come_at_a_time(monkeypatch: 
         drawn.append(data)
         return shake_256(data)
 
-    monkeypatch.setattr("glasslog_lab._detection.fingerprint.simhash.shake_256", draw_again)
+    monkeypatch.setattr("glasslog_lab.detection.fingerprint.simhash.shake_256", draw_again)
     parts = [draw_directions("another", first, first + 16, 64) for first in range(0, 4096, 16)]
     assert (np.concatenate(parts) == draw_directions("another", 0, 4096, 64)).all()
     assert len(drawn) < 12

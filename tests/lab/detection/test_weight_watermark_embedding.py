@@ -11,11 +11,11 @@ import numpy as np
 import pytest
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab._derivation.rounding_bounds import round_to, to_bits
-from glasslog_lab._detection.weight_watermark import embedding
-from glasslog_lab._detection.weight_watermark.embedding import inspect_master, write_copy
-from glasslog_lab._detection.weight_watermark.master import open_model
-from glasslog_lab._detection.weight_watermark.noise import list_levels
+from glasslog_lab.derivation.rounding_bounds import round_to, to_bits
+from glasslog_lab.detection.weight_watermark import embedding
+from glasslog_lab.detection.weight_watermark.embedding import inspect_master, write_copy
+from glasslog_lab.detection.weight_watermark.master import open_model
+from glasslog_lab.detection.weight_watermark.noise import list_levels
 from support import disguises as d
 from support.weights_files import Given, make_gguf, make_given, make_safetensors, torch_zip_of
 

@@ -11,13 +11,13 @@ import pytest
 
 from glasslog.weights.tensor_proofs import encode_list
 from glasslog_host.errors import OperatingError
-from glasslog_lab._derivation.rounding_bounds import to_bits
-from glasslog_lab._detection.comparison import pairing
-from glasslog_lab._detection.weight_watermark import measurement
-from glasslog_lab._detection.weight_watermark.embedding import inspect_master, write_copy, write_excerpt
-from glasslog_lab._detection.weight_watermark.master import EXCERPT_LIST, open_master, open_model
-from glasslog_lab._detection.weight_watermark.measurement import measure_suspect
-from glasslog_lab._detection.weight_watermark.residual_file import parse_residuals, read_residuals, write_residuals
+from glasslog_lab.derivation.rounding_bounds import to_bits
+from glasslog_lab.detection.comparison import pairing
+from glasslog_lab.detection.weight_watermark import measurement
+from glasslog_lab.detection.weight_watermark.embedding import inspect_master, write_copy, write_excerpt
+from glasslog_lab.detection.weight_watermark.master import EXCERPT_LIST, open_master, open_model
+from glasslog_lab.detection.weight_watermark.measurement import measure_suspect
+from glasslog_lab.detection.weight_watermark.residual_file import parse_residuals, read_residuals, write_residuals
 from support import disguises as d
 from support.weights_files import Given, gguf_pair, gguf_text, make_gguf, make_safetensors, tensors_of, torch_zip_of
 

@@ -11,13 +11,13 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.autodetect import FORMAT_RULES, FORMATS, ImportOptions, import_path
-from glasslog_lab._formats.dsse import dump_json, make_envelope
-from glasslog_lab._formats.dsse_keys import VerifyingKey
-from glasslog_lab._formats.import_result import Checked
-from glasslog_lab._formats.oms import Serialization, make_bundle, measure_folder
-from glasslog_lab._formats.sigstore import BUNDLE_MEDIA_TYPE, TrustedSigners
-from glasslog_lab._formats.to_attestations import make_attestations
+from glasslog_lab.formats.autodetect import FORMAT_RULES, FORMATS, ImportOptions, import_path
+from glasslog_lab.formats.dsse import dump_json, make_envelope
+from glasslog_lab.formats.dsse_keys import VerifyingKey
+from glasslog_lab.formats.import_result import Checked
+from glasslog_lab.formats.oms import Serialization, make_bundle, measure_folder
+from glasslog_lab.formats.sigstore import BUNDLE_MEDIA_TYPE, TrustedSigners
+from glasslog_lab.formats.to_attestations import make_attestations
 from lab.formats.world import make_folder
 
 pytest.importorskip("yaml", reason="PyYAML is in the lab extra")

@@ -26,14 +26,14 @@ from glasslog.predicates.reference_fields import add_role
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.training import ModelRole
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.bom import Bom, collect_bom
-from glasslog_lab._formats.croissant import import_croissant, read_description, write_croissant
-from glasslog_lab._formats.cyclonedx import Version, import_bom, write_bom
-from glasslog_lab._formats.import_result import Checked, Reference
-from glasslog_lab._formats.model_matching import find_contradiction
-from glasslog_lab._formats.parsing import find_cycle
-from glasslog_lab._formats.spdx import import_document, write_document
-from glasslog_lab._formats.to_attestations import enrich_model
+from glasslog_lab.formats.bom import Bom, collect_bom
+from glasslog_lab.formats.croissant import import_croissant, read_description, write_croissant
+from glasslog_lab.formats.cyclonedx import Version, import_bom, write_bom
+from glasslog_lab.formats.import_result import Checked, Reference
+from glasslog_lab.formats.model_matching import find_contradiction
+from glasslog_lab.formats.parsing import find_cycle
+from glasslog_lab.formats.spdx import import_document, write_document
+from glasslog_lab.formats.to_attestations import enrich_model
 from lab.formats.world import (
     RECORDS_ROOT,
     ROOT,

@@ -17,7 +17,7 @@ from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
-from glasslog_cli.publish.export_formats import export
+from glasslog_cli.attest.export_formats import export
 from glasslog_host.errors import OperatingError
 from lab.formats.world import (
     HEAD_ROOT,

@@ -15,20 +15,20 @@ from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.import_record import ImportedRun, ImportRecord
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.autodetect import FORMATS, ImportOptions, detect, import_data, import_path
-from glasslog_lab._formats.bom import collect_bom
-from glasslog_lab._formats.croissant import write_croissant
-from glasslog_lab._formats.cyclonedx import write_bom
-from glasslog_lab._formats.dsse import dump_json
-from glasslog_lab._formats.dvc import import_dvc
-from glasslog_lab._formats.huggingface import import_card, import_pointer, write_card
-from glasslog_lab._formats.import_result import Checked, Imported, Original, RunFacts
-from glasslog_lab._formats.mlflow import import_run_folder, import_run_json
-from glasslog_lab._formats.parsing import format_decimal
-from glasslog_lab._formats.sigstore import TrustedSigners
-from glasslog_lab._formats.spdx import write_document
-from glasslog_lab._formats.to_attestations import apply_allowlist, make_attestations
-from glasslog_lab._formats.wandb import import_wandb
+from glasslog_lab.formats.autodetect import FORMATS, ImportOptions, detect, import_data, import_path
+from glasslog_lab.formats.bom import collect_bom
+from glasslog_lab.formats.croissant import write_croissant
+from glasslog_lab.formats.cyclonedx import write_bom
+from glasslog_lab.formats.dsse import dump_json
+from glasslog_lab.formats.dvc import import_dvc
+from glasslog_lab.formats.huggingface import import_card, import_pointer, write_card
+from glasslog_lab.formats.import_result import Checked, Imported, Original, RunFacts
+from glasslog_lab.formats.mlflow import import_run_folder, import_run_json
+from glasslog_lab.formats.parsing import format_decimal
+from glasslog_lab.formats.sigstore import TrustedSigners
+from glasslog_lab.formats.spdx import write_document
+from glasslog_lab.formats.to_attestations import apply_allowlist, make_attestations
+from glasslog_lab.formats.wandb import import_wandb
 from lab.formats.world import all_statements, change, dataset_statement, make_statements
 
 pytest.importorskip("yaml", reason="PyYAML is in the lab extra")

@@ -18,11 +18,11 @@ from glasslog.predicates.base import list_subjects, statement_id
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.predicates.import_record import ImportRecord
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.bom import collect_bom
-from glasslog_lab._formats.dsse import dump_json, make_envelope, pae
-from glasslog_lab._formats.dsse_keys import PrivateKey, VerifyingKey, check_public
-from glasslog_lab._formats.import_result import Checked
-from glasslog_lab._formats.intoto import (
+from glasslog_lab.formats.bom import collect_bom
+from glasslog_lab.formats.dsse import dump_json, make_envelope, pae
+from glasslog_lab.formats.dsse_keys import PrivateKey, VerifyingKey, check_public
+from glasslog_lab.formats.import_result import Checked
+from glasslog_lab.formats.intoto import (
     PROVENANCE_TYPE,
     SUMMARY_TYPE,
     check_summary,
@@ -30,9 +30,9 @@ from glasslog_lab._formats.intoto import (
     import_statement,
     write_provenance,
 )
-from glasslog_lab._formats.parsing import Cursor
-from glasslog_lab._formats.to_attestations import make_attestations
-from glasslog_lab._strict_json import load_json
+from glasslog_lab.formats.parsing import Cursor
+from glasslog_lab.formats.to_attestations import make_attestations
+from glasslog_lab.strict_json import load_json
 from lab.formats.world import change, make_statements, model_statement, run_statement
 
 PRIVATE: list[PrivateKey] = [

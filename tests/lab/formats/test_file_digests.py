@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.autodetect import ImportOptions, import_data
-from glasslog_lab._formats.import_result import Imported
-from glasslog_lab._formats.sigstore import TrustedSigners
+from glasslog_lab.formats.autodetect import ImportOptions, import_data
+from glasslog_lab.formats.import_result import Imported
+from glasslog_lab.formats.sigstore import TrustedSigners
 
 CONTENT = b"a,b\n1,2\n"
 SHA256 = {"alg": "SHA-256", "content": sha256(CONTENT).hexdigest()}

@@ -9,7 +9,7 @@ from glasslog.predicates.spdx_licence_ids import LICENCES
 from glasslog_api.publish.project_file import Project
 from glasslog_api.publish.release_facts import read_facts
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.huggingface import import_card, read_declared
+from glasslog_lab.formats.huggingface import import_card, read_declared
 
 # The table in huggingface.co/docs/hub/repositories-licenses, without `other` and `unknown`.
 _TABLE = """

@@ -20,9 +20,9 @@ from cryptography.hazmat.primitives.serialization.pkcs12 import serialize_key_an
 from cryptography.x509 import load_pem_x509_certificate
 from typer.testing import CliRunner
 
-from glasslog_cli.publish.export_formats import export
+from glasslog_cli.attest.export_formats import export
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.dsse_keys import read_private_key, read_public_key
+from glasslog_lab.formats.dsse_keys import read_private_key, read_public_key
 from lab.formats.world import make_certificate, make_folder, write_private
 
 KEY = ec.generate_private_key(ec.SECP256R1())

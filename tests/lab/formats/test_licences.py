@@ -7,9 +7,9 @@ import json
 import pytest
 
 from glasslog.predicates.dataset import Dataset
-from glasslog_lab._formats.croissant import import_croissant
-from glasslog_lab._formats.cyclonedx import import_bom
-from glasslog_lab._formats.licences import read_licence, read_licences
+from glasslog_lab.formats.croissant import import_croissant
+from glasslog_lab.formats.cyclonedx import import_bom
+from glasslog_lab.formats.licences import read_licence, read_licences
 from lab.formats.world import make_statements
 
 

@@ -21,11 +21,11 @@ from glasslog.encoding.statement import to_json
 from glasslog.predicates.base import list_subjects
 from glasslog.predicates.import_record import ImportRecord
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.certificates import describe_identity
-from glasslog_lab._formats.dsse import INTOTO_PAYLOAD, pae
-from glasslog_lab._formats.dsse_keys import VerifyingKey, make_signing_key, read_private_key, read_public_key, sign
-from glasslog_lab._formats.import_result import Checked
-from glasslog_lab._formats.oms import (
+from glasslog_lab.formats.certificates import describe_identity
+from glasslog_lab.formats.dsse import INTOTO_PAYLOAD, pae
+from glasslog_lab.formats.dsse_keys import VerifyingKey, make_signing_key, read_private_key, read_public_key, sign
+from glasslog_lab.formats.import_result import Checked
+from glasslog_lab.formats.oms import (
     OMS_TYPE,
     HashType,
     Serialization,
@@ -36,7 +36,7 @@ from glasslog_lab._formats.oms import (
     sign_folder,
     write_statement,
 )
-from glasslog_lab._formats.sigstore import TrustedSigners
+from glasslog_lab.formats.sigstore import TrustedSigners
 from lab.formats.world import FILES, START, change, make_certificate, make_folder, make_statements
 
 KEY = ec.generate_private_key(ec.SECP256R1())

@@ -22,10 +22,10 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.dsse_keys import VerifyingKey
-from glasslog_lab._formats.import_result import Checked
-from glasslog_lab._formats.oms import Serialization, import_bundle, sign_folder
-from glasslog_lab._formats.sigstore import TrustedSigners
+from glasslog_lab.formats.dsse_keys import VerifyingKey
+from glasslog_lab.formats.import_result import Checked
+from glasslog_lab.formats.oms import Serialization, import_bundle, sign_folder
+from glasslog_lab.formats.sigstore import TrustedSigners
 from lab.formats.world import make_certificate, make_folder, write_private, write_public
 from support.waiting import PATIENCE
 

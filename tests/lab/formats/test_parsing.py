@@ -11,9 +11,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.parsing import decode_base64, is_digest
-from glasslog_lab._formats.safe_yaml import load_yaml, split_front_matter
-from glasslog_lab._strict_json import load_json
+from glasslog_lab.formats.parsing import decode_base64, is_digest
+from glasslog_lab.formats.safe_yaml import load_yaml, split_front_matter
+from glasslog_lab.strict_json import load_json
 
 yaml = pytest.importorskip("yaml", reason="PyYAML is in the lab extra")
 

@@ -13,12 +13,12 @@ from typer.testing import CliRunner, Result
 
 from glasslog.bundle.builder import make_bundle
 from glasslog.encoding.statement import from_json, to_json
-from glasslog_cli.publish.export_formats import export
+from glasslog_cli.attest.export_formats import export
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.dsse import read_envelope, verify_envelope
-from glasslog_lab._formats.dsse_keys import make_signing_key, read_public_key
-from glasslog_lab._formats.parsing import Cursor
-from glasslog_lab._strict_json import load_json
+from glasslog_lab.formats.dsse import read_envelope, verify_envelope
+from glasslog_lab.formats.dsse_keys import make_signing_key, read_public_key
+from glasslog_lab.formats.parsing import Cursor
+from glasslog_lab.strict_json import load_json
 from support.audit_ledger import LAB, World, flip, make_sealed_entry, write_tiles_folder
 
 app = typer.Typer()

@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.autodetect import ImportOptions, import_path
-from glasslog_lab._formats.import_result import RunFacts
-from glasslog_lab._formats.sigstore import TrustedSigners
-from glasslog_lab._formats.to_attestations import make_attestations
-from glasslog_lab._formats.wandb import import_wandb
+from glasslog_lab.formats.autodetect import ImportOptions, import_path
+from glasslog_lab.formats.import_result import RunFacts
+from glasslog_lab.formats.sigstore import TrustedSigners
+from glasslog_lab.formats.to_attestations import make_attestations
+from glasslog_lab.formats.wandb import import_wandb
 
 pytest.importorskip("yaml", reason="PyYAML is in the lab extra")
 

@@ -16,12 +16,12 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from glasslog.predicates.base import list_subjects
 from glasslog.predicates.import_record import ImportRecord
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.autodetect import ImportOptions, detect, import_path
-from glasslog_lab._formats.dsse import make_envelope
-from glasslog_lab._formats.dsse_keys import VerifyingKey
-from glasslog_lab._formats.import_result import Checked, Imported
-from glasslog_lab._formats.oms import Serialization, make_bundle, measure_folder
-from glasslog_lab._formats.sigstore import BUNDLE_MEDIA_TYPE, TrustedSigners
+from glasslog_lab.formats.autodetect import ImportOptions, detect, import_path
+from glasslog_lab.formats.dsse import make_envelope
+from glasslog_lab.formats.dsse_keys import VerifyingKey
+from glasslog_lab.formats.import_result import Checked, Imported
+from glasslog_lab.formats.oms import Serialization, make_bundle, measure_folder
+from glasslog_lab.formats.sigstore import BUNDLE_MEDIA_TYPE, TrustedSigners
 from lab.formats.world import make_certificate, make_folder, make_statements
 
 KEY = ec.generate_private_key(ec.SECP256R1())

@@ -19,14 +19,14 @@ from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment, File
 from glasslog.predicates.import_record import ImportRecord
 from glasslog.predicates.model import Model
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.bom import collect_bom
-from glasslog_lab._formats.croissant import import_croissant, write_croissant
-from glasslog_lab._formats.cyclonedx import import_bom, write_bom
-from glasslog_lab._formats.file_digests import check_folder
-from glasslog_lab._formats.huggingface import import_card
-from glasslog_lab._formats.import_result import Checked, DatasetFacts, Imported, ModelFacts
-from glasslog_lab._formats.spdx import import_document, write_document
-from glasslog_lab._formats.to_attestations import make_attestations
+from glasslog_lab.formats.bom import collect_bom
+from glasslog_lab.formats.croissant import import_croissant, write_croissant
+from glasslog_lab.formats.cyclonedx import import_bom, write_bom
+from glasslog_lab.formats.file_digests import check_folder
+from glasslog_lab.formats.huggingface import import_card
+from glasslog_lab.formats.import_result import Checked, DatasetFacts, Imported, ModelFacts
+from glasslog_lab.formats.spdx import import_document, write_document
+from glasslog_lab.formats.to_attestations import make_attestations
 from lab.formats.world import ROOT, all_statements, change, dataset_statement, make_statements, model_statement
 
 CONTENTS = {"config.json": b"{}", "weights/model.safetensors": b"w", "a.csv": b"1,2\n", "b.parquet": b"P"}

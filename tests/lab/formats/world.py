@@ -33,7 +33,7 @@ from glasslog.predicates.field_types import (
 from glasslog.predicates.model import Model, RecordedState
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import BuildDefinition, TrainingRun, TrainingSegment
-from glasslog_lab._formats.to_attestations import make_attestations
+from glasslog_lab.formats.to_attestations import make_attestations
 
 ROOT = sha256(b"tensors").digest()
 RECORDS_ROOT = sha256(b"records").digest()

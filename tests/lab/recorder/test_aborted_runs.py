@@ -11,8 +11,8 @@ import pytest
 
 from glasslog.predicates.training import TrainingSegment
 from glasslog_lab.recorder import Recorder
-from glasslog_lab.recorder._attestations import journal_statements
-from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder.attestations import journal_statements
+from glasslog_lab.recorder.journal import read_journal
 from support.waiting import PATIENCE
 
 INITIAL, TRAINED = b"\1" * 32, b"\2" * 32

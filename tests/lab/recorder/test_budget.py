@@ -12,9 +12,9 @@ from glasslog.custody import Event, EventKind, Level, Record
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder._budget import Budget
-from glasslog_lab.recorder._digests import content_root
-from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._pytorch import weight_hashing
+from glasslog_lab.recorder.digests import content_root
+from glasslog_lab.recorder.journal import read_journal
 from support.waiting import PATIENCE
 
 NOTHING = 1e-9  # a budget that allows no step's commitment

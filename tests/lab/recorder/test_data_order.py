@@ -10,8 +10,8 @@ import pytest
 
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Level, Recorder, read_order
-from glasslog_lab.recorder._data_order import FORMAT, MicroBatch, OrderFile, commit_batch, order_path
-from glasslog_lab.recorder._environment import BATCH_FORMAT
+from glasslog_lab.recorder.data_order import FORMAT, MicroBatch, OrderFile, commit_batch, order_path
+from glasslog_lab.recorder.environment import BATCH_FORMAT
 
 ONE = MicroBatch((3, 1), b"l" * 32, b"i" * 32)
 STEPS = [(ONE, replace(ONE, indices=(0, 2))), (MicroBatch(None, None, b"j" * 32, "streamed"),), (ONE,)]

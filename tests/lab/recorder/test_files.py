@@ -9,11 +9,11 @@ import pytest
 
 from glasslog.weights.tensors import content_root
 from glasslog_host.errors import OperatingError
-from glasslog_lab._dataset_input import DatasetInput
+from glasslog_lab.dataset_input import DatasetInput
 from glasslog_lab.recorder import Memory, Recorder, _tensor_lists
-from glasslog_lab.recorder._artifact_locations import BaseInput, OtherModel, RunInputs, read_inputs
-from glasslog_lab.recorder._journal import list_journals, read_journal
-from glasslog_lab.recorder._tensor_lists import read_states
+from glasslog_lab.recorder.artifact_locations import BaseInput, OtherModel, RunInputs, read_inputs
+from glasslog_lab.recorder.journal import list_journals, read_journal
+from glasslog_lab.recorder.tensor_lists import read_states
 from support.waiting import PATIENCE
 
 

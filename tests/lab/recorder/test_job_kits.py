@@ -15,16 +15,16 @@ import pytest
 from glasslog.custody import Record
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Memory, Recorder
-from glasslog_lab.recorder._artifact_locations import RunInputs
-from glasslog_lab.recorder._checkpoint_files import FileDigest, commit_checkpoint, hash_file
-from glasslog_lab.recorder._journal import read_journal
-from glasslog_lab.recorder._kit import JobFacts, Kit, kit_path, write_kit
-from glasslog_lab.recorder._replay.checkpoint_copies import CheckpointCopy
-from glasslog_lab.recorder._replay.command import CommandReplay
-from glasslog_lab.recorder._replay.job_kits import JobKits
-from glasslog_lab.recorder._replay.kit_staging import stage_kit
-from glasslog_lab.recorder._replay.plan import UnableError
-from glasslog_lab.recorder._resume_words import add_resume_words, parse_resume_words
+from glasslog_lab.recorder.artifact_locations import RunInputs
+from glasslog_lab.recorder.checkpoint_files import FileDigest, commit_checkpoint, hash_file
+from glasslog_lab.recorder.journal import read_journal
+from glasslog_lab.recorder.kit import JobFacts, Kit, kit_path, write_kit
+from glasslog_lab.recorder.replay.checkpoint_copies import CheckpointCopy
+from glasslog_lab.recorder.replay.command import CommandReplay
+from glasslog_lab.recorder.replay.job_kits import JobKits
+from glasslog_lab.recorder.replay.kit_staging import stage_kit
+from glasslog_lab.recorder.replay.plan import UnableError
+from glasslog_lab.recorder.resume_words import add_resume_words, parse_resume_words
 from support.command_line import run_cli
 
 JOURNAL = Path("records/run.journal")

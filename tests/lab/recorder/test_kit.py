@@ -19,10 +19,10 @@ from blake3 import blake3
 from glasslog.custody import RunStart
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Recorder, _checkpoint_files
-from glasslog_lab.recorder._checkpoint_files import FileDigest, commit_checkpoint, find_checkpoint, stage_checkpoint
-from glasslog_lab.recorder._environment import KIT
-from glasslog_lab.recorder._kit import Kit, kit_path, read_kit, write_kit
-from glasslog_lab.recorder._replay.kit_staging import stage_kit
+from glasslog_lab.recorder.checkpoint_files import FileDigest, commit_checkpoint, find_checkpoint, stage_checkpoint
+from glasslog_lab.recorder.environment import KIT
+from glasslog_lab.recorder.kit import Kit, kit_path, read_kit, write_kit
+from glasslog_lab.recorder.replay.kit_staging import stage_kit
 from support.command_line import run_cli
 from support.waiting import PATIENCE
 
@@ -231,7 +231,7 @@ def test_a_budget_replaces_only_the_segment_limits_that_are_not_given(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, words: str, limits: tuple[int, int]
 ) -> None:
     options = dict[str, Any]()
-    monkeypatch.setattr("glasslog_cli.publish.record.launch", lambda _, given, __: options.update(given))
+    monkeypatch.setattr("glasslog_cli.record.launch", lambda _, given, __: options.update(given))
     assert run_cli("record", "--folder", tmp_path, *words.split(), "--", sys.executable).returncode == 0
     pace = {name: options[name] for name in options.keys() & {"budget", "every", "seconds"}}
     assert Recorder(tmp_path, **pace).segment_limits == limits

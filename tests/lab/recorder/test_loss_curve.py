@@ -15,8 +15,8 @@ import pytest
 from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.predicates.training import TrainingSegment
 from glasslog_lab.recorder import Level, Recorder
-from glasslog_lab.recorder._attestations import journal_statements
-from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder.attestations import journal_statements
+from glasslog_lab.recorder.journal import read_journal
 from support.released_sources import unpack_sources
 from surface.stored import RELEASES
 

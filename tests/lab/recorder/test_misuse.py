@@ -11,8 +11,8 @@ import pytest
 from glasslog.custody import EventKind, Record
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Memory, Recorder
-from glasslog_lab.recorder._digests import batch_digest, content_root
-from glasslog_lab.recorder._journal import Journal, read_journal
+from glasslog_lab.recorder.digests import batch_digest, content_root
+from glasslog_lab.recorder.journal import Journal, read_journal
 
 
 def params(value: int) -> list[Memory]:

@@ -16,9 +16,9 @@ from glasslog.predicates.registry import read_statement
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Memory, Recorder
-from glasslog_lab.recorder._attestations import PUBLISHABLE, RunDetails, journal_statements, run_statement
-from glasslog_lab.recorder._digests import content_root
-from glasslog_lab.recorder._journal import MAGIC, RECORD, Journal, JournalTail, frame, parse_journal, read_journal
+from glasslog_lab.recorder.attestations import PUBLISHABLE, RunDetails, journal_statements, run_statement
+from glasslog_lab.recorder.digests import content_root
+from glasslog_lab.recorder.journal import MAGIC, RECORD, Journal, JournalTail, frame, parse_journal, read_journal
 from support.paths import ROOT
 
 

@@ -23,12 +23,12 @@ from glasslog.predicates.examiner_results import Replay as ReplayPredicate
 from glasslog.predicates.registry import read_statement
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Memory, Recorder
-from glasslog_lab.recorder._attestations import format_probability, replay_statement
-from glasslog_lab.recorder._digests import batch_digest, content_root, read_state
-from glasslog_lab.recorder._journal import Journal, read_journal
-from glasslog_lab.recorder._replay.plan import History, UnableError
-from glasslog_lab.recorder._replay.results import Result, list_differences
-from glasslog_lab.recorder._replay.segments import Replayed, draw_sample, load_function, replay_run
+from glasslog_lab.recorder.attestations import format_probability, replay_statement
+from glasslog_lab.recorder.digests import batch_digest, content_root, read_state
+from glasslog_lab.recorder.journal import Journal, read_journal
+from glasslog_lab.recorder.replay.plan import History, UnableError
+from glasslog_lab.recorder.replay.results import Result, list_differences
+from glasslog_lab.recorder.replay.segments import Replayed, draw_sample, load_function, replay_run
 
 DECIMAL = re.compile(r"0(\.[0-9]*[1-9])?|1")
 

@@ -16,12 +16,12 @@ import pytest
 from glasslog.custody.replay_sampling import draw_segments
 from glasslog_host.node_address import ConfiguredNode
 from glasslog_lab.recorder import Memory, Recorder
-from glasslog_lab.recorder._checkpoint_files import FileDigest, hash_file
-from glasslog_lab.recorder._digests import content_root
-from glasslog_lab.recorder._journal import read_journal
-from glasslog_lab.recorder._kit import Kit, write_kit
-from glasslog_lab.recorder._replay.segments import Replayed
-from glasslog_reader._log_view import open_lookup
+from glasslog_lab.recorder.checkpoint_files import FileDigest, hash_file
+from glasslog_lab.recorder.digests import content_root
+from glasslog_lab.recorder.journal import read_journal
+from glasslog_lab.recorder.kit import Kit, write_kit
+from glasslog_lab.recorder.replay.segments import Replayed
+from glasslog_reader.log_view import open_lookup
 from glasslog_trials.testnet import Testnet as Network
 from support.command_line import run_cli
 from support.published_models import node_of

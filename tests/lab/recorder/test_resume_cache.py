@@ -12,8 +12,8 @@ import pytest
 from glasslog.custody import Chain, Counts, EventKind, Record
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Recorder
-from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._journal_cache import SNAPSHOT_RECORDS, JournalCache
+from glasslog_lab.recorder.journal import read_journal
 
 STEPS = 3 * SNAPSHOT_RECORDS
 

@@ -4,9 +4,9 @@ from dataclasses import replace
 from pathlib import Path
 
 from glasslog_lab.recorder import Recorder
-from glasslog_lab.recorder._environment import WEIGHTS, is_same_model
 from glasslog_lab.recorder._pytorch.module_inspection import name_model
 from glasslog_lab.recorder._run_summary import ClosedRun, describe_closed
+from glasslog_lab.recorder.environment import WEIGHTS, is_same_model
 
 SIZE = " (89 tensors, 81,986,304 parameters)"
 COUNTS = "4 steps, 0 skipped, 0 gaps, 1.5 % of step time"

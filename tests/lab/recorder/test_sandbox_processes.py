@@ -14,10 +14,10 @@ from pathlib import Path
 import pytest
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.recorder._checkpoint_files import hash_file
-from glasslog_lab.recorder._kit import Kit
-from glasslog_lab.recorder._replay.kit_staging import Staged, stage_kit
-from glasslog_lab.recorder._replay.sandbox import BUBBLEWRAP, check_sandbox, wrap
+from glasslog_lab.recorder.checkpoint_files import hash_file
+from glasslog_lab.recorder.kit import Kit
+from glasslog_lab.recorder.replay.kit_staging import Staged, stage_kit
+from glasslog_lab.recorder.replay.sandbox import BUBBLEWRAP, check_sandbox, wrap
 from support.bubblewrap import require_bubblewrap
 from support.waiting import FOREVER, PATIENCE
 

@@ -10,7 +10,7 @@ import pytest
 
 import glasslog_lab
 from glasslog_host.native_extension import has_native_extension
-from glasslog_lab.recorder._launch import SEARCH, launch_environment
+from glasslog_lab.recorder.launch import SEARCH, launch_environment
 from support.lab_environment import create_environment
 from support.waiting import PATIENCE
 

@@ -16,11 +16,11 @@ from typing import Any
 import pytest
 
 from glasslog.custody import merge_ranks
-from glasslog_lab.recorder._digests import content_root
-from glasslog_lab.recorder._environment import describe_runs
-from glasslog_lab.recorder._journal import list_journals, read_journal
-from glasslog_lab.recorder._launch import launch_environment
-from glasslog_lab.recorder._replay.segments import Replayed, replay_run
+from glasslog_lab.recorder.digests import content_root
+from glasslog_lab.recorder.environment import describe_runs
+from glasslog_lab.recorder.journal import list_journals, read_journal
+from glasslog_lab.recorder.launch import launch_environment
+from glasslog_lab.recorder.replay.segments import Replayed, replay_run
 from support.paths import ROOT
 from support.waiting import PATIENCE
 
@@ -57,7 +57,7 @@ def train(first, last, folder, kill=0):
             torch.save((model.state_dict(), optimizer.state_dict()), f"{folder}/{step}.pt")
         if step == kill:
             from pathlib import Path
-            from glasslog_lab.recorder._journal import read_journal
+            from glasslog_lab.recorder.journal import read_journal
             while read_journal(Path(folder, "records", "run.journal")).end.last_step < step:
                 pass  # until what is queued is written
             os.kill(os.getpid(), signal.SIGKILL)
@@ -254,7 +254,7 @@ def test_tied_tensors_are_named_in_the_start(tmp_path: Path) -> None:
 def launch(folder: Path, records: Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     script = folder / "train.py"
     script.write_text(TRAIN)
-    program = "import typer; from glasslog_cli.publish.record import record; typer.run(record)"
+    program = "import typer; from glasslog_cli.record import record; typer.run(record)"
     options = ["--folder", str(records), "--every", "4", "--dataset", "ab" * 32, "--hyperparameter", "rate=0.001"]
     command = [sys.executable, "-c", program, *options, "--", sys.executable]
     return subprocess.run(
@@ -430,7 +430,7 @@ import sys, torch
 from torch import distributed
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import FullyShardedDataParallel, fully_shard
-from glasslog_lab.recorder._digests import content_root
+from glasslog_lab.recorder.digests import content_root
 from glasslog_lab.recorder.torch import attach, gather_roots, list_tensors
 rank = int(sys.argv[1])
 attached = attach(sys.argv[3], shared_name="run", gather=True)  # before there are ranks

@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import digest_file
-from glasslog_lab._sealing import cited_document_store
-from glasslog_lab._sealing.cited_document_store import erase_original, keep_original, verify_originals
+from glasslog_lab.sealing import cited_document_store
+from glasslog_lab.sealing.cited_document_store import erase_original, keep_original, verify_originals
 
 
 def keep(store: Path, data: bytes) -> None:

@@ -19,7 +19,7 @@ from glasslog.encoding.statement import decode_statement, encode_statement, from
 from glasslog.ledger.entry import number_entry
 from glasslog.rule_versions import FIRST_TERM, NEWEST, EpochRules
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.dsse import dump_json, make_envelope
+from glasslog_lab.formats.dsse import dump_json, make_envelope
 from glasslog_node.api.app import open_listener
 from glasslog_node.operations.status import Cause
 from node.api_world import BODY_MAX, TOKEN, Api, check_problem, open_api, request_head, with_api

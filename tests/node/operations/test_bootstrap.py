@@ -24,7 +24,9 @@ from glasslog_host.files.file_io import write_private
 from glasslog_host.files.genesis_file import NetworkGenesis, load_genesis, print_genesis
 from glasslog_host.keys.key_files import KeyEncryption, Purpose, create_key, key_path
 from glasslog_host.keys.passphrases import KdfParams
-from glasslog_host.member_cards import (
+from glasslog_host.node_address import split_address
+from glasslog_node.config import load_config
+from glasslog_node.member_cards import (
     Signature,
     check_signatures,
     parse_card,
@@ -32,8 +34,6 @@ from glasslog_host.member_cards import (
     print_signature,
     read_bootstrap_files,
 )
-from glasslog_host.node_address import split_address
-from glasslog_node.config import load_config
 from glasslog_node.operations.bootstrap import (
     MemberDetails,
     NodeSettings,

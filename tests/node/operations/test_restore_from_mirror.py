@@ -12,8 +12,8 @@ from glasslog.crypto.tiles import entries_path
 from glasslog.errors import MissingError
 from glasslog_host.errors import OperatingError
 from glasslog_node.operations.health import HealthMonitor
-from glasslog_reader._mirror.store_records import read_records
-from glasslog_reader._sources.static_tiles import TilesFolder
+from glasslog_reader.mirror.store_records import read_records
+from glasslog_reader.sources.static_tiles import TilesFolder
 from glasslog_store import Store
 from glasslog_store.backup import stage_records
 from glasslog_trials import testnet as testnets

@@ -13,7 +13,7 @@ from glasslog.predicates.training import TrainingSegment
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.publishers.request import encode_request
 from glasslog.publishers.statements import make_sealed
-from glasslog_cli.node import publishers as commands
+from glasslog_cli.publisher import sponsor as commands
 from glasslog_host.errors import OperatingError
 from node.relay_world import CBOR, OTHER, bearer, encode, note, outcome, with_desk
 

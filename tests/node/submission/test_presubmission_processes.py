@@ -13,7 +13,7 @@ import httpx
 import pytest
 
 from glasslog.encoding.statement import Statement, encode_statement, to_json
-from glasslog_cli.publish.destination import Destination, emit
+from glasslog_cli.attest.destination import Destination, emit
 from glasslog_host.errors import OperatingError
 from glasslog_host.keys.key_files import read_token
 from glasslog_lab.client import Client

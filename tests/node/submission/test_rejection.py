@@ -231,7 +231,7 @@ def test_the_sender_of_a_spool_is_told_of_a_rejection_until_it_is_logged(lab, tm
 
 
 def test_a_spool_keeps_what_exceeds_the_daily_limit_and_sends_the_rest(lab, tmp_path, monkeypatch):
-    monkeypatch.setattr("glasslog_cli.publish.destination._SPOOL_PATIENCE_SECONDS", 0)  # midnight may be near
+    monkeypatch.setattr("glasslog_cli.attest.destination._SPOOL_PATIENCE_SECONDS", 0)  # midnight may be near
     spool, (large,), (small,) = Spool(tmp_path / "spool"), pack([statement(0, LARGE)]), pack([statement(1)])
     spool.put(large)
     spool.put(small)
@@ -242,7 +242,7 @@ def test_a_spool_keeps_what_exceeds_the_daily_limit_and_sends_the_rest(lab, tmp_
 
 
 def test_the_daily_limit_names_the_batch_that_stays_queued(lab, tmp_path, monkeypatch):
-    monkeypatch.setattr("glasslog_cli.publish.destination._SPOOL_PATIENCE_SECONDS", 0)  # midnight may be near
+    monkeypatch.setattr("glasslog_cli.attest.destination._SPOOL_PATIENCE_SECONDS", 0)  # midnight may be near
     spool, (batch,) = Spool(tmp_path / "spool"), pack([statement(0)])
     spool.put(batch)
     lab.reconfigure(replace(LIMITS, bytes_per_day=0))

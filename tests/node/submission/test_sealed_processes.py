@@ -15,10 +15,10 @@ from glasslog.predicates.examiner_results import AuditReport
 from glasslog.predicates.field_types import Resource
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog.sealing.openings import encode_openings
-from glasslog_lab._sealing.vault import Vault
 from glasslog_lab.recorder import Memory, Recorder
-from glasslog_lab.recorder._attestations import PUBLISHABLE, RunDetails, journal_statements
-from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder.attestations import PUBLISHABLE, RunDetails, journal_statements
+from glasslog_lab.recorder.journal import read_journal
+from glasslog_lab.sealing.vault import Vault
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
 from support.command_line import run_cli

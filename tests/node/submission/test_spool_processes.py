@@ -18,7 +18,7 @@ from glasslog.predicates.base import statement_id
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.training import TrainingRun, TrainingSegment
 from glasslog_lab.recorder import Memory, Recorder
-from glasslog_lab.recorder._journal import read_journal
+from glasslog_lab.recorder.journal import read_journal
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
 from support.command_line import COMMAND, run_process

@@ -17,7 +17,7 @@ from glasslog.predicates.model import Operation, RecordedState, pin_base, read_p
 from glasslog.predicates.usage_terms_and_reports import Rule as Term
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog.report.builder import truncate_lineage
-from glasslog_reader._reporting.html_page import render_page
+from glasslog_reader.reporting.html_page import render_page
 from support import claims_ledger as told
 from support.audit_ledger import LAB, OTHER_LAB
 from support.claims_ledger import Step, Story, fixes, names, root, subject, withdrawal_of

@@ -15,10 +15,10 @@ from glasslog.ledger.block import Ref
 from glasslog.ledger.entry_screening import check_entries, scan_entries
 from glasslog.rule_versions import FIRST, KNOWN, NEWEST
 from glasslog.search_index.shards import LARGE, SMALL, Range
-from glasslog_explorer.index_steps import REFERENCE_STEPS, choose_steps
-from glasslog_explorer.search_index import update_index
 from glasslog_host.native_extension import derive_lookup_keys, find_entry_screen
 from glasslog_store.search_index import _rows_of
+from glasslog_store.site.index_steps import REFERENCE_STEPS, choose_steps
+from glasslog_store.site.search_index import update_index
 from glasslog_trials.bench.synthetic_log import make_replica
 from support.dense_entries import DENSE, numbered, signed, statement
 from support.generated_entries import OTHER_LEAVES, build_range, is_valid, list_edge_cases, make_leaf

@@ -34,10 +34,10 @@ from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_host.errors import OperatingError, StoreError
 from glasslog_host.process_pool import open_process_pool
 from glasslog_host.task_executors import InlineExecutor, open_cluster
-from glasslog_reader._auditing.auditor import AuditOptions, open_auditor
-from glasslog_reader._auditing.parallel import ParallelRanges
-from glasslog_reader._auditing.sqlite_attestation_store import SqliteClaimStore
-from glasslog_reader._sources import open_source
+from glasslog_reader.auditing.auditor import AuditOptions, open_auditor
+from glasslog_reader.auditing.parallel import ParallelRanges
+from glasslog_reader.auditing.sqlite_attestation_store import SqliteClaimStore
+from glasslog_reader.sources import open_source
 from glasslog_trials.bench.synthetic_log import make_replica
 from support.audit_ledger import LAB, make_statement, write_tiles_folder
 from support.claims_ledger import Step, Story
@@ -137,8 +137,8 @@ def test_killed_audit_goes_on_where_it_was(replica: Path, tmp_path: Path) -> Non
 import os, signal
 from pathlib import Path
 from glasslog.bundle.verifier import read_policy
-from glasslog_reader._auditing.auditor import AuditOptions, open_auditor
-from glasslog_reader._sources import open_source
+from glasslog_reader.auditing.auditor import AuditOptions, open_auditor
+from glasslog_reader.sources import open_source
 target = {str(replica / "replica")!r}
 def kill_oneself(done):
     if done > 100_000:
@@ -373,7 +373,7 @@ def test_state_file_that_is_none_or_in_use_is_refused(tmp_path: Path) -> None:
 def test_processes_of_a_killed_audit_end_too(replica: Path) -> None:
     program = f"""
 import os, signal
-from glasslog_reader._auditing.auditor import AuditOptions, open_auditor
+from glasslog_reader.auditing.auditor import AuditOptions, open_auditor
 with open_auditor(AuditOptions(2), log={str(replica / "replica")!r}) as auditor:
     helpers = [auditor.processes.start(os.getpid)() for _ in range(20)]
     print(*set(helpers), flush=True)

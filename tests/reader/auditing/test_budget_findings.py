@@ -2,7 +2,7 @@
 
 import pytest
 
-from glasslog_reader._auditing import auditor
+from glasslog_reader.auditing import auditor
 from support.audit_ledger import LAB, OTHER_LAB, make_author, write_tiles_folder
 from support.budget_logs import make_spent_world, spend
 from support.command_line import run_cli

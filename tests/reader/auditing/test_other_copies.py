@@ -12,8 +12,8 @@ import glasslog
 from glasslog.audit import RangeTask
 from glasslog.audit.log_source import read_genesis_leaves
 from glasslog.claims.rules.check_dependencies import RecordingChecker
-from glasslog_reader._auditing.parallel import ParallelRanges
-from glasslog_reader._sources import open_source
+from glasslog_reader.auditing.parallel import ParallelRanges
+from glasslog_reader.sources import open_source
 from glasslog_trials.bench.synthetic_log import make_replica
 from support.audit_ledger import write_tiles_folder
 from support.claims_ledger import Story

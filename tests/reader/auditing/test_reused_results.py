@@ -15,9 +15,9 @@ from glasslog.claims import Claims, check_claims
 from glasslog.claims.index.claim_store import MemoryClaimStore
 from glasslog.claims.rules.check_dependencies import RecordingChecker
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_reader._auditing import cluster_checks
-from glasslog_reader._auditing.auditor import AuditOptions, open_auditor
-from glasslog_reader._auditing.cluster_checks import ClusterChecker
+from glasslog_reader.auditing import cluster_checks
+from glasslog_reader.auditing.auditor import AuditOptions, open_auditor
+from glasslog_reader.auditing.cluster_checks import ClusterChecker
 from support.audit_ledger import write_tiles_folder
 from support.claims_ledger import Story
 from support.varied_logs import GENERATORS, REST, SAMPLE, list_stages

@@ -133,7 +133,7 @@ def test_report_embeds_the_given_policy_and_the_proofs_that_lead_from_it(log, mo
     assert known == {"the trust policy": 4, "a transition proof": 7}
     assert run_cli("verify", top / "report.json").returncode == 0
     updated = update(log)
-    monkeypatch.setattr("glasslog_reader.light._trust_root.time", lambda: 1 << 40)
+    monkeypatch.setattr("glasslog_reader.light.trust_root.time", lambda: 1 << 40)
     assert run_cli("log", "report", "--replay", top / "report.zip", "--json").json["identical"]
     assert "handover/1" not in write_report(log.site, log.site, updated)[1]
 

@@ -198,7 +198,7 @@ def test_log_that_went_back_leaves_both_notes(place: Path, client: LightClient, 
 def test_old_checkpoint_is_refused_by_its_age(place: Path, client: LightClient) -> None:
     head = client.update(place / "log")
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("glasslog_reader.light._client.time", lambda: head.time + 100.0)
+        patch.setattr("glasslog_reader.light.client.time", lambda: head.time + 100.0)
         assert client.update(place / "log", max_age=101) == head
         assert refused(lambda: client.update(place / "log", max_age=99)).code == "LIGHT-12"
 

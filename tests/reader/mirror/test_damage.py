@@ -14,9 +14,9 @@ import zstandard
 from explorer.mirrors import write_mirror
 from glasslog.ledger.date_list import DATES, DateList
 from glasslog_cli.__main__ import run
-from glasslog_reader._mirror.explorer_site import SiteOptions, check_site
-from glasslog_reader._mirror.sync import sync_mirror
-from glasslog_reader._sources.static_tiles import TilesFolder, find_compression
+from glasslog_reader.mirror.explorer_site import SiteOptions, check_site
+from glasslog_reader.mirror.sync import sync_mirror
+from glasslog_reader.sources.static_tiles import TilesFolder, find_compression
 from reader.mirror.test_sync import Site
 from support.audit_ledger import LAB, flip, make_dated_world, make_validator
 from support.audit_ledger import World as Log

@@ -12,9 +12,9 @@ from explorer.mirrors import write_mirror
 from glasslog.ledger.date_list import DATES, DateList, note_path
 from glasslog.ledger.entry import number_entry
 from glasslog.search_index.shards import SMALL
-from glasslog_explorer.search_index import update_index
-from glasslog_reader import _lookup
-from glasslog_reader._log_view import open_lookup
+from glasslog_reader import lookup as _lookup
+from glasslog_reader.log_view import open_lookup
+from glasslog_store.site.search_index import update_index
 from support.audit_ledger import LAB, World, make_statement
 from support.command_line import run_cli
 from support.long_log import serve_folder

@@ -26,9 +26,9 @@ from glasslog.crypto.signed_note import Note
 from glasslog.crypto.tiles import entries_path, split_entries, tile_path
 from glasslog.errors import ProofError
 from glasslog.ledger.entry import StatementEntry, decode_leaf
-from glasslog_reader._mirror.sync import sync_mirror
-from glasslog_reader._sources import open_source
-from glasslog_reader._sources.static_tiles import BUNDLE_BYTES_MAX, TilesFolder
+from glasslog_reader.mirror.sync import sync_mirror
+from glasslog_reader.sources import open_source
+from glasslog_reader.sources.static_tiles import BUNDLE_BYTES_MAX, TilesFolder
 from glasslog_store import Store, create_guard, default_guard_path
 from support.audit_ledger import LAB, World, flip, write_tiles_folder
 from support.claims_ledger import Story, root

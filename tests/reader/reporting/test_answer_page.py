@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 
 from glasslog.predicates.field_types import TENSORS
-from glasslog_reader._reporting.blocks import list_texts
-from glasslog_reader._reporting.outline import lay_out_report
-from glasslog_reader._reporting.safe_text import show
+from glasslog_reader.reporting.blocks import list_texts
+from glasslog_reader.reporting.outline import lay_out_report
+from glasslog_reader.reporting.safe_text import show
 from support.audit_ledger import LAB, OTHER_LAB, World, make_author, write_tiles_folder
 from support.claims_ledger import EXAMINER, Step, Story, finding, model, names, root, subject, withdrawal_of
 from support.command_line import run_cli

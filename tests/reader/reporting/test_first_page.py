@@ -11,10 +11,10 @@ import pytest
 from glasslog.claims.assessment.model_assessment import assess
 from glasslog.predicates.field_types import TENSORS
 from glasslog.report import ReportDocument
-from glasslog_reader._lineage.layout import Layout, lay_out_family
-from glasslog_reader._reporting.blocks import Drawing, Panel, Table, Text, list_texts
-from glasslog_reader._reporting.outline import lay_out_report
-from glasslog_reader._reporting.shared_wording import read_dates
+from glasslog_reader.lineage.layout import Layout, lay_out_family
+from glasslog_reader.reporting.blocks import Drawing, Panel, Table, Text, list_texts
+from glasslog_reader.reporting.outline import lay_out_report
+from glasslog_reader.reporting.shared_wording import read_dates
 from support.audit_ledger import LAB, OTHER_LAB, flip
 from support.claims_ledger import EXAMINER, Step, Story, names, root, withdrawal_of
 from support.graded_findings import CAVEATS, make_case, make_leak
@@ -32,7 +32,7 @@ def leak() -> ReportDocument:
 def printed(leak: ReportDocument) -> Any:
     pytest.importorskip("fpdf", reason="PDFs of reports need fpdf2, of the extra `report`")
     pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")
-    from glasslog_reader._reporting.pdf import render_pdf
+    from glasslog_reader.reporting.pdf import render_pdf
 
     return pdfium.PdfDocument(render_pdf(leak))
 

@@ -17,11 +17,11 @@ import pytest
 from glasslog.predicates.field_types import TENSORS
 from glasslog.report import ReportDocument
 from glasslog.report.document import Clock, ShownLineage, ShownPart
-from glasslog_reader._lineage.layout import lay_out, lay_out_family
-from glasslog_reader._lineage.svg import draw_inline, draw_svg
-from glasslog_reader._reporting.blocks import TONES
-from glasslog_reader._reporting.safe_text import SHOWN_MAX, show, show_lines
-from glasslog_reader._reporting.shared_wording import DRAWN_MAX, describe_date, read_dates
+from glasslog_reader.lineage.layout import lay_out, lay_out_family
+from glasslog_reader.lineage.svg import draw_inline, draw_svg
+from glasslog_reader.reporting.blocks import TONES
+from glasslog_reader.reporting.safe_text import SHOWN_MAX, show, show_lines
+from glasslog_reader.reporting.shared_wording import DRAWN_MAX, describe_date, read_dates
 from support.claims_ledger import Said, Step, Story, names
 from support.reports import HOSTILE, report_story
 
@@ -29,8 +29,8 @@ fpdf = pytest.importorskip("fpdf", reason="PDFs of reports need fpdf2, of the ex
 pytest.importorskip("jinja2", reason="pages of reports need jinja2, of the extra `report`")
 pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")
 
-from glasslog_reader._reporting.html_page import render_page  # noqa: E402 - needs what was asked for above
-from glasslog_reader._reporting.pdf import render_pdf  # noqa: E402 - needs what was asked for above
+from glasslog_reader.reporting.html_page import render_page  # noqa: E402 - needs what was asked for above
+from glasslog_reader.reporting.pdf import render_pdf  # noqa: E402 - needs what was asked for above
 
 pytestmark = pytest.mark.extended
 

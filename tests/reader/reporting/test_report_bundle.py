@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from glasslog.audit import Side, audit, audit_against
 from glasslog.crypto.tiles import join_entries
 from glasslog_host.errors import OperatingError
-from glasslog_reader._reporting.report_bundle import MEMBERS_MAX, name_copies, write_bundle
+from glasslog_reader.reporting.report_bundle import MEMBERS_MAX, name_copies, write_bundle
 from support.audit_ledger import LAB, OTHER_LAB, MemorySource, flip
 from support.claims_ledger import HONEST, Story, root
 from support.example_counts import few

@@ -12,7 +12,7 @@ import pytest
 from glasslog.claims.assessment.model_assessment import Assessment, assess
 from glasslog.predicates.field_types import RECORDS, TENSORS, Resource
 from glasslog.report import ReportDocument
-from glasslog_reader._lineage.layout import lay_out_family
+from glasslog_reader.lineage.layout import lay_out_family
 from support.audit_ledger import LAB, OTHER_LAB, write_tiles_folder
 from support.claims_ledger import EXAMINER, Step, Story, dataset, names, root, withdrawal
 from support.command_line import run_cli
@@ -68,7 +68,7 @@ def list_names(datasets: Any) -> list[str]:
 def read_pages(document: ReportDocument) -> list[str]:
     pytest.importorskip("fpdf", reason="PDFs of reports need fpdf2, of the extra `report`")
     pdfium = pytest.importorskip("pypdfium2", reason="PDFs are read by pypdfium2")
-    from glasslog_reader._reporting.pdf import render_pdf
+    from glasslog_reader.reporting.pdf import render_pdf
 
     pages = pdfium.PdfDocument(render_pdf(document))
     return [" ".join(page.get_textpage().get_text_bounded().split()) for page in pages]

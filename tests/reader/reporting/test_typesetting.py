@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 from cli.investigate.test_audit_report import ASKED, glasslog
 from glasslog.report import ReportDocument
 from glasslog_host.errors import OperatingError
-from glasslog_reader._reporting.safe_text import find_direction, isolate, show
-from glasslog_reader._reporting.typesetting import find_levels, order_runs
+from glasslog_reader.reporting.safe_text import find_direction, isolate, show
+from glasslog_reader.reporting.typesetting import find_levels, order_runs
 from reader.reporting.test_html_and_pdf import Page
 from support.claims_ledger import Story
 from support.command_line import Outcome
@@ -32,9 +32,9 @@ from fontTools.ttLib import TTFont  # type: ignore[import-untyped]  # noqa: E402
 from fpdf.bidi import BidiParagraph  # noqa: E402 - needs what was asked for above
 from fpdf.enums import TextDirection  # noqa: E402 - needs what was asked for above
 
-from glasslog_reader._reporting import fonts  # noqa: E402 - needs what was asked for above
-from glasslog_reader._reporting.html_page import render_page  # noqa: E402 - needs what was asked for above
-from glasslog_reader._reporting.pdf import render_pdf  # noqa: E402 - needs what was asked for above
+from glasslog_reader.reporting import fonts  # noqa: E402 - needs what was asked for above
+from glasslog_reader.reporting.html_page import render_page  # noqa: E402 - needs what was asked for above
+from glasslog_reader.reporting.pdf import render_pdf  # noqa: E402 - needs what was asked for above
 
 PACKAGES = {"日本ごカナ": "fonts-wqy-microhei", "عربي": "fonts-hosny-amiri", "हिन्दी": "fonts-lohit-deva"}  # of Debian
 JAPANESE = (

@@ -11,9 +11,9 @@ from tar_archives import extract_archive
 
 from glasslog.predicates.field_types import RECORDS, TENSORS, Resource
 from glasslog.report import ReportDocument
-from glasslog_reader._lineage.layout import lay_out_family
-from glasslog_reader._reporting.blocks import Panel, list_texts
-from glasslog_reader._reporting.outline import lay_out_report
+from glasslog_reader.lineage.layout import lay_out_family
+from glasslog_reader.reporting.blocks import Panel, list_texts
+from glasslog_reader.reporting.outline import lay_out_report
 from support.audit_ledger import LAB, OTHER_LAB, World, make_author, write_tiles_folder
 from support.claims_ledger import EXAMINER, Step, Story, finding, model, names, root, subject
 from support.command_line import run_cli

@@ -9,10 +9,10 @@ import pytest
 from glasslog.audit import Verdict, audit
 from glasslog.bundle.builder import make_bundle, make_dated_bundle
 from glasslog.light.transition_search import follow_policy
-from glasslog_reader._mirror.sync import sync_mirror
-from glasslog_reader._sources import open_source
-from glasslog_reader._sources.entry_reader import SourceReader
-from glasslog_reader.light._trust_root import follow_source
+from glasslog_reader.light.trust_root import follow_source
+from glasslog_reader.mirror.sync import sync_mirror
+from glasslog_reader.sources import open_source
+from glasslog_reader.sources.entry_reader import SourceReader
 from glasslog_store.rollback_guard import create_guard, default_guard_path
 from glasslog_store.store import Store
 from support.audit_ledger import LAB, World, make_validator

@@ -15,7 +15,7 @@ from glasslog.crypto.identity import Ed25519Key
 from glasslog.trust.policy import Policy
 from glasslog_cli.__main__ import run
 from glasslog_host.http import http_client
-from glasslog_reader._sources.entry_reader import SourceReader
+from glasslog_reader.sources.entry_reader import SourceReader
 from support.audit_ledger import seed
 from support.command_line import run_cli
 from support.small_log import SmallLog, make_checkpoint, make_validators

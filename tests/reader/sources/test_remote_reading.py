@@ -17,7 +17,7 @@ import pytest
 from glasslog.crypto.tiles import entries_path
 from glasslog_host.http import http_client, http_prefetch
 from glasslog_host.http.http_client import ConnectionPool
-from glasslog_reader._sources import open_source
+from glasslog_reader.sources import open_source
 from support.audit_ledger import LAB, World, flip, write_tiles_folder
 from support.command_line import run_cli
 from support.waiting import PATIENCE, wait_until

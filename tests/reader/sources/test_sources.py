@@ -19,7 +19,7 @@ from glasslog.audit import Report, audit
 from glasslog.bundle.builder import make_bundle
 from glasslog.bundle.verifier import verify_bundle
 from glasslog_host.errors import OperatingError, StoreError
-from glasslog_reader._sources import open_source
+from glasslog_reader.sources import open_source
 from glasslog_store import Store, backup_replica, create_guard, default_guard_path, open_replica, schema
 from glasslog_store.finalized_log_reader import Ledger
 from glasslog_store.lmdb_environment import open_environment

@@ -21,13 +21,13 @@ from glasslog.crypto.identity import TYPE_COSIGNATURE_V1, Ed25519Key, VerifierKe
 from glasslog.crypto.signed_note import Note
 from glasslog.trust.witness_protocol import demand_witnesses
 from glasslog_api.fork_detection import run_comparison
-from glasslog_cli.investigate.log.compare_copies import choose_status
+from glasslog_cli.log.compare_copies import choose_status
 from glasslog_host.errors import StoreError
 from glasslog_host.files.checked_folder import CheckedFolder
 from glasslog_host.files.static_log_files import LogFolder
-from glasslog_reader._witnessing import feeder as feeding
-from glasslog_reader._witnessing.feeder import Feeder
-from glasslog_reader._witnessing.published_log import of_source
+from glasslog_reader.witnessing import feeder as feeding
+from glasslog_reader.witnessing.feeder import Feeder
+from glasslog_reader.witnessing.published_log import of_source
 from glasslog_store.witness_config import Witnessing
 from support.audit_ledger import make_world, write_tiles_folder
 from support.independent_policy import holds, judge

@@ -17,10 +17,10 @@ from pathlib import Path
 from huggingface_hub import snapshot_download
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab._detection.watermark.language_models import LanguageModel
-from glasslog_lab._detection.watermark.measurement_plan import read_plan
-from glasslog_lab._detection.watermark.plan_preparation import prepare_plan
 from glasslog_lab.client import Client
+from glasslog_lab.detection.watermark.language_models import LanguageModel
+from glasslog_lab.detection.watermark.measurement_plan import read_plan
+from glasslog_lab.detection.watermark.plan_preparation import prepare_plan
 from glasslog_trials.testnet import Testnet, TestnetNode, load_testnet
 from support.command_line import COMMAND, run_cli
 from support.running_testnet import has_settled, published_size

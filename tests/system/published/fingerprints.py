@@ -13,13 +13,13 @@ from pathlib import Path
 
 from huggingface_hub import hf_hub_download
 
-from glasslog_lab._detection.fingerprint.attestations import (
+from glasslog_lab.detection.fingerprint.attestations import (
     LoggedFingerprints,
     make_fingerprint_attestation,
     read_logged,
 )
-from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
-from glasslog_lab._detection.fingerprint.model_matching import match_weights
+from glasslog_lab.detection.fingerprint.extraction import compute_fingerprint
+from glasslog_lab.detection.fingerprint.model_matching import match_weights
 from support.disguises import disguise, load_weights, save_weights
 
 BASE, TUNED = "HuggingFaceTB/SmolLM2-135M", "HuggingFaceTB/SmolLM2-135M-Instruct"

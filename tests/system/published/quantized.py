@@ -19,13 +19,13 @@ from safetensors.torch import load_file, save_file
 
 from glasslog_artifacts.weights.dequantize import PACKINGS
 from glasslog_artifacts.weights.logical_tensors import find_logical_tensors
-from glasslog_lab._detection.fingerprint.attestations import (
+from glasslog_lab.detection.fingerprint.attestations import (
     LoggedFingerprints,
     make_fingerprint_attestation,
     read_logged,
 )
-from glasslog_lab._detection.fingerprint.extraction import compute_fingerprint
-from glasslog_lab._detection.fingerprint.model_matching import match_weights
+from glasslog_lab.detection.fingerprint.extraction import compute_fingerprint
+from glasslog_lab.detection.fingerprint.model_matching import match_weights
 from support.quantizers import GGML, PACKERS, pack_ggml
 
 ORIGINAL, UNRELATED = (

@@ -20,11 +20,11 @@ from pathlib import Path
 import numpy as np
 from huggingface_hub import snapshot_download
 
-from glasslog_lab._derivation.rounding_bounds import to_bits
-from glasslog_lab._detection.weight_watermark.embedding import STRENGTH, inspect_master, write_copy
-from glasslog_lab._detection.weight_watermark.master import Master, open_model
-from glasslog_lab._detection.weight_watermark.measurement import measure_suspect
-from glasslog_lab._detection.weight_watermark.residual_file import Residuals
+from glasslog_lab.derivation.rounding_bounds import to_bits
+from glasslog_lab.detection.weight_watermark.embedding import STRENGTH, inspect_master, write_copy
+from glasslog_lab.detection.weight_watermark.master import Master, open_model
+from glasslog_lab.detection.weight_watermark.measurement import measure_suspect
+from glasslog_lab.detection.weight_watermark.residual_file import Residuals
 from support import disguises as d
 from support.paths import ROOT
 

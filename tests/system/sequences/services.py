@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from glasslog.trust.policy import Policy
-from glasslog_cli.investigate.log.mirror import export
+from glasslog_cli.log.mirror import export
 from glasslog_node.config import load_config
 from support.command_line import run_cli
 from support.hub_server import Hub, serve_hub

@@ -22,9 +22,9 @@ from glasslog.encoding.statement import encode_statement
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.fingerprint import MatrixSize, WeightFingerprint
-from glasslog_lab._detection.fingerprint.attestations import METHOD, make_fingerprint_attestation
-from glasslog_lab._detection.fingerprint.extraction import MATRICES_MAX, compute_fingerprint
-from glasslog_lab._detection.fingerprint.simhash import EPOCH, TAKEN, count_signs
+from glasslog_lab.detection.fingerprint.attestations import METHOD, make_fingerprint_attestation
+from glasslog_lab.detection.fingerprint.extraction import MATRICES_MAX, compute_fingerprint
+from glasslog_lab.detection.fingerprint.simhash import EPOCH, TAKEN, count_signs
 from glasslog_trials.bench.attestation_mix import TRAINING_ATTESTATIONS, AttestationMix
 from glasslog_trials.bench.compare.process_cost import adopt_orphans, run
 from glasslog_trials.bench.synthetic_log import AUTHOR, ReplicaMaker, create_replica

@@ -25,7 +25,7 @@ import psutil
 
 from glasslog.custody import EventKind, Record
 from glasslog.custody.run_records import FROZEN_READ, LOSS
-from glasslog_lab.recorder._journal import list_journals, read_journal
+from glasslog_lab.recorder.journal import list_journals, read_journal
 
 SWAP_SECONDS = 0.2
 SET_CHILD_SUBREAPER = 36

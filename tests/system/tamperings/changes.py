@@ -21,7 +21,7 @@ from glasslog.crypto.tiles import join_entries, split_entries
 from glasslog.encoding import codec
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import OperatingError
-from glasslog_reader._sources import open_source
+from glasslog_reader.sources import open_source
 from glasslog_store import Store, create_guard, default_guard_path
 from glasslog_store.lmdb_environment import LedgerDatabases, open_environment
 from support.audit_ledger import LAB, ORIGIN, OTHER_LAB, World, flip

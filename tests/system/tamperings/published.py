@@ -15,11 +15,11 @@ from glasslog.crypto.identity import Ed25519Key, MlDsa44Key
 from glasslog.crypto.tiles import entries_path, join_entries, tile_path
 from glasslog.light.trusted_state import TrustedLog
 from glasslog.trust.policy import Policy
-from glasslog_reader._mirror.sync import sync_mirror
-from glasslog_reader._reporting.report_bundle import examine, open_bundle
-from glasslog_reader._reporting.signature import ExaminerKeys, verify_signature
-from glasslog_reader._sources.entry_reader import SourceReader
-from glasslog_reader._sources.static_tiles import TlogSource
+from glasslog_reader.mirror.sync import sync_mirror
+from glasslog_reader.reporting.report_bundle import examine, open_bundle
+from glasslog_reader.reporting.signature import ExaminerKeys, verify_signature
+from glasslog_reader.sources.entry_reader import SourceReader
+from glasslog_reader.sources.static_tiles import TlogSource
 from support.audit_ledger import LAB, World, flip, seed
 from support.claims_ledger import Story
 from support.forked_ledger import make_branches

@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import cache
 
 from glasslog.custody import Chain, Event, EventKind, Level, RunStart, Segment, verify_run, verify_segments
-from glasslog_lab.recorder import _journal
+from glasslog_lab.recorder import journal as _journal
 from system.tamperings.row import Found, Original, Tampering, refusal
 
 Segments = list[tuple[Segment, list[bytes]]]

@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from glasslog_lab.recorder import Memory, Recorder
-from glasslog_lab.recorder._digests import content_root
-from glasslog_lab.recorder._replay.segments import Replayed
+from glasslog_lab.recorder.digests import content_root
+from glasslog_lab.recorder.replay.segments import Replayed
 from support.weights_files import Given, make_safetensors
 
 SIZE = 4

@@ -17,14 +17,14 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-
-import glasslog
-from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder._artifact_locations import BaseInput, DatasetInput, RunInputs, add_inputs
 from glasslog_lab.recorder._checkpoint_files import commit_checkpoint, hash_file
 from glasslog_lab.recorder._data_order import FORMAT, MicroBatch, OrderFile, commit_batch
 from glasslog_lab.recorder._environment import BATCH_FORMAT, KIT
 from glasslog_lab.recorder._kit import Kit, write_kit
+
+import glasslog
+from glasslog_lab.recorder import Memory, Recorder
 from glasslog_trials.testnet import Testnet
 from support.command_line import Outcome
 from support.disguises import save_weights, write_llama

@@ -25,12 +25,13 @@ from contextlib import chdir, contextmanager
 from pathlib import Path
 from unittest.mock import patch
 
+from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs
+
 import glasslog
 from glasslog.weights.tensors import content_root
 from glasslog_cli.network import epoch_transition, propose_change
 from glasslog_host.files.reconfiguration_file import load_change
 from glasslog_lab.recorder import Memory, Recorder
-from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs
 from glasslog_trials.testnet import load_testnet
 from node.operations.test_online_change_processes import store_notarized_proposal
 from support.command_line import run_cli

@@ -31,7 +31,7 @@ from glasslog.predicates.watermark import WatermarkCommitment
 from glasslog.predicates.weight_watermark import WeightWatermarkCommitment, WeightWatermarkPlan
 from glasslog.publishers.statements import check_relayable
 from glasslog.search_index.shards import SMALL
-from glasslog_explorer.search_index import update_index
+from glasslog_store.site.search_index import update_index
 from support import graded_findings as graded
 from support.audit_ledger import START, make_author, make_validator
 from verdict import record

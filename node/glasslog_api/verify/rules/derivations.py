@@ -16,9 +16,9 @@ from glasslog_api.verify.start.facts import list_runs, summarize
 from glasslog_artifacts.files.locations import Location, resolve
 from glasslog_artifacts.weights.model_digests import ModelMeasurement, measure
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_lab._derivation.export_matching import count_constants
-from glasslog_lab._derivation.model_linking import Weights, redo
-from glasslog_lab._derivation.recipe import Recipe
+from glasslog_lab.derivation.export_matching import count_constants
+from glasslog_lab.derivation.model_linking import Weights, redo
+from glasslog_lab.derivation.recipe import Recipe
 
 
 def recompute_derivations(

@@ -29,14 +29,14 @@ from glasslog_api.verify.search.download_search import DownloadSearch
 from glasslog_api.verify.search.evidence import Evidence, Wanted
 from glasslog_api.verify.search.log_search import LogSearch
 from glasslog_host.errors import OperatingError
-from glasslog_reader._log_view import LogView
-from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching.log_entry import Entry, is_publisher
-from glasslog_reader._searching.query import Query
-from glasslog_reader._seen_log import SeenLog
-from glasslog_reader._trusted_examiners import check_trust
-from glasslog_reader._verdict_claims import VerdictStore
-from glasslog_reader._witnessing.witnessed_log import LaggingWitnessError
+from glasslog_reader.log_view import LogView
+from glasslog_reader.lookup import Lookup
+from glasslog_reader.searching.log_entry import Entry, is_publisher
+from glasslog_reader.searching.query import Query
+from glasslog_reader.seen_log import SeenLog
+from glasslog_reader.trusted_examiners import check_trust
+from glasslog_reader.verdict_claims import VerdictStore
+from glasslog_reader.witnessing.witnessed_log import LaggingWitnessError
 
 _OBJECTING_TYPES = frozenset(
     uri for kind in (CompromiseNotice, Admission, Replay, GradedFinding) for uri in kind.type_uris()

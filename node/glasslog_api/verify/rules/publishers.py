@@ -13,7 +13,7 @@ from glasslog.predicates.release import Release
 from glasslog.publishers.registry import Registry
 from glasslog.publishers.statements import sponsor_of, unwrap, verify_publisher_entry
 from glasslog_api.verify.result import Reason
-from glasslog_reader._searching.log_entry import Entry, is_publisher
+from glasslog_reader.searching.log_entry import Entry, is_publisher
 
 if TYPE_CHECKING:
     from glasslog.bundle.verifier import Verified

@@ -20,7 +20,7 @@ from glasslog_api.verify.search.evidence import Attested, Evidence, Wanted
 from glasslog_api.verify.start.facts import list_evaluations
 from glasslog_host.errors import refuse
 from glasslog_host.text_files import quote
-from glasslog_reader._trusted_examiners import read_trust
+from glasslog_reader.trusted_examiners import read_trust
 
 if TYPE_CHECKING:
     from glasslog_api.verify.rules.rule_conditions import RuleConditions

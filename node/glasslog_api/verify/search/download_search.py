@@ -29,10 +29,10 @@ from glasslog_api.verify.search.log_search import LogSearch
 from glasslog_api.verify.search.proof_file import locate_proof, read_proof, read_signed_checkpoint
 from glasslog_host.errors import ForkedError, refuse
 from glasslog_host.text_files import quote
-from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching.log_entry import Entry, is_publisher, select
-from glasslog_reader._seen_log import SeenLog
+from glasslog_reader.entry_claims import make_claims
+from glasslog_reader.lookup import Lookup
+from glasslog_reader.searching.log_entry import Entry, is_publisher, select
+from glasslog_reader.seen_log import SeenLog
 
 _FILES_SEARCHED = 32  # each costs a shard of every range of the index
 

@@ -13,9 +13,9 @@ from glasslog_api.verify.rules.publishers import is_by
 from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_api.verify.search.evidence import Evidence, ListAbsent, Wanted
 from glasslog_api.verify.search.log_search import LogSearch
-from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching.log_entry import Entry, select
+from glasslog_reader.entry_claims import make_claims
+from glasslog_reader.lookup import Lookup
+from glasslog_reader.searching.log_entry import Entry, select
 
 
 class EntrySearch(LogSearch):

@@ -11,10 +11,10 @@ from glasslog.claims.index.attestation_index import Claims
 from glasslog.claims.index.logged_pins import LoggedPin
 from glasslog.claims.index.logged_releases import LoggedRelease
 from glasslog.ledger.independence import Independence
-from glasslog_reader._searching.log_entry import Entry
+from glasslog_reader.searching.log_entry import Entry
 
 if TYPE_CHECKING:
-    from glasslog_reader._verdict_claims import VerdictStore
+    from glasslog_reader.verdict_claims import VerdictStore
 
 Attested: TypeAlias = LoggedRelease | LoggedPin
 """A release or a pin, with which a download can be compared."""

@@ -22,10 +22,10 @@ from glasslog.reconfiguration.former_authors import note_former_authors
 from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_api.verify.search.evidence import Attested, Evidence, Wanted
 from glasslog_host.on_demand_node import is_own_current_store
-from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching.log_entry import Entry
-from glasslog_reader._seen_log import SeenLog
-from glasslog_reader._verdict_claims import VerdictStore
+from glasslog_reader.lookup import Lookup
+from glasslog_reader.searching.log_entry import Entry
+from glasslog_reader.seen_log import SeenLog
+from glasslog_reader.verdict_claims import VerdictStore
 
 
 class LogSearch(ABC):

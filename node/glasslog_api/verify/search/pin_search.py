@@ -17,8 +17,8 @@ from glasslog_api.verify.rules.requirements import Requirements
 from glasslog_artifacts.files.locations import Location, find_in_cache, find_snapshot_pin
 from glasslog_host.shell_commands import format_command
 from glasslog_host.text_files import quote
-from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching.log_entry import Entry, select
+from glasslog_reader.lookup import Lookup
+from glasslog_reader.searching.log_entry import Entry, select
 
 _NAMES_SHOWN = 5
 

@@ -39,8 +39,8 @@ from glasslog_api.verify.search.pinned_references import PinnedReference, list_p
 from glasslog_artifacts.hub.hub_addresses import DEFAULT_BRANCH, find_hub_repository, parse_hub_url
 from glasslog_artifacts.model_layout import is_metadata
 from glasslog_host.errors import OperatingError
-from glasslog_reader._lookup import Lookup
-from glasslog_reader._searching.log_entry import Entry
+from glasslog_reader.lookup import Lookup
+from glasslog_reader.searching.log_entry import Entry
 
 _COMMIT_DIGITS = re.compile("[0-9a-f]{7,40}")
 _NEEDS_FILES = Reason(Code.OUTSIDE_REFERENCE.value, "only its files show whether a rule allows it", "verify the model")

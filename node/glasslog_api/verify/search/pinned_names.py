@@ -16,8 +16,8 @@ from glasslog_artifacts.hub.hub_addresses import REPOSITORY_NAME
 from glasslog_artifacts.hub.hub_errors import Failure, Foreign, is_gone
 from glasslog_artifacts.model_layout import PROOF_NAME
 from glasslog_host.errors import OperatingError
-from glasslog_reader._searching.log_entry import Entry, select
-from glasslog_reader._searching.query import SUBJECT_ROLES, Query
+from glasslog_reader.searching.log_entry import Entry, select
+from glasslog_reader.searching.query import SUBJECT_ROLES, Query
 
 Pins: TypeAlias = list[tuple[Entry, Pin]]
 

@@ -35,8 +35,8 @@ from glasslog_artifacts.files.locations import Location
 from glasslog_artifacts.files.placeholder_files import recognise, recognise_pointer
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import read_small
-from glasslog_reader._entry_claims import make_claims
-from glasslog_reader._trust_files import load_policy
+from glasslog_reader.entry_claims import make_claims
+from glasslog_reader.trust_files import load_policy
 
 _FETCH_RAW = "download the raw file (on the Hub, from /resolve/ and not /blob/), signing in if that is required"
 _CHECK_OUT_RAW = (
@@ -108,7 +108,7 @@ def _decode(data: bytes) -> ModelProof:
     try:
         return ModelProof.decode(data)
     except DecodeError as error:
-        from glasslog_reader._sources.git_checkout import has_converted_checkpoint  # its package loads the log readers
+        from glasslog_reader.sources.git_checkout import has_converted_checkpoint  # its package loads the log readers
 
         if (pointer := recognise_pointer(data)) is not None:
             fact, cure = f"it is {pointer.what}", pointer.next_step.partition(", or ")[0]

@@ -11,14 +11,14 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from glasslog.weights.tensors import Tensor, content_root
-from glasslog_lab.recorder._digests import State, read_state
-from glasslog_lab.recorder._exit_report import print_warning
 from glasslog_lab.recorder._form_lists import AVERAGE, FormLists, read_forms, write_forms
-from glasslog_lab.recorder._journal import read_journal
 from glasslog_lab.recorder._pytorch.devices import on_host
 from glasslog_lab.recorder._pytorch.module_inspection import find_ties, list_tensors
 from glasslog_lab.recorder._pytorch.moving_average import MovingAverage, has_room, is_within_rounding
 from glasslog_lab.recorder._pytorch.weight_copies import WeightCopy, find_copies, locate
+from glasslog_lab.recorder.digests import State, read_state
+from glasslog_lab.recorder.exit_report import print_warning
+from glasslog_lab.recorder.journal import read_journal
 
 if TYPE_CHECKING:
     from glasslog_lab.recorder._pytorch.model_tracker import Training

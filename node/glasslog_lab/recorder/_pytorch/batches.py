@@ -14,12 +14,12 @@ from typing import Any, NamedTuple
 
 from glasslog.custody.run_records import LOSS, ROWS, SHUFFLED
 from glasslog_host.errors import OperatingError
-from glasslog_lab.recorder._data_order import FORMAT, MicroBatch, OrderFile, commit_batch
-from glasslog_lab.recorder._environment import BATCH_FORMAT, BATCH_LINKS, JOINED_CALLS, STEP_RULE
 from glasslog_lab.recorder._pytorch.devices import is_capturing, on_host, read_later
 from glasslog_lab.recorder._pytorch.loaders import Loaded, Pass, find_tensors, hash_tensors
 from glasslog_lab.recorder._pytorch.step_hooks import HOOKS, watch_training
 from glasslog_lab.recorder._recording import Recorder
+from glasslog_lab.recorder.data_order import FORMAT, MicroBatch, OrderFile, commit_batch
+from glasslog_lab.recorder.environment import BATCH_FORMAT, BATCH_LINKS, JOINED_CALLS, STEP_RULE
 
 __all__ = ["Inputs", "watch_training"]
 

@@ -16,8 +16,8 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any, ClassVar
 
-from glasslog_lab.recorder._digests import Memory, new_hasher
 from glasslog_lab.recorder._pytorch.module_inspection import list_tensors
+from glasslog_lab.recorder.digests import Memory, new_hasher
 
 READER_THREAD = "glasslog-hashing"  # threads of this name may read from a device
 _READER_SECONDS_MAX = 600

@@ -10,10 +10,10 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from glasslog_lab.recorder._digests import Deferred, State
-from glasslog_lab.recorder._exit_report import print_warning
 from glasslog_lab.recorder._pytorch.ranks import Ranks
 from glasslog_lab.recorder._pytorch.weight_samples import Sampler, hash_saved, read_samples
+from glasslog_lab.recorder.digests import Deferred, State
+from glasslog_lab.recorder.exit_report import print_warning
 
 _SECONDS_MAX = 25.0  # the other ranks wait 30 s, and much longer would let their collective calls time out
 

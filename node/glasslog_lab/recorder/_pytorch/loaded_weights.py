@@ -22,8 +22,8 @@ from types import ModuleType
 from typing import Any, NamedTuple, cast
 
 from glasslog_artifacts.model_layout import PROOF_NAME
-from glasslog_lab.recorder._artifact_locations import PIPELINE_INDEX, locate_pretrained, read_last_write
-from glasslog_lab.recorder._exit_report import note
+from glasslog_lab.recorder.artifact_locations import PIPELINE_INDEX, locate_pretrained, read_last_write
+from glasslog_lab.recorder.exit_report import note
 
 LOADERS = {  # by module: the function that loads weights, and the name of its first argument
     "torch": ("load", "f"),

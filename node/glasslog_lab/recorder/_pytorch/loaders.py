@@ -17,9 +17,9 @@ from itertools import count, pairwise
 from typing import Any, cast
 
 from glasslog.encoding import codec
-from glasslog_lab.recorder._digests import new_hasher
 from glasslog_lab.recorder._pytorch.devices import on_host
 from glasslog_lab.recorder._pytorch.module_inspection import list_tensors
+from glasslog_lab.recorder.digests import new_hasher
 
 BATCHES_MAX = 1024  # kept per pass; a batch that is consumed later than that has no indices
 _PASSES_MAX = 8

@@ -11,10 +11,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from glasslog_lab.recorder._checkpoint_files import commit_checkpoint
-from glasslog_lab.recorder._digests import Deferred, Later, State, join_states, read_state
-from glasslog_lab.recorder._environment import BUDGET, JOINED_CALLS, SAME_RUN, STEP_RULE, TIED, UNWATCHED, WEIGHTS
-from glasslog_lab.recorder._exit_report import print_warning
 from glasslog_lab.recorder._journal_writer import OVERFLOW, MergeHeads
 from glasslog_lab.recorder._pytorch import deepspeed
 from glasslog_lab.recorder._pytorch.batches import Inputs
@@ -40,6 +36,10 @@ from glasslog_lab.recorder._pytorch.unrecorded_training import UnseenUpdates
 from glasslog_lab.recorder._pytorch.weight_hashing import Result, Weights, describe_change
 from glasslog_lab.recorder._recording import Recorder
 from glasslog_lab.recorder._run_summary import ClosedRun
+from glasslog_lab.recorder.checkpoint_files import commit_checkpoint
+from glasslog_lab.recorder.digests import Deferred, Later, State, join_states, read_state
+from glasslog_lab.recorder.environment import BUDGET, JOINED_CALLS, SAME_RUN, STEP_RULE, TIED, UNWATCHED, WEIGHTS
+from glasslog_lab.recorder.exit_report import print_warning
 
 _TIED_MAX = 30_000  # the start record has a size limit
 _GROUPS_MAX = 16

@@ -16,8 +16,8 @@ from typing import Any
 
 from glasslog_artifacts.weights.readers.dtypes import TORCH_DTYPES
 from glasslog_artifacts.weights.readers.torch_tensors import unpack_type
-from glasslog_lab.recorder._digests import Memory, new_hasher
 from glasslog_lab.recorder._pytorch import deepspeed
+from glasslog_lab.recorder.digests import Memory, new_hasher
 
 _CAST_ELEMENTS = 1 << 20  # cast at a time, so that a large tensor is never copied whole
 _INSIDE = {

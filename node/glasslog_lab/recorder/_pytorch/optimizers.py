@@ -15,7 +15,6 @@ from inspect import currentframe
 from types import FrameType
 from typing import Any, NamedTuple
 
-from glasslog_lab.recorder._digests import root_of
 from glasslog_lab.recorder._pytorch import deepspeed
 from glasslog_lab.recorder._pytorch.devices import is_capturing, on_host
 from glasslog_lab.recorder._pytorch.module_inspection import (
@@ -26,6 +25,7 @@ from glasslog_lab.recorder._pytorch.module_inspection import (
     outside_compiler,
 )
 from glasslog_lab.recorder._pytorch.step_hooks import HOOKS, patch
+from glasslog_lab.recorder.digests import root_of
 
 Listener = Callable[[Any], None]
 _MODULE = "torch.optim.optimizer"

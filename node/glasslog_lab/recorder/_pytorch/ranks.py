@@ -19,7 +19,6 @@ from typing import Any
 from weakref import ref
 
 from glasslog.custody import merge_ranks
-from glasslog_lab.recorder._digests import Memory, State
 from glasslog_lab.recorder._pytorch.module_inspection import ESCAPES, SAVED_ONLY, find_sharding, is_copied
 from glasslog_lab.recorder._pytorch.rank_messages import CLOSE, START, STEP, WAIT_SECONDS, LostError, Mailbox, pause
 from glasslog_lab.recorder._pytorch.shard_layout import (
@@ -35,6 +34,7 @@ from glasslog_lab.recorder._pytorch.shard_layout import (
     read_sharded,
     summarize_part,
 )
+from glasslog_lab.recorder.digests import Memory, State
 
 _START_SECONDS = 30.0
 _NOTICE_SECONDS = 0.1  # how long before a step the other ranks hear that it is due

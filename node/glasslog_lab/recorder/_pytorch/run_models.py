@@ -11,16 +11,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from glasslog.predicates.training import ModelRole
-from glasslog_lab.recorder._artifact_locations import (
-    BaseInput,
-    OtherModel,
-    RunInputs,
-    locate_pretrained,
-    read_inputs,
-    read_last_write,
-)
-from glasslog_lab.recorder._exit_report import print_warning
-from glasslog_lab.recorder._journal import read_start
 from glasslog_lab.recorder._journal_choice import OriginTest
 from glasslog_lab.recorder._kit_capture import ignore_reads
 from glasslog_lab.recorder._pytorch.loaded_weights import (
@@ -33,6 +23,16 @@ from glasslog_lab.recorder._pytorch.loaded_weights import (
 )
 from glasslog_lab.recorder._pytorch.module_inspection import list_modules
 from glasslog_lab.recorder._start_origin import RunHistory, describe_models, describe_origin, read_history
+from glasslog_lab.recorder.artifact_locations import (
+    BaseInput,
+    OtherModel,
+    RunInputs,
+    locate_pretrained,
+    read_inputs,
+    read_last_write,
+)
+from glasslog_lab.recorder.exit_report import print_warning
+from glasslog_lab.recorder.journal import read_start
 
 if TYPE_CHECKING:
     from glasslog_lab.recorder._pytorch.model_tracker import Training

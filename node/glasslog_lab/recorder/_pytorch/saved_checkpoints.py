@@ -23,17 +23,17 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Protocol
 from glasslog.custody import Event, EventKind
 from glasslog_artifacts.weights.zero_checkpoints import is_zero_3
 from glasslog_host.errors import OperatingError
-from glasslog_lab.recorder._artifact_locations import RunInputs, add_inputs
 from glasslog_lab.recorder._buffered_saves import BufferedSaves
-from glasslog_lab.recorder._checkpoint_files import FileDigest, compute_root, hash_file, write_manifest
-from glasslog_lab.recorder._digests import Deferred, State
-from glasslog_lab.recorder._exit_report import note, print_warning
 from glasslog_lab.recorder._journal_writer import Draft, MergeHeads, Writer
 from glasslog_lab.recorder._pytorch.rank_messages import LostError
 from glasslog_lab.recorder._pytorch.weight_hashing import SLOWEST_BYTES_PER_SECOND, WAIT_SECONDS, Weights
 from glasslog_lab.recorder._pytorch.weight_samples import Mark, Sample, Sampler, hash_saved, mark_tensors, read_samples
 from glasslog_lab.recorder._saved_files import OwnFolders, Stamp, check_unchanged, move, stamp_files
-from glasslog_lab.recorder._tensor_lists import SavedState, write_state
+from glasslog_lab.recorder.artifact_locations import RunInputs, add_inputs
+from glasslog_lab.recorder.checkpoint_files import FileDigest, compute_root, hash_file, write_manifest
+from glasslog_lab.recorder.digests import Deferred, State
+from glasslog_lab.recorder.exit_report import note, print_warning
+from glasslog_lab.recorder.tensor_lists import SavedState, write_state
 
 if TYPE_CHECKING:
     from glasslog_lab.recorder._pytorch.ranks import Ranks

@@ -22,14 +22,14 @@ from pathlib import Path
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, cast
 
-from glasslog_lab.recorder._artifact_locations import RunInputs
-from glasslog_lab.recorder._exit_report import note, print_warning
 from glasslog_lab.recorder._form_lists import FormLists, write_forms
 from glasslog_lab.recorder._pytorch.averaged_copies import SEARCHED_STEPS, AveragedCopies, list_digests, list_half_types
 from glasslog_lab.recorder._pytorch.module_inspection import list_tensors
 from glasslog_lab.recorder._pytorch.saved_checkpoints import Save
 from glasslog_lab.recorder._pytorch.step_hooks import patch
 from glasslog_lab.recorder._pytorch.weight_copies import locate
+from glasslog_lab.recorder.artifact_locations import RunInputs
+from glasslog_lab.recorder.exit_report import note, print_warning
 
 if TYPE_CHECKING:
     from glasslog_lab.recorder._pytorch.model_tracker import Training

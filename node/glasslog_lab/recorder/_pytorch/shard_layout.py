@@ -12,7 +12,6 @@ from math import prod
 from typing import Any, NamedTuple
 
 from glasslog_artifacts.weights.readers.dtypes import TORCH_DTYPES
-from glasslog_lab.recorder._digests import WIDE_FLOATS, Form, Memory, State, make_prefix, make_state
 from glasslog_lab.recorder._pytorch.module_inspection import (
     INTERLEAVED,
     MODEL_PARALLEL,
@@ -22,6 +21,7 @@ from glasslog_lab.recorder._pytorch.module_inspection import (
     list_tensors,
 )
 from glasslog_lab.recorder._subtrees import combine, summarize
+from glasslog_lab.recorder.digests import WIDE_FLOATS, Form, Memory, State, make_prefix, make_state
 
 _WRAPPERS = re.compile(r"_(fsdp|checkpoint)_wrapped_module\.")  # their hooks drop these from a checkpoint's names
 

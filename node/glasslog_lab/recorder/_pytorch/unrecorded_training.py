@@ -6,10 +6,10 @@ from collections.abc import Callable
 from typing import Any
 
 from glasslog_host.errors import OperatingError
-from glasslog_lab.recorder._exit_report import print_warning
 from glasslog_lab.recorder._pytorch.devices import is_capturing, read_sample
 from glasslog_lab.recorder._pytorch.module_inspection import INTERLEAVED, NOT_GATHERED, PIPELINE, ZERO_3, list_tensors
 from glasslog_lab.recorder._pytorch.step_hooks import HOOKS
+from glasslog_lab.recorder.exit_report import print_warning
 
 _SAMPLED_MAX = 4  # parameters
 _CANNOT_CITE = "The saved model cannot be published with this run"

@@ -26,12 +26,12 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from glasslog_artifacts.weights.quantization_state import find_quantization_state
 from glasslog_lab.recorder._budget import Budget
-from glasslog_lab.recorder._digests import Form, Memory, State, make_state, read_state, rename_prefix
 from glasslog_lab.recorder._pytorch import bitsandbytes
 from glasslog_lab.recorder._pytorch.devices import READER_THREAD, Snapshot, on_host, read_sample
 from glasslog_lab.recorder._pytorch.module_inspection import find_ties, hash_as_bfloat16, list_tensors
 from glasslog_lab.recorder._pytorch.rank_messages import SAVE, STEP
 from glasslog_lab.recorder._pytorch.shard_layout import read_together
+from glasslog_lab.recorder.digests import Form, Memory, State, make_state, read_state, rename_prefix
 
 if TYPE_CHECKING:
     from glasslog_lab.recorder._pytorch.ranks import Ranks

@@ -18,10 +18,10 @@ from typing import Any, NamedTuple
 from glasslog_artifacts.weights.readers.dtypes import BITS, TORCH_DTYPES
 from glasslog_artifacts.weights.tensor_access import find_tensors
 from glasslog_artifacts.weights.zero_checkpoints import find_partitioned, is_zero_3
-from glasslog_lab.recorder._digests import WIDE_FLOATS, Form, State, make_prefix, make_state, new_hasher
 from glasslog_lab.recorder._pytorch.devices import read_sample
 from glasslog_lab.recorder._pytorch.module_inspection import list_tensors
 from glasslog_lab.recorder._pytorch.shard_layout import FlatRange, read_sharded
+from glasslog_lab.recorder.digests import WIDE_FLOATS, Form, State, make_prefix, make_state, new_hasher
 
 _PROBES_MAX = 32  # parameters that are sampled after every step, at about 10 µs each
 _WRAPPERS = re.compile(r"(?<![^.])(?:_orig_mod|_checkpoint_wrapped_module)\.")

@@ -57,7 +57,7 @@ def _install() -> None:
     except ImportError as error:
         _report(f"{python}, and has no blake3 that it can load: {error}", f"{sys.executable} -m pip install blake3")
         return
-    from glasslog_lab.recorder._launch import install
+    from glasslog_lab.recorder.launch import install
 
     install()
 

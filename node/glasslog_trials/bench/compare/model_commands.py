@@ -21,10 +21,10 @@ from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import TENSORS
 from glasslog.predicates.fingerprint import MatrixSize, WeightFingerprint
 from glasslog_host.on_demand_node import using_node
-from glasslog_lab._detection.fingerprint.attestations import METHOD
-from glasslog_lab._detection.fingerprint.extraction import MATRICES_MAX, PUBLIC
-from glasslog_lab._detection.fingerprint.simhash import EPOCH, TAKEN, count_signs
 from glasslog_lab.client import Client
+from glasslog_lab.detection.fingerprint.attestations import METHOD
+from glasslog_lab.detection.fingerprint.extraction import MATRICES_MAX, PUBLIC
+from glasslog_lab.detection.fingerprint.simhash import EPOCH, TAKEN, count_signs
 from glasslog_trials.bench.compare.process_cost import run
 from glasslog_trials.bench.compare.result_types import (
     BenchSettings,

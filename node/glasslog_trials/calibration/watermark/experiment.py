@@ -14,7 +14,7 @@ from numpy.typing import NDArray
 from glasslog.detection.watermark.g_value_scoring import TEXT_LAYERS, correlate
 from glasslog.detection.watermark.token_pair_score_table import Table
 from glasslog_host.files.file_io import cannot_write, read_small, write_atomically
-from glasslog_lab._detection.watermark.pair_scores import Passage, Scores, Tokens, measure_passages
+from glasslog_lab.detection.watermark.pair_scores import Passage, Scores, Tokens, measure_passages
 from glasslog_trials.calibration.watermark.model_training import LEARNT_FIRST, LEARNT_LAST, PROMPT, ModelFactory
 from glasslog_trials.calibration.watermark.null_distribution import list_wrong_keys, score_keys
 from glasslog_trials.calibration.watermark.results import (

@@ -14,9 +14,9 @@ from numpy.typing import NDArray
 
 from glasslog.detection.watermark.g_value_scoring import TEXT_LAYERS, derive_key
 from glasslog_host.files.file_io import write_atomically
-from glasslog_lab._detection.watermark.key_file import ServingKey
-from glasslog_lab._detection.watermark.logits_update import Watermarker
-from glasslog_lab._detection.watermark.token_eligibility import SequenceState, Vocabulary
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.logits_update import Watermarker
+from glasslog_lab.detection.watermark.token_eligibility import SequenceState, Vocabulary
 from glasslog_trials.calibration.watermark.results import (
     COOLED,
     REWRITTEN,

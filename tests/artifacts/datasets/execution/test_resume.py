@@ -20,7 +20,7 @@ from glasslog_artifacts.datasets.execution.execution_options import ExecutionOpt
 from glasslog_artifacts.datasets.execution.scheduler import TaskResult
 from glasslog_artifacts.datasets.index import sorting
 from glasslog_host.files.locks import hold_lock
-from glasslog_lab._formats.croissant_input import open_croissant
+from glasslog_lab.formats.croissant_input import open_croissant
 from support.chunked_datasets import make_lines, measure_all, shrink, write_folder
 
 _ANEW = "starting over instead of resuming an earlier run: "

@@ -18,9 +18,9 @@ import tenacity
 
 from glasslog.detection.watermark.keyless_detection import digest_day
 from glasslog_host.errors import OperatingError
-from glasslog_lab._detection.watermark.api_client import SAMPLES_MAX, ApiEndpoint, collect_outputs, open_client
-from glasslog_lab._detection.watermark.model_outputs import SavedOutputs, read_output, read_usable_outputs
-from glasslog_lab._detection.watermark.plan_settings import Settings
+from glasslog_lab.detection.watermark.api_client import SAMPLES_MAX, ApiEndpoint, collect_outputs, open_client
+from glasslog_lab.detection.watermark.model_outputs import SavedOutputs, read_output, read_usable_outputs
+from glasslog_lab.detection.watermark.plan_settings import Settings
 from support.command_line import invoke
 from support.web_server import Reply, run_server
 

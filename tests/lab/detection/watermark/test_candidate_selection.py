@@ -13,9 +13,9 @@ from typer.testing import Result
 
 from glasslog.detection.watermark.g_value_scoring import derive_g_value
 from glasslog_host.errors import OperatingError
-from glasslog_lab._detection.watermark.key_file import ServingKey
-from glasslog_lab._detection.watermark.label_and_dataset_watermarking import find_difference
-from glasslog_lab._detection.watermark.measurement_plan import Choice, read_plan
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.label_and_dataset_watermarking import find_difference
+from glasslog_lab.detection.watermark.measurement_plan import Choice, read_plan
 from support.command_line import invoke
 
 RECORDS = 40

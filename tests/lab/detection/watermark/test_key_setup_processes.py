@@ -25,19 +25,19 @@ from glasslog.predicates.base import Predicate
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.watermark import Beacon, WatermarkCommitment, WatermarkPlan, WatermarkSecret
-from glasslog_cli.publish.beacon import list_beacons, open_own_log
+from glasslog_cli.node.beacon import list_beacons, open_own_log
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.file_io import write_private
-from glasslog_lab._detection.watermark import key_setup
-from glasslog_lab._detection.watermark.key_file import ServingKey
-from glasslog_lab._detection.watermark.randomness_beacon_publisher import (
+from glasslog_lab.client import Client
+from glasslog_lab.detection.watermark import key_setup
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.randomness_beacon_publisher import (
     PERIOD_MS,
     BeaconEntry,
     publish_hourly,
     submit_beacon,
 )
-from glasslog_lab._sealing.vault import Vault
-from glasslog_lab.client import Client
+from glasslog_lab.sealing.vault import Vault
 from glasslog_store import Store
 from glasslog_trials import testnet as testnets
 from support.command_line import run_command

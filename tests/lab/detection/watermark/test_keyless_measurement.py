@@ -15,15 +15,15 @@ from glasslog.detection.watermark.g_value_scoring import apply_tournament, deriv
 from glasslog.detection.watermark.keyless_detection import KeylessResult, digest_day, evaluate, skip_day_check, sum_fits
 from glasslog.encoding.statement import from_json
 from glasslog.predicates.usage_terms_and_reports import ApiUsage
-from glasslog_lab._detection.watermark.key_file import ServingKey
-from glasslog_lab._detection.watermark.keyless_measurement import (
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.keyless_measurement import (
     KeylessMeasurement,
     SamplingDistribution,
     TokenizedOutput,
 )
-from glasslog_lab._detection.watermark.logits_update import Watermarker
-from glasslog_lab._detection.watermark.pair_scores import Passage, Scores, Tokens
-from glasslog_lab._detection.watermark.token_eligibility import SequenceState, Vocabulary
+from glasslog_lab.detection.watermark.logits_update import Watermarker
+from glasslog_lab.detection.watermark.pair_scores import Passage, Scores, Tokens
+from glasslog_lab.detection.watermark.token_eligibility import SequenceState, Vocabulary
 from support.command_line import invoke
 
 pytestmark = pytest.mark.extended

@@ -11,10 +11,10 @@ import pytest
 
 from glasslog.detection.watermark.g_value_scoring import apply_tournament, derive_g_values
 from glasslog_host.errors import OperatingError
-from glasslog_lab._detection.watermark import logits_update
-from glasslog_lab._detection.watermark.key_file import ServingKey
-from glasslog_lab._detection.watermark.logits_update import Watermarker
-from glasslog_lab._detection.watermark.token_eligibility import SequenceState, Vocabulary
+from glasslog_lab.detection.watermark import logits_update
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.logits_update import Watermarker
+from glasslog_lab.detection.watermark.token_eligibility import SequenceState, Vocabulary
 
 numpy: Any = pytest.importorskip("numpy", reason="numpy is not installed")
 

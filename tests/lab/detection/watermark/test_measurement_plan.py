@@ -16,9 +16,9 @@ from glasslog.predicates.field_types import TENSORS, Commitment
 from glasslog.predicates.model import Model
 from glasslog.predicates.watermark import WatermarkPlan
 from glasslog_host.errors import OperatingError
-from glasslog_lab._detection.watermark.measurement_plan import Choice, attest_plan, list_differences, read_plan
-from glasslog_lab._detection.watermark.plan_settings import Settings, SuspectList
-from glasslog_lab._sealing.vault import Vault
+from glasslog_lab.detection.watermark.measurement_plan import Choice, attest_plan, list_differences, read_plan
+from glasslog_lab.detection.watermark.plan_settings import Settings, SuspectList
+from glasslog_lab.sealing.vault import Vault
 from support.command_line import run_command
 
 TOKENIZER = json.dumps({"version": "1.0", "model": {"type": "WordLevel", "vocab": {"a": 0}}})

@@ -8,12 +8,12 @@ import numpy as np
 import pytest
 
 from glasslog.detection.watermark.g_value_scoring import derive_g_values
-from glasslog_lab._detection.watermark.key_file import ServingKey
-from glasslog_lab._detection.watermark.logits_update import Watermarker
-from glasslog_lab._detection.watermark.owner_candidates import find_watermarked
-from glasslog_lab._detection.watermark.owner_score import Preferences, ScoredPairs, score_pairs
-from glasslog_lab._detection.watermark.pair_scores import compare, softmax
-from glasslog_lab._detection.watermark.token_eligibility import SequenceState, Vocabulary
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.logits_update import Watermarker
+from glasslog_lab.detection.watermark.owner_candidates import find_watermarked
+from glasslog_lab.detection.watermark.owner_score import Preferences, ScoredPairs, score_pairs
+from glasslog_lab.detection.watermark.pair_scores import compare, softmax
+from glasslog_lab.detection.watermark.token_eligibility import SequenceState, Vocabulary
 
 pytestmark = pytest.mark.filterwarnings("error")
 KEY = sha256(b"served").digest()

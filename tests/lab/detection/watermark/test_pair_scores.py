@@ -15,8 +15,8 @@ from hypothesis import strategies as st
 
 from glasslog.detection.watermark.g_value_scoring import apply_tournament, correlate, derive_g_value, derive_g_values
 from glasslog.detection.watermark.token_pair_score_table import Table, make_table
-from glasslog_lab._detection.watermark.label_preference_scores import compute_log_odds
-from glasslog_lab._detection.watermark.pair_scores import PairSums, Passage, Scores, Tokens, measure_passages
+from glasslog_lab.detection.watermark.label_preference_scores import compute_log_odds
+from glasslog_lab.detection.watermark.pair_scores import PairSums, Passage, Scores, Tokens, measure_passages
 from glasslog_lab.watermark.classifier_labels import tabulate_choices
 from support.example_counts import few
 

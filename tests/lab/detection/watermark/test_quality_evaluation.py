@@ -13,8 +13,8 @@ import pytest
 from glasslog.detection.watermark.g_value_scoring import derive_g_values
 from glasslog_artifacts.datasets.options import ReaderNotes
 from glasslog_host.errors import OperatingError
-from glasslog_lab._detection.watermark.key_file import ServingKey
-from glasslog_lab._detection.watermark.quality_evaluation import (
+from glasslog_lab.detection.watermark.key_file import ServingKey
+from glasslog_lab.detection.watermark.quality_evaluation import (
     EntropyTotals,
     Quality,
     Task,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from glasslog_lab._detection.watermark.key_setup import wait_for_beacon
-from glasslog_lab._detection.watermark.randomness_beacon_publisher import BeaconEntry, BeaconSearch, find_first_beacon
+from glasslog_lab.detection.watermark.key_setup import wait_for_beacon
+from glasslog_lab.detection.watermark.randomness_beacon_publisher import BeaconEntry, BeaconSearch, find_first_beacon
 
 
 def make(index: int, name: int, previous: int | None, seen: int | None = None) -> BeaconEntry:

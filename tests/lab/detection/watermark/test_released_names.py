@@ -9,10 +9,10 @@ from unittest.mock import patch
 
 import pytest
 
-from glasslog_lab._detection.watermark.logits_update import Watermarker
-from glasslog_lab._detection.watermark.token_eligibility import Vocabulary
 from glasslog_lab.coins import choices, picking
 from glasslog_lab.coins.huggingface import CoinsProcessor
+from glasslog_lab.detection.watermark.logits_update import Watermarker
+from glasslog_lab.detection.watermark.token_eligibility import Vocabulary
 from glasslog_lab.watermark import classifier_labels, vllm
 
 

@@ -26,11 +26,11 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.schema import dump_record
 from glasslog_host.errors import OperatingError
-from glasslog_lab._detection.watermark.api_client import ApiEndpoint, collect_outputs
-from glasslog_lab._detection.watermark.measurement_plan import attest_plan, read_plan
-from glasslog_lab._detection.watermark.model_outputs import read_usable_outputs
-from glasslog_lab._detection.watermark.plan_settings import Settings
-from glasslog_lab._sealing.vault import Vault
+from glasslog_lab.detection.watermark.api_client import ApiEndpoint, collect_outputs
+from glasslog_lab.detection.watermark.measurement_plan import attest_plan, read_plan
+from glasslog_lab.detection.watermark.model_outputs import read_usable_outputs
+from glasslog_lab.detection.watermark.plan_settings import Settings
+from glasslog_lab.sealing.vault import Vault
 from support.command_line import invoke
 from support.web_server import run_server
 

@@ -23,7 +23,7 @@ from glasslog.custody import (
 )
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import OperatingError
-from glasslog_lab.recorder._journal import BOUNDARY, MAGIC, RECORD, START, frame, parse_journal
+from glasslog_lab.recorder.journal import BOUNDARY, MAGIC, RECORD, START, frame, parse_journal
 from system.fuzz.mutators import mutate_bytes, mutate_cbor
 from system.fuzz.target import Target, accepted
 

@@ -17,14 +17,14 @@ from glasslog.predicates.dataset import Dataset
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.import_record import ImportRecord
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.autodetect import ImportOptions, detect, import_data
-from glasslog_lab._formats.dsse import INTOTO_PAYLOAD, dump_json, make_envelope, pae
-from glasslog_lab._formats.dsse_keys import VerifyingKey
-from glasslog_lab._formats.import_result import Checked
-from glasslog_lab._formats.oms import Manifest, Serialization, import_bundle, make_bundle, read_bundle
-from glasslog_lab._formats.safe_yaml import load_yaml
-from glasslog_lab._formats.sigstore import TrustedSigners
-from glasslog_lab._formats.to_attestations import make_attestations
+from glasslog_lab.formats.autodetect import ImportOptions, detect, import_data
+from glasslog_lab.formats.dsse import INTOTO_PAYLOAD, dump_json, make_envelope, pae
+from glasslog_lab.formats.dsse_keys import VerifyingKey
+from glasslog_lab.formats.import_result import Checked
+from glasslog_lab.formats.oms import Manifest, Serialization, import_bundle, make_bundle, read_bundle
+from glasslog_lab.formats.safe_yaml import load_yaml
+from glasslog_lab.formats.sigstore import TrustedSigners
+from glasslog_lab.formats.to_attestations import make_attestations
 from system.fuzz.mutators import mutate_json
 from system.fuzz.target import Target, accepted
 

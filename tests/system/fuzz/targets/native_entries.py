@@ -25,10 +25,10 @@ from glasslog.limits import LEAF_BYTES_MAX, STATEMENT_BYTES_MAX
 from glasslog.rule_versions import KNOWN, NEWEST, Rules
 from glasslog.search_index import search_keys
 from glasslog.search_index.shards import LARGE, SMALL, Range
-from glasslog_explorer.index_steps import REFERENCE_STEPS, choose_steps
 from glasslog_host.native_extension import derive_lookup_keys, find_entry_screen, has_native_extension
 from glasslog_store.leaf_reader import Span
 from glasslog_store.search_index import _decode_rows, _rows_of
+from glasslog_store.site.index_steps import REFERENCE_STEPS, choose_steps
 from glasslog_trials.bench.varied_attestations import VariedAttestations
 from support.dense_entries import nest
 from support.generated_entries import (

@@ -19,8 +19,8 @@ from glasslog_host.keys.key_files import Purpose, SecretKey, decode_key, decode_
 from glasslog_host.node_address import is_loopback
 from glasslog_host.text_files import pasted_lines
 from glasslog_node.config import load_config
-from glasslog_reader._checkpoint_files import check_signed_text, read_note_file
-from glasslog_reader._sources.static_tiles import TlogSource
+from glasslog_reader.checkpoint_files import check_signed_text, read_note_file
+from glasslog_reader.sources.static_tiles import TlogSource
 from glasslog_store import rollback_guard, schema, spool
 from system.fuzz import specimens
 from system.fuzz.mutators import make_line_mutator, mutate_cbor

@@ -32,7 +32,7 @@ from glasslog_artifacts.datasets.readers.csv_reader import read_table
 from glasslog_artifacts.datasets.readers.source_files import ByteStream
 from glasslog_artifacts.datasets.readers.tar import read_samples
 from glasslog_host.errors import OperatingError
-from glasslog_lab._formats.croissant_input import read_croissant
+from glasslog_lab.formats.croissant_input import read_croissant
 from system.fuzz.mutators import mutate_cbor, mutate_json
 from system.fuzz.target import Target, accepted
 

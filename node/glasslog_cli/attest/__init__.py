@@ -1,0 +1,1 @@
+"""The ``attest`` commands, which create single attestations, and import and export them."""

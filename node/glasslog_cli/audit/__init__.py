@@ -1,0 +1,1 @@
+"""The ``audit`` command, which verifies a whole copy of the log."""

@@ -1,0 +1,1 @@
+"""The ``dataset`` commands: proofs about records and texts, and estimates of overlap."""

@@ -1,1 +1,0 @@
-"""Commands that examine models, datasets and logs: ``model``, ``dataset``, ``watermark`` and ``log``."""

@@ -1,1 +1,0 @@
-"""The ``log`` commands that search, list, compare, mirror and report on a log, and manage its trust policy."""

@@ -1,0 +1,1 @@
+"""The ``model`` commands, which assess, match and compare models."""

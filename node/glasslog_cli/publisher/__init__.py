@@ -1,0 +1,1 @@
+"""The ``publisher`` commands of sponsored publishers and their sponsors."""

@@ -1,1 +1,0 @@
-"""Commands that demonstrate and benchmark glasslog on one machine."""

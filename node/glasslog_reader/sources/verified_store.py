@@ -1,0 +1,18 @@
+"""Read a node's own store through its verified reader, for whatever passes the log on to others (storage.md, S20)."""
+
+from __future__ import annotations
+
+from glasslog_reader.sources.lmdb_store import ReplicaFolder
+from glasslog_store.leaf_reader import LeafReader
+from glasslog_store.verified_reader import VerifiedLedger
+
+
+class VerifiedReplica(ReplicaFolder):
+    """A snapshot of a store whose checkpoint, entries and tiles are right, or else raise ``StoreError``."""
+
+    def __init__(self, leaves: LeafReader, *, is_live: bool = False) -> None:
+        log = leaves if isinstance(leaves, VerifiedLedger) else VerifiedLedger(leaves.environment)
+        published = log.published()  # first, so that the snapshot covers it
+        super().__init__(log, is_live=is_live)
+        self._note = None if published is None else published.note
+        self.size = log.size
