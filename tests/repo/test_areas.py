@@ -79,8 +79,8 @@ def test_file_belongs_to_its_area(file, area):
     [
         "pyproject.toml",
         "deploy/run",
-        "deploy/parts.toml",
-        "deploy/requirements.lock",
+        "deploy/tools/parts.toml",
+        "deploy/locks/runtime.lock",
         "tests/conftest.py",
         "tests/tiers.toml",
         "tests/support/waiting.py",

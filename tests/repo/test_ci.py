@@ -27,8 +27,8 @@ EXTENDED = ["system packages --extended", "test --extended", "frameworks --exten
 
 def write_project(folder, failing=""):
     (folder / ".ci").mkdir()
-    (folder / "deploy").mkdir()
-    for name in (".ci/run", "deploy/ci_summary.py"):
+    (folder / "deploy/tools").mkdir(parents=True)
+    for name in (".ci/run", "deploy/tools/ci_summary.py"):
         shutil.copy(ROOT / name, folder / name)
     (folder / ".ci/system-packages").write_text(PACKAGES)
     (folder / "deploy/run").write_text(STAGE)
@@ -65,7 +65,7 @@ def test_parts_together_run_the_stages_of_the_extended_tier_once(tmp_path):
         test_stages += list(stages)[2:]
     parts = [f"test --extended --part {part}" for part in range(1, PARTS + 1)]
     assert test_stages == [*parts, "frameworks --extended"]
-    assert (tmp_path / "build/ci/test--extended--part1.xml").exists(), "deploy/durations.py reads this name"
+    assert (tmp_path / "build/ci/test--extended--part1.xml").exists(), "deploy/tools/durations.py reads this name"
 
 
 def test_failed_part_fails_the_run(tmp_path):

@@ -25,24 +25,17 @@ from glasslog_node.network import libp2p_imports
 from support.paths import ROOT
 
 DEPLOY = ROOT / "deploy"
+LOCKS = DEPLOY / "locks"
 PINNED = re.compile(r"^([a-z0-9-]+)==(\S+)(?: ; [^\\]+)? \\$")
 HASH = re.compile(r"^    --hash=sha256:[0-9a-f]{64}( \\)?$")
-LISTS = (
-    "requirements-build",
-    "requirements",
-    "requirements-libp2p",
-    "requirements-pytest",
-    "requirements-test",
-    "requirements-check",
-    "requirements-docs",
-)
+LISTS = ("runtime", "checkout", "development", "frameworks", "stacks")  # each omits the packages of those before it
 
 
 def read_lock(name: str) -> dict[str, str]:
     """Names and versions of a list; fails on any line that is neither a pin, a hash nor a comment."""
     pins = dict[str, str]()
     open_entry = False
-    for line in (DEPLOY / f"{name}.lock").read_text().splitlines():
+    for line in (LOCKS / f"{name}.lock").read_text().splitlines():
         if open_entry:
             matched = HASH.match(line)
             assert matched, line
@@ -61,25 +54,22 @@ def test_every_declared_requirement_is_locked_to_a_version_it_allows() -> None:
     extras, groups = project["project"]["optional-dependencies"], project["dependency-groups"]
     included = extras.keys() - {"all", "s3"}
     runtime = [*project["project"]["dependencies"], *(line for extra in included for line in extras[extra])]
-    roots = (
-        groups["build"],
-        runtime,
-        groups["libp2p"],
-        groups["pytest"],
-        [*groups["test"], "s3fs"],
-        groups["check"],
-        groups["docs"],
-    )
-    declared = dict(zip(LISTS, roots, strict=True))
+    declared = {
+        "runtime": runtime,
+        "checkout": [*groups["build"], *groups["libp2p"], *groups["pytest"]],
+        "development": [*extras["s3"], *groups["test"], *groups["check"], *groups["docs"], *groups["fuzz"]],
+        "frameworks": groups["released"],
+    }
+    pins = dict[str, str]()
     for name, lines in declared.items():
-        pins = read_lock(LISTS[0]) | read_lock(name)  # a package that the build needs too is locked only there
+        pins |= read_lock(name)
         for requirement in map(Requirement, lines):
             assert requirement.specifier.contains(pins[canonicalize_name(requirement.name)]), (name, str(requirement))
 
 
 @pytest.mark.parametrize("group", ["stacks", "separate-stacks"])
 def test_the_training_stacks_are_locked_to_versions_that_their_group_allows(group: str) -> None:
-    pins = read_lock(f"requirements-{group}")
+    pins = read_lock(group)
     for requirement in map(
         Requirement, tomllib.loads((ROOT / "pyproject.toml").read_text())["dependency-groups"][group]
     ):
@@ -93,8 +83,8 @@ def test_no_distribution_is_in_two_lists() -> None:
 
 def test_what_needs_a_compiler_is_left_out_with_its_reason() -> None:
     assert not any("fastecdsa" in read_lock(name) for name in LISTS)
-    assert not {"libp2p", "s3fs"} & read_lock("requirements").keys()  # the wheel carries one, no node needs the other
-    assert re.search(r"^fastecdsa +# needs a compiler", (DEPLOY / "lock").read_text(), re.MULTILINE)
+    assert not {"libp2p", "s3fs"} & read_lock("runtime").keys()  # the wheel carries one, no node needs the other
+    assert re.search(r"^fastecdsa +# needs a compiler", (DEPLOY / "tools/lock").read_text(), re.MULTILINE)
 
 
 def test_all_is_every_extra() -> None:
@@ -115,7 +105,7 @@ def list_missing(text: str) -> set[str]:
 
 def test_node_list_is_complete_and_has_nothing_for_labs_or_reports(tmp_path: Path) -> None:
     (wheel := tmp_path / "glasslog-1-py3-none-any.whl").touch()
-    text = write_node_list(wheel, DEPLOY).read_text()
+    text = write_node_list(wheel, LOCKS).read_text()
     names = set(re.findall(r"^([a-z0-9-]+)==", text, re.MULTILINE))
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
     declared = [*project["dependencies"], *project["optional-dependencies"]["node"]]
@@ -170,12 +160,12 @@ def test_native_list_refuses_a_changed_wheel(tmp_path: Path) -> None:
     assert install_extension_as_the_image_does(tmp_path) == (1, False)
 
 
-def test_site_builder_needs_neither_the_test_nor_the_check_tools() -> None:
-    """``deploy/run docs`` skips those lists, but its own list omits the packages that they have."""
-    own = read_lock("requirements-docs")
-    needs = [Requirement(line) for name in own for line in distribution(name).requires or ()]
-    needed = {canonicalize_name(one.name) for one in needs if one.marker is None or one.marker.evaluate({"extra": ""})}
-    assert needed <= {*own, *read_lock("requirements-build"), *read_lock("requirements")}
+def test_release_list_is_complete_and_has_none_of_our_tools(tmp_path: Path) -> None:
+    (wheel := tmp_path / "glasslog-1-py3-none-any.whl").touch()
+    text = write_list(wheel, LOCKS).read_text()
+    names = set(re.findall(r"^([a-z0-9-]+)==", text, re.MULTILINE))
+    assert list_missing(text) == set()
+    assert not names & {"hatchling", "setuptools", "pytest", "hypothesis", "mypy", "playwright"}
 
 
 NODE_IMPORTS = """
@@ -220,19 +210,20 @@ def test_release_is_the_same_bytes_wherever_it_is_made(tmp_path: Path) -> None:
             shutil.copytree(ROOT / name, tree / name, ignore=left_out, copy_function=shutil.copyfile)
         (tree / "node/glasslog_explorer/node_modules/some").mkdir(parents=True)
         (tree / "node/glasslog_explorer/node_modules/some/gyp.py").touch()
-        (tree / "deploy").mkdir()
+        (tree / "deploy/tools").mkdir(parents=True)
+        (tree / "deploy/locks").mkdir()
         for name in (
             "pyproject.toml",
             "README.md",
             "LICENSE",
-            "deploy/bundle_libp2p.py",
-            "deploy/requirements-libp2p.lock",
+            "deploy/tools/bundle_libp2p.py",
+            "deploy/locks/checkout.lock",
         ):
             shutil.copyfile(ROOT / name, tree / name)
         for path in tree.rglob("*.py"):
             path.chmod(mode)
         wheel = build_wheel(tree, tmp_path / f"dist-{number}", 1_800_000_000)
-        made += [wheel.read_bytes(), write_list(wheel, DEPLOY).read_bytes()]
+        made += [wheel.read_bytes(), write_list(wheel, LOCKS).read_bytes()]
     assert made[:2] == made[2:]
     assert list_missing(made[1].decode()) == set()
     assert f"./{wheel.name} --hash=sha256:{sha256(made[0]).hexdigest()}\n".encode() in made[1]
@@ -250,7 +241,7 @@ def test_release_is_the_same_bytes_wherever_it_is_made(tmp_path: Path) -> None:
     assert write_page(wheel).read_bytes() == (ROOT / "node/glasslog_explorer/built/explorer.html").read_bytes()
 
 
-@pytest.mark.parametrize("script", ["run", "lock", "bare-debian-test"])
+@pytest.mark.parametrize("script", ["run", "tools/lock", "tools/bare-debian-test"])
 def test_script_is_posix_shell_and_executable(script: str) -> None:
     assert (DEPLOY / script).stat().st_mode & 0o111
     assert (DEPLOY / script).read_text().startswith("#!/bin/sh\n")
@@ -259,7 +250,7 @@ def test_script_is_posix_shell_and_executable(script: str) -> None:
 
 def test_an_editable_installation_compiles_the_checkout(tmp_path):
     sources = ["protocol/glasslog/crypto/merkle.py", "node/glasslog_cli/__main__.py"]
-    for name in ("pyproject.toml", "README.md", "LICENSE", "deploy/bundle_libp2p.py", *sources):
+    for name in ("pyproject.toml", "README.md", "LICENSE", "deploy/tools/bundle_libp2p.py", *sources):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(ROOT / name, tmp_path / name)
     build = "from hatchling.build import build_editable; build_editable('dist')"

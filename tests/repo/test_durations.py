@@ -35,7 +35,7 @@ def check_landing_files_are_recorded(root):
     files = sorted(path.relative_to(root).as_posix() for path in (root / "tests").rglob("test_*.py"))
     recorded = list_landing_files(read_durations(root))
     missing = [file for file in files if tiers.may_have_tests(file, "landing") and file not in recorded]
-    assert not missing, f"{DURATIONS} lacks some files. Next: python3 deploy/durations.py {' '.join(missing)}"
+    assert not missing, f"{DURATIONS} lacks some files. Next: python3 deploy/tools/durations.py {' '.join(missing)}"
 
 
 def is_stale(root, tiers, test):
@@ -61,7 +61,7 @@ def check_landing_budget(root):
     assert minutes <= LANDING_MINUTES_MAX, (
         f"By {DURATIONS}, the landing check takes {minutes:.1f} minutes, and its budget is {LANDING_MINUTES_MAX}. "
         f"The longest files are {longest}. Next: make tests quicker, or move repeated seeds and cases to the extended "
-        f"tier ({TABLE}). Then record the changed files: python3 deploy/durations.py TEST_FILE..."
+        f"tier ({TABLE}). Then record the changed files: python3 deploy/tools/durations.py TEST_FILE..."
     )
 
 
@@ -179,7 +179,7 @@ def test_unrecorded_files_fail_with_the_command_that_records_only_them(project):
     write_durations(project, {"test--units": {"tests/test_b.py": 7}, "test--extended": {"tests/test_new.py": 9}})
     with pytest.raises(AssertionError) as failure:
         check_landing_files_are_recorded(project)
-    main(project, re.search(r"Next: python3 deploy/durations.py (.*)", str(failure.value))[1].split())
+    main(project, re.search(r"Next: python3 deploy/tools/durations.py (.*)", str(failure.value))[1].split())
 
     check_landing_files_are_recorded(project)
     durations = read_durations(project)

@@ -28,7 +28,7 @@ def written() -> dict[str, str]:
 
 def test_pages_are_what_the_code_makes(written: dict[str, str]) -> None:
     stale = [name for name, text in written.items() if (pages.SPECS / name).read_text() != text]
-    assert stale == [], "regenerate them: .venv/bin/python deploy/pages.py"
+    assert stale == [], "regenerate them: .venv/bin/python deploy/tools/pages.py"
 
 
 @pytest.mark.parametrize("folder", pages.GENERATED_FOLDERS)

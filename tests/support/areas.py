@@ -70,7 +70,7 @@ class Selection:
 
 
 def name_module(file: str) -> str:
-    """Return the name under which ``deploy/parts.toml`` lists a source file, whatever its language."""
+    """Return the name under which ``deploy/tools/parts.toml`` lists a source file, whatever its language."""
     if is_named(file, [NATIVE_EXTENSION]):
         return "glasslog_kernel"
     return ".".join(PurePosixPath(file).with_suffix("").parts[1:])

@@ -117,7 +117,7 @@ def _install_python(folder: Path) -> None:
 def _install_packages(folder: Path) -> None:
     """Install the Windows wheels of the locked versions."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-    pins = re.findall(r"^[a-z0-9-]+==\S+", (ROOT / "deploy/requirements.lock").read_text(), re.MULTILINE)
+    pins = re.findall(r"^[a-z0-9-]+==\S+", (ROOT / "deploy/locks/runtime.lock").read_text(), re.MULTILINE)
     (constraints := folder.with_name("constraints.txt")).write_text("\n".join(pins))
     # pip evaluates markers for Linux, so it does not add colorama itself.
     wanted = [*project["dependencies"], *project["optional-dependencies"]["lab"], "colorama"]

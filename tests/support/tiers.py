@@ -158,7 +158,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     for item in items:
         item.stash[GROUP] = tiers.find_group(item)
         item.stash[IS_JOURNEY] = tiers.is_journey(item)
-        # deploy/durations.py reads these from the JUnit report.
+        # deploy/tools/durations.py reads these from the JUnit report.
         (stage,) = name_stages(item.stash[GROUP])
         item.user_properties += [("id", item.nodeid), ("stage", stage)]
     if config.option.tier != "all":

@@ -1,4 +1,4 @@
-/** The members of our predicates. deploy/pages.py writes this from protocol/glasslog/predicates. */
+/** The members of our predicates. deploy/tools/pages.py writes this from protocol/glasslog/predicates. */
 // biome-ignore-all format: a program writes this file
 
 import type { ValueMap } from "../verifier/types.ts";

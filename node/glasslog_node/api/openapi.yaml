@@ -1,4 +1,4 @@
-# The source of the HTTP API's description. `deploy/pages.py` expands it into openapi.json, which nodes serve, and into
+# The source of the HTTP API's description. `deploy/tools/pages.py` expands it into openapi.json, which nodes serve, and into
 # the tables of specs/reference/http-api.md. `x-listeners` names the listeners that serve an operation.
 x-parts:  # anchors only; left out of openapi.json
   - &node [private]

@@ -9,7 +9,7 @@ reach. So ``install`` first adds two kinds of module to ``sys.modules``.
 that sends such a key fails its handshake.
 
 A wheel includes the library in ``glasslog_bundled/``, so that installers never see its dependency on fastecdsa
-(deploy/bundle_libp2p.py). A source checkout uses the libp2p in its environment.
+(deploy/tools/bundle_libp2p.py). A source checkout uses the libp2p in its environment.
 """
 
 from __future__ import annotations

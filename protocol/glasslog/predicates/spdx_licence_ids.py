@@ -1,4 +1,4 @@
-"""The identifiers on SPDX's licence list, version 3.27.0, written by ``deploy/licences.py``."""
+"""The identifiers on SPDX's licence list, version 3.27.0, written by ``deploy/tools/licences.py``."""
 
 from __future__ import annotations
 

@@ -30,8 +30,8 @@ WORDS = (
 
 
 def test_list_is_the_one_that_the_locked_packaging_has() -> None:
-    written = runpy.run_path(str(ROOT / "deploy" / "licences.py"))
-    assert written["FILE"].read_text() == written["render"](), "write it anew: deploy/licences.py"
+    written = runpy.run_path(str(ROOT / "deploy/tools/licences.py"))
+    assert written["FILE"].read_text() == written["render"](), "write it anew: deploy/tools/licences.py"
 
 
 @given(st.lists(st.sampled_from(WORDS), max_size=9).map(" ".join))

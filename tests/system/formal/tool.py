@@ -1,4 +1,4 @@
-"""Quint, installed from deploy/quint/package-lock.json into the environment that runs the tests."""
+"""Quint, installed from deploy/locks/quint/package-lock.json into the environment that runs the tests."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from pathlib import Path
 from support.node_js import install_packages
 from support.paths import ROOT, SPECS
 
-LISTS = ROOT / "deploy" / "quint"
+LISTS = ROOT / "deploy/locks/quint"
 HOME = Path(sys.prefix) / "quint"
 RUN_SECONDS = 300
 SAMPLES = float(os.environ.get("GLASSLOG_FORMAL_SAMPLES", "1"))  # times as many: for long runs

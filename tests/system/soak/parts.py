@@ -98,7 +98,7 @@ def run_part(part: Part, out: Path, options: Sequence[str], *, core: Path | None
     command = [sys.executable, "-m", *part.command, *options, "--json", str(file)]
     if resume and part.resumes and file.exists():
         command += ["--resume", str(file)]
-    path = [str(core)] * (core is not None and part.compiled) + [str(TESTS), str(ROOT / "deploy")]
+    path = [str(core)] * (core is not None and part.compiled) + [str(TESTS), str(ROOT / "deploy/tools")]
     begun = time.monotonic()
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(path)}
     # In a session of its own, or a terminal's Ctrl-C would reach it twice: from the terminal, and from here.

@@ -1,1 +1,0 @@
-"""Draw the manual's pictures, and take the measurements behind its charts (deploy/pictures.py)."""
