@@ -19,7 +19,7 @@ import trio
 from system.chaos.rig import Node, stop
 from system.chaos.world import MixedFleet, set_clock
 
-OLD, NEW = "glasslog-0.7.0", "glasslog-0.8.0"  # the runbook for upgrades switches between them; NEW is this checkout
+OLD, NEW = "glasslog-0.8.0", "glasslog-0.9.0"  # the runbook for upgrades switches between them; NEW is this checkout
 COMMITS = {OLD: "cbe8cbc0"}
 _EXPORT = "glasslog-export.*"  # these machines have no such units, and systemctl accepts a pattern that matches none
 _ASK = """#!{python} -I
