@@ -1,4 +1,4 @@
-"""Expand the HTTP API's OpenAPI source into JSON and into the manual's tables. ``deploy/tools/pages.py`` writes both."""
+"""Expand the HTTP API's OpenAPI source into JSON and into the manual's tables. ``pages.py`` writes both."""
 
 from __future__ import annotations
 
