@@ -34,7 +34,7 @@ RELAY = " relay"  # follows a node's name in the name of its public process
 class Installation:
     """The command prefix and environment that run a ``glasslog`` installation. None inherits the environment."""
 
-    command: tuple[str, ...] = (sys.executable, "-P", "-m", "glasslog_node")
+    command: tuple[str, ...] = (sys.executable, "-P", "-m", "glasslog_cli")
     environment: Mapping[str, str] | None = None
 
 
@@ -62,7 +62,7 @@ class Fleet:
         command = [*installation.command, "node", mode, "--with-parent"]
         with (node.folder / LOG_FILE).open("ab") as log:
             process = await trio.lowlevel.open_process(
-                [*command, "--config", str(node.config_path)],
+                [*command, "--node", str(node.config_path)],
                 stdin=subprocess.PIPE,
                 stdout=log,
                 stderr=subprocess.STDOUT,

@@ -73,7 +73,7 @@ def test_functions_are_silent_and_return_what_the_commands_print(capfd: pytest.C
     assert stages == {"auditing"}
     assert (bool(assessed), assessed.verdicts["claims"], assessed.missing) == (True, "consistent", ())
     assert (bool(audited), audited.claims, audited.next_step) == (True, "consistent", None)
-    printed = json.loads(run_command(f"assess {TUNED} --in replica --policy policy --json")[1])
+    printed = json.loads(run_command(f"model assess {TUNED} --log replica --policy policy --json")[1])
     assert json.loads(json.dumps(assessed.to_dict())) == printed
     printed = json.loads(run_command("audit replica --policy policy --json")[1])
     assert json.loads(json.dumps(audited.to_dict())) | {"seconds": 0} == printed | {"seconds": 0}
@@ -127,7 +127,9 @@ def test_reference_by_log_index_falls_back_to_the_default_log(monkeypatch: pytes
     assert attest_model("model", base_model=index).notes == ()
 
 
-@pytest.mark.parametrize("command", ["audit", *(f"{name} {TUNED} --log" for name in ("assess", "find", "lineage"))])
+@pytest.mark.parametrize(
+    "command", ["audit", *(f"{name} {TUNED} --log" for name in ("model assess", "log search", "model lineage"))]
+)
 def test_command_names_its_trust_policy(command: str) -> None:
     assert "Trust policy: policy (from the command line" in run_command(f"{command} replica --policy policy")[1]
     assert "Trust policy: none" in run_command(f"{command} replica")[1]
@@ -140,7 +142,7 @@ def test_lineage_returns_what_the_command_prints() -> None:
     assert (bool(traced), traced.publisher, traced.content_root) == (True, LAB, TUNED)
     assert {node["name"] for node in traced.nodes} == {"tuned", "tune-run", "base", "base-run", "corpus"}
     assert root("base").hex() in {edge["source"] for edge in traced.edges}
-    printed = run_command(f"lineage {TUNED} --log replica --policy policy --json").json
+    printed = run_command(f"model lineage {TUNED} --log replica --policy policy --json").json
     assert json.loads(json.dumps(traced.to_dict())) == printed
     assert glasslog.lineage("ab" * 32, log="replica", policy="policy").status == 4
     assert glasslog.lineage(TUNED, log="replica").status == 3
@@ -151,7 +153,7 @@ def test_the_package_has_the_version_that_the_command_prints() -> None:
 
 
 def test_assess_fits_one_screen_and_begins_with_its_result() -> None:
-    command = f"assess {TUNED} --log replica --policy policy"
+    command = f"model assess {TUNED} --log replica --policy policy"
     text, verbose = run_command(command).stdout, run_command(f"{command} --verbose").stdout
     lines = text.splitlines()
     assert lines[0] == f"NOT FLAGGED: tuned@1 by {LAB}"
@@ -165,7 +167,10 @@ def test_assess_fits_one_screen_and_begins_with_its_result() -> None:
 
 
 def test_the_first_line_of_assess_says_what_qualifies_the_result() -> None:
-    unconfirmed, unknown = f"assess {TUNED} --log replica", f"assess {'ab' * 32} --log replica --policy policy"
+    unconfirmed, unknown = (
+        f"model assess {TUNED} --log replica",
+        f"model assess {'ab' * 32} --log replica --policy policy",
+    )
     assert run_command(unconfirmed).stdout.startswith("NOT FLAGGED in an unconfirmed log: ")
     assert run_command(unknown).stdout.startswith("UNKNOWN: ")
     assert "\nCONSISTENT in an unconfirmed log: " in run_command(f"{unconfirmed} --verbose").stdout
@@ -173,8 +178,8 @@ def test_the_first_line_of_assess_says_what_qualifies_the_result() -> None:
 
 
 def test_lineage_shows_releases_and_pinned_bases() -> None:
-    assert "\nrelease pkg:" in run_command(f"lineage {TUNED} --log replica --policy policy")[1]
-    status, output, _ = run_command("lineage model --log replica --policy policy")
+    assert "\nrelease pkg:" in run_command(f"model lineage {TUNED} --log replica --policy policy")[1]
+    status, output, _ = run_command("model lineage model --log replica --policy policy")
     assert (status, "no attestation" in output) == (0, False)
     assert f"cited as hf://lab/public@{COMMIT[:12]}" in output
 
@@ -187,7 +192,7 @@ def hub(tmp_path: Path) -> Iterator[Hub]:
 def test_reading_commands_take_hub_locations_and_snapshots(hub: Hub) -> None:
     hub.push("lab/model", Path("model"))
     for model in ("hf://lab/model", resolve("hf://lab/model").path):
-        for command in ("assess", "find", "lineage"):
+        for command in ("model assess", "log search", "model lineage"):
             _, output, errors = run_command(f"{command} {model} --log replica --policy policy")
             assert output == run_command(f"{command} model --log replica --policy policy")[1], errors
             assert LAB in output

@@ -57,7 +57,7 @@ def test_only_the_node_argument_submits(
     assert (data.state, model.state) == ("published", "published")
     assert attest_model("model", license="MIT", cache=False, node=node, wait=True).log_index == model.log_index
 
-    found = json.loads(run_command("find model --json")[1])["found"]
+    found = json.loads(run_command("log search model --json")[1])["found"]
     assert {(entry["index"], entry["statement"]) for entry in found} == {(model.log_index, model.id)}
     assert assess("model").known
     assert audit().verdict == "intact"
@@ -72,7 +72,7 @@ def test_another_labs_model_is_cited_by_id_and_released(shared_network: Network)
     assert "--log LOG" in attest_model("model", base_model=base.id).notes[0]
 
     release = "--purl pkg:generic/cited-by-id@1 --version 1 --license MIT --placed 2026-12-18 --access weights"
-    assert run_command(f"attest release --about {base.id} --in {log} {release} --node {second} --wait")[0] == 0
+    assert run_command(f"attest release --about {base.id} --log {log} {release} --node {second} --wait")[0] == 0
     with pytest.raises(VerificationError, match=r"released these weights .* no model attestation of its own"):
         verify("model", publisher="lab-2.example", policy=policy, log=second.parent / "data")
 
@@ -80,7 +80,7 @@ def test_another_labs_model_is_cited_by_id_and_released(shared_network: Network)
 def test_models_and_datasets_are_read_from_an_object_store(s3: S3Server) -> None:
     url, local = s3.upload(Path("model"), "model"), attest_model("model", cache=False)
     assert attest_model(url).id == local.id
-    assert run_command(f"diff {url} model")[0] == 0
+    assert run_command(f"model diff {url} model")[0] == 0
     cited = attest_model("model", base_model=url).statement["predicate"]["baseModel"]
     assert cited == [{"name": "model", "uri": url, "digest": {TENSORS: local.content_root}}]
 

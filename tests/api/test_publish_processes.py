@@ -346,7 +346,7 @@ def test_saved_log_is_searched_unless_offline(download: Path, network: Network) 
 def test_mirror_that_is_older_than_the_proof_gives_no_verdict(network: Network) -> None:
     folder = save_model(Path("model"), "stale")
     glasslog.publish(folder, name="stale@1", license="MIT")
-    assert run(["mirror", "export", "mirror", "--from", str(network.labs[0].config.data)]) == 0
+    assert run(["log", "mirror", "export", "mirror", "--log", str(network.labs[0].config.data)]) == 0
     glasslog.verify(folder, publisher=LAB, log="mirror")
     glasslog.publish(folder, name="stale@1", license="MIT", evaluations="loss=1@test.jsonl", **DATA)
     assert refusal(folder, 2, log="mirror") == [("LOOKUP-04", None)]

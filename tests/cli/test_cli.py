@@ -70,7 +70,7 @@ def test_version_is_one_line_or_one_object_and_loads_no_command_line() -> None:
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("arguments", [["verify", "--help"], ["trust", "show", "--help"]])
+@pytest.mark.parametrize("arguments", [["verify", "--help"], ["log", "policy", "show", "--help"]])
 def test_offline_command_needs_the_base_package_only(arguments: list[str]) -> None:
     code = (
         "import sys\n"
@@ -84,15 +84,23 @@ def test_offline_command_needs_the_base_package_only(arguments: list[str]) -> No
     assert result.returncode == 0, result.stderr
 
 
-@pytest.mark.parametrize("name", ["submit", "prove", "status", "backup"])
+@pytest.mark.parametrize("name", ["log submit", "log prove", "node status", "node backup"])
 def test_command_has_its_own_help(name: str) -> None:
-    result = invoke(name, "--help")
+    result = invoke(*name.split(), "--help")
     assert result.exit_code == 0
     assert "--json" in result.output
 
 
 @pytest.mark.parametrize(
-    "arguments", [["nothing"], ["node"], ["node", "nothing"], ["prove"], ["status", "--nothing"], ["testnet", "new"]]
+    "arguments",
+    [
+        ["nothing"],
+        ["node"],
+        ["node", "nothing"],
+        ["log", "prove"],
+        ["node", "status", "--nothing"],
+        ["network", "testnet", "new"],
+    ],
 )
 def test_misuse_is_status_2_with_a_hint(arguments: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     assert run(arguments) == 2
@@ -114,7 +122,7 @@ def ends_with(monkeypatch: pytest.MonkeyPatch, error: BaseException) -> int:
         raise error
 
     monkeypatch.setattr("glasslog_cli.node.status.command", command)
-    return run(["status"])
+    return run(["node", "status"])
 
 
 @pytest.mark.parametrize(
@@ -168,16 +176,16 @@ def test_debug_shows_the_traceback(monkeypatch: pytest.MonkeyPatch, capsys: pyte
 @pytest.mark.parametrize(
     ("arguments", "code"),
     [
-        (["status", "--config", "none.toml"], "FILE-01"),
-        (["node", "run", "--config", "none.toml"], "FILE-01"),
-        (["testnet", "up", "none"], "TESTNET-04"),
-        (["testnet", "new", "x", "--validators", "2"], "TESTNET-01"),
-        (["trust", "show", "none"], "FILE-01"),
-        (["status"], "CLIENT-03"),
-        (["status", "--url", "http://127.0.0.1:1"], "CLIENT-01"),
-        (["status", "--url", "nonsense"], "CLIENT-01"),
-        (["submit", "none.json", "--url", "http://127.0.0.1:1"], "FILE-01"),
-        (["prove", "3", "-o", "x", "--url", "http://127.0.0.1:1"], "CLIENT-01"),
+        (["node", "status", "--node", "none.toml"], "FILE-01"),
+        (["node", "run", "--node", "none.toml"], "FILE-01"),
+        (["network", "testnet", "up", "none"], "TESTNET-04"),
+        (["network", "testnet", "new", "x", "--validators", "2"], "TESTNET-01"),
+        (["log", "policy", "show", "--policy", "none"], "FILE-01"),
+        (["node", "status"], "CLIENT-03"),
+        (["node", "status", "--node", "http://127.0.0.1:1"], "CLIENT-01"),
+        (["node", "status", "--node", "nonsense"], "CLIENT-01"),
+        (["log", "submit", "none.json", "--node", "http://127.0.0.1:1"], "FILE-01"),
+        (["log", "prove", "3", "-o", "x", "--node", "http://127.0.0.1:1"], "CLIENT-01"),
     ],
 )
 def test_operating_fault_is_one_line(
@@ -197,7 +205,7 @@ def test_operating_fault_is_one_line(
 
 
 def test_operating_fault_is_one_line_from_a_shell(tmp_path: Path) -> None:
-    result = run_process("status", "--config", str(tmp_path / "none.toml"))
+    result = run_process("node", "status", "--node", str(tmp_path / "none.toml"))
     assert (result.returncode, result.stdout) == (2, "")
     assert (
         result.stderr == f"FILE-01 cannot read {tmp_path}/none.toml: no such file or directory. "
@@ -209,7 +217,7 @@ def test_operating_fault_is_one_line_from_a_shell(tmp_path: Path) -> None:
 def test_bad_configuration_prints_every_problem(tmp_path: Path) -> None:
     path = tmp_path / "config.toml"
     path.write_text('name = "A"\nnett = 1\n[http]\nbind = "x"\n')
-    result = run_process("node", "run", "--config", str(path))
+    result = run_process("node", "run", "--node", str(path))
     assert result.returncode == 2
     lines = result.stderr.splitlines()
     assert [line.split(":")[0] for line in lines[:-1]] == [
@@ -232,7 +240,7 @@ def test_key_open_to_others_stops_the_node(testnet: testnets.Testnet) -> None:
     key = node.config.keys / "vote.key"
     key.chmod(0o644)
     try:
-        result = run_process("node", "run", "--config", str(node.config_path))
+        result = run_process("node", "run", "--node", str(node.config_path))
     finally:
         key.chmod(0o600)
     assert (result.returncode, ended_by(result.stderr)) == (2, "KEY-02")
@@ -243,7 +251,7 @@ def test_key_open_to_others_stops_the_node(testnet: testnets.Testnet) -> None:
 
 
 def test_testnet_new_prints_one_object(tmp_path: Path) -> None:
-    result = run_cli("testnet", "new", str(tmp_path / "t"), "--labs", "2", "--json")
+    result = run_cli("network", "testnet", "new", str(tmp_path / "t"), "--labs", "2", "--json")
     value = json.loads(result.stdout)
     assert result.returncode == 0
     assert [node["role"] for node in value["nodes"]].count("author") == 2
@@ -251,14 +259,14 @@ def test_testnet_new_prints_one_object(tmp_path: Path) -> None:
 
 
 def test_trust_show_says_quorum_names_and_fingerprints(testnet: testnets.Testnet, tmp_path: Path) -> None:
-    said = run_cli("trust", "show", str(testnet.policy_path))
+    said = run_cli("log", "policy", "show", "--policy", str(testnet.policy_path))
     assert "when 3 of these 4 validators have cosigned it" in said.stdout
-    value = json.loads(run_cli("trust", "show", str(testnet.policy_path), "--json").stdout)
+    value = json.loads(run_cli("log", "policy", "show", "--policy", str(testnet.policy_path), "--json").stdout)
     assert [each["jurisdiction"] for each in value["validators"]] == ["BR", "DE", "FR", "JP"]
     assert all(each["mldsa44"] in said.stdout for each in value["validators"])
     damaged = tmp_path / "policy"
     damaged.write_bytes(testnet.policy_path.read_bytes().replace(b"group bft 3", b"group bft 2"))
-    refused = run_cli("trust", "show", str(damaged))
+    refused = run_cli("log", "policy", "show", "--policy", str(damaged))
     assert (refused.returncode, refused.stdout) == (1, "")
     assert refused.stderr.startswith("POLICY-11 ")
 
@@ -267,9 +275,9 @@ def test_trust_show_says_quorum_names_and_fingerprints(testnet: testnets.Testnet
 def test_backup_copies_a_replica(testnet: testnets.Testnet, tmp_path: Path) -> None:
     node = testnet.validators[1]
     with Store.open(node.config.data, create=True, genesis=testnet.genesis.leaves):
-        result = run_process("backup", str(tmp_path / "copy"), "--config", str(node.config_path), "--json")
+        result = run_process("node", "backup", str(tmp_path / "copy"), "--node", str(node.config_path), "--json")
         assert json.loads(result.stdout) == {"backup": str(tmp_path / "copy"), "size": 6, "full": False}
-        again = run_process("backup", str(tmp_path / "copy"), "--config", str(node.config_path))
+        again = run_process("node", "backup", str(tmp_path / "copy"), "--node", str(node.config_path))
     assert (again.returncode, again.stderr.split()[0]) == (2, "STORE-10")
 
 
@@ -296,8 +304,8 @@ class Shell:
     async def __call__(self, *arguments: str, stdin: str = "") -> Any:
         import trio
 
-        extra = ["--url", self.address, "--token-file", str(self.token)]
-        arguments = tuple(a for a in (*arguments, *(extra if arguments[0] != "status" else extra[:2])))
+        extra = ["--node", self.address, "--token-file", str(self.token)]
+        arguments = tuple(a for a in (*arguments, *(extra if arguments[1] != "status" else extra[:2])))
         return await trio.to_thread.run_sync(lambda: run_cli(*arguments, stdin=stdin))
 
 
@@ -313,13 +321,13 @@ def test_submit_wait_and_prove_go_from_file_to_bundle(office: Office, tmp_path: 
         (tmp_path / "s.jsonl").write_text("".join(to_json(decode_statement(statement(n))) + "\n" for n in range(3)))
         async with trio.open_nursery() as nursery:
             nursery.start_soon(publish)
-            done = await shell("submit", str(tmp_path / "s.jsonl"), "--wait", "--json", "--key", "k-1")
+            done = await shell("log", "submit", str(tmp_path / "s.jsonl"), "--wait", "--json", "--key", "k-1")
         value = json.loads(done.stdout)
         assert (value["submission"], value["count"], value["state"]) == ("k-1", 3, "published")
-        proved = await shell("prove", "k-1/2", "-o", str(tmp_path / "bundle"))
+        proved = await shell("log", "prove", "k-1/2", "-o", str(tmp_path / "bundle"))
         assert proved.returncode == 0, proved.stderr
         assert (tmp_path / "bundle").read_bytes().endswith(statement(2))
-        missing = await shell("prove", "999", "-o", str(tmp_path / "other"))
+        missing = await shell("log", "prove", "999", "-o", str(tmp_path / "other"))
         assert (missing.returncode, missing.stderr.split()[0]) == (2, "HTTP-14")
         assert not (tmp_path / "other").exists()
 
@@ -329,13 +337,13 @@ def test_submit_wait_and_prove_go_from_file_to_bundle(office: Office, tmp_path: 
 def test_submit_reads_standard_input_and_tells_refusals(office: Office, tmp_path: Path) -> None:
     async def work(api: Api) -> None:
         shell = Shell(api, tmp_path)
-        good = await shell("submit", "-", stdin=to_json(decode_statement(statement(1))))
+        good = await shell("log", "submit", "-", stdin=to_json(decode_statement(statement(1))))
         assert good.stdout.endswith("1 attestation accepted\n")
-        bad = await shell("submit", "-", stdin='[{"_type": "x"}]')
+        bad = await shell("log", "submit", "-", stdin='[{"_type": "x"}]')
         assert (bad.returncode, bad.stdout) == (2, "")
         assert bad.stderr.startswith("STMT-08 attestation 0: ")
         shell.token.write_text("w" * 32)
-        wrong = await shell("submit", "-", stdin="{}")
+        wrong = await shell("log", "submit", "-", stdin="{}")
         assert wrong.stderr.startswith("HTTP-02 ")
 
     with_api(office, work)
@@ -346,10 +354,10 @@ def test_status_names_who_is_missing(office: Office, tmp_path: Path) -> None:
         api.node.causes = (Cause("QUORUM-01", "2 of 3 reachable; missing: v1 (JP)", "start them"),)
         line = "QUORUM-01 2 of 3 reachable; missing: v1 (JP). Next: start them"
         shell = Shell(api, tmp_path)
-        said = (await shell("status")).stdout
+        said = (await shell("node", "status")).stdout
         assert said.splitlines()[:2] == ["lab-a (author, DE) in testnet: waiting", line]
         assert "v1 (validator, JP): absent (connection refused)" in said
-        assert json.loads((await shell("status", "--json")).stdout)["why"] == [line]
+        assert json.loads((await shell("node", "status", "--json")).stdout)["why"] == [line]
 
     with_api(office, work)
 
@@ -358,12 +366,12 @@ def test_status_of_a_node_that_is_down_says_how_to_start_it_or_that_its_disk_is_
     testnet: testnets.Testnet, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     config = testnet.validators[3].config_path
-    assert run(["status", "--config", str(config)]) == EXIT_UNABLE
+    assert run(["node", "status", "--node", str(config)]) == EXIT_UNABLE
     said = capsys.readouterr().err
     assert said.startswith("CLIENT-01 ")
     assert said.endswith(f": glasslog node run --node {config}\n")
     monkeypatch.setattr("glasslog_store.lmdb_environment.free_bytes", lambda _: 0)
-    assert run(["status", "--config", str(config)]) == EXIT_UNABLE
+    assert run(["node", "status", "--node", str(config)]) == EXIT_UNABLE
     assert capsys.readouterr().err.startswith("STORE-05 the disk of ")
 
 
@@ -374,7 +382,9 @@ def start_up(folder: Path) -> tuple[subprocess.Popen[bytes], Callable[[], list[s
     """Start the command; return it and what reads its output so far."""
     output = folder / "up.log"
     with output.open("wb") as file:
-        process = subprocess.Popen([*COMMAND, "testnet", "up", str(folder)], stdout=file, stderr=subprocess.STDOUT)
+        process = subprocess.Popen(
+            [*COMMAND, "network", "testnet", "up", str(folder)], stdout=file, stderr=subprocess.STDOUT
+        )
     return process, lambda: output.read_text().splitlines()
 
 
@@ -386,7 +396,7 @@ def test_testnet_up_runs_every_node_and_stops_them_all(tmp_path: Path) -> None:
         wait_until(lambda: any(line.count(" idle height ") == 5 for line in lines()), lines)
         config = str(made.labs[0].config_path)
         (tmp_path / "s.cbor").write_bytes(statement(1) + statement(2))
-        done = run_cli("submit", str(tmp_path / "s.cbor"), "--config", config, "--wait", "--json")
+        done = run_cli("log", "submit", str(tmp_path / "s.cbor"), "--node", config, "--wait", "--json")
         assert json.loads(done.stdout)["state"] == "published", done.stderr
         process.send_signal(signal.SIGINT)
         assert process.wait(PATIENCE) == 0
@@ -424,12 +434,10 @@ def test_public_reads_run_beside_the_node_s_store(testnet: testnets.Testnet, tmp
     config = node.folder / "public.toml"
     text = node.config_path.read_text()
     config.write_text(text.replace('token_file = "token"', f'public_bind = "unix:{socket}"'))
-    assert ended_by(run_process("node", "serve-public", "--config", str(node.config_path)).stderr) == "HTTP-22"
+    assert ended_by(run_process("node", "serve-public", "--node", str(node.config_path)).stderr) == "HTTP-22"
     with Store.open(node.config.data, create=True, genesis=testnet.genesis.leaves) as store:
         store.commit([PublishedNote(5, b"a note\n")])
-        process = subprocess.Popen(
-            [*COMMAND, "node", "serve-public", "--config", str(config)], stderr=subprocess.DEVNULL
-        )
+        process = subprocess.Popen([*COMMAND, "node", "serve-public", "--node", str(config)], stderr=subprocess.DEVNULL)
         try:
             wait_until(socket.exists)
             transport = httpx.HTTPTransport(uds=str(socket), retries=10)  # the file exists before the server listens
@@ -451,7 +459,7 @@ def test_public_reads_run_beside_the_node_s_store(testnet: testnets.Testnet, tmp
 def test_output_that_nobody_reads_does_not_end_as_a_broken_log_would(testnet: testnets.Testnet) -> None:
     reading, writing = os.pipe()
     os.close(reading)
-    command = [*COMMAND, "trust", "show", str(testnet.policy_path)]
+    command = [*COMMAND, "log", "policy", "show", "--policy", str(testnet.policy_path)]
     done = subprocess.run(command, stdout=writing, stderr=subprocess.PIPE, timeout=PATIENCE, check=False)
     os.close(writing)
     assert (done.returncode, done.stderr) == (EXIT_UNREAD, b"")

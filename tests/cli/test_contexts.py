@@ -225,7 +225,9 @@ def test_a_damaged_file_is_reported_and_kept(cli: Cli, ledger: Path, text: str, 
         assert (refused.returncode, str(stored_file()) in refused.stderr) == (2, True)
         assert re.match(cause, refused.stderr)
     assert stored_file().read_text() == text
-    assert cli(f"list --in {ledger}/replica --policy {ledger}/policy").returncode == 0, "it is not read unless needed"
+    assert cli(f"log list --log {ledger}/replica --policy {ledger}/policy").returncode == 0, (
+        "it is not read unless needed"
+    )
     assert cli(f"{ATTEST} -o a.json").returncode == 0
 
 
@@ -264,19 +266,19 @@ def test_the_working_directory_supplies_nothing(cli: Cli, ledger: Path, monkeypa
 @pytest.mark.parametrize(
     "words",
     [
-        "list",
+        "log list",
         "audit",
-        "find " + "00" * 32,
-        "compare {ledger}/replica copy",
-        "report --policy-source post --question why",
-        "mirror export copy",
-        "mirror check",
+        "log search " + "00" * 32,
+        "log compare {ledger}/replica copy",
+        "log report --policy-source post --question why",
+        "log mirror export copy",
+        "log mirror check",
     ],
 )
 def test_verdicts_need_no_options_and_name_the_policy(cli: Cli, ledger: Path, words: str) -> None:
     cli(f"context add lab --log {ledger}/replica --policy {ledger}/policy")
-    assert cli("mirror export copy --site").returncode == 0
-    if words == "mirror check":
+    assert cli("log mirror export copy --site").returncode == 0
+    if words == "log mirror check":
         cli(f"context add lab --log copy --policy {ledger}/policy --replace")
     words, digest = words.format(ledger=ledger), sha256((ledger / "policy").read_bytes()).hexdigest()
     assert f"Trust policy: {ledger}/policy (from context lab, sha256 {digest[:12]})" in cli(words).stdout
@@ -286,7 +288,7 @@ def test_verdicts_need_no_options_and_name_the_policy(cli: Cli, ledger: Path, wo
 
 def test_precedence_is_option_environment_context(cli: Cli, ledger: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def find_policy(more: str = "") -> tuple[str, str] | None:
-        used = cli(f"list --json {more}").json["trust_policy"]
+        used = cli(f"log list --json {more}").json["trust_policy"]
         return used and (Path(used["path"]).name, used["source"])
 
     for name in "abc":
@@ -297,9 +299,9 @@ def test_precedence_is_option_environment_context(cli: Cli, ledger: Path, monkey
     monkeypatch.setenv("GLASSLOG_CONTEXT", "second")
     assert find_policy() == ("b", "context second")
     monkeypatch.setenv("GLASSLOG_CONTEXT", "third")
-    assert "'third', which GLASSLOG_CONTEXT names" in cli("list").stderr
+    assert "'third', which GLASSLOG_CONTEXT names" in cli("log list").stderr
     monkeypatch.setenv("GLASSLOG_CONTEXT", "none")
-    assert find_policy(f"--in {ledger}/replica") is None
+    assert find_policy(f"--log {ledger}/replica") is None
     monkeypatch.delenv("GLASSLOG_CONTEXT")
     monkeypatch.setenv("GLASSLOG_POLICY", "c")
     assert find_policy() == ("c", "environment")
@@ -307,32 +309,30 @@ def test_precedence_is_option_environment_context(cli: Cli, ledger: Path, monkey
 
 
 def test_without_a_context_required_options_are_missing(cli: Cli) -> None:
-    assert "Missing option '--log'." in cli("find " + "00" * 32).stderr
+    assert "Missing option '--log'." in cli("log search " + "00" * 32).stderr
     assert "Missing option '--log'." in cli("audit").stderr
-    assert cli("status").stderr.startswith("CLIENT-03 no node was given")
+    assert cli("node status").stderr.startswith("CLIENT-03 no node was given")
 
 
 def test_a_failure_says_which_defaults_were_used(cli: Cli, ledger: Path) -> None:
     cli(f"context add lab --policy {ledger}/net/policy")
-    failed = cli(f"list --in {ledger}/replica")
+    failed = cli(f"log list --log {ledger}/replica")
     assert failed.returncode != 0
     assert failed.stderr.splitlines()[0] == f"Using policy {ledger}/net/policy from context lab"
 
 
 def test_a_node_on_a_socket_is_read_through_its_replica(cli: Cli, ledger: Path) -> None:
     cli(f"context add lab --node {write_config(ledger / 'socket.toml', 'unix:node.sock')} --policy {ledger}/policy")
-    assert cli("list --json").json["origin_confirmed"] is True
+    assert cli("log list --json").json["origin_confirmed"] is True
     assert "cannot be read through a socket" in cli("context add bare --node unix:node.sock").stderr
 
 
 def test_prove_uses_the_log_if_there_is_no_node(cli: Cli, ledger: Path) -> None:
     cli(f"context add lab --log {ledger}/replica")
-    assert cli("prove 10 -o bundle").returncode == 0
+    assert cli("log prove 10 -o bundle").returncode == 0
 
 
-@pytest.mark.parametrize(
-    "words", ["node restore copy", "node archive old", "node withdraw-rules", "network change apply change"]
-)
+@pytest.mark.parametrize("words", ["node restore copy", "node archive old", "network change apply change"])
 def test_a_context_chooses_no_target_of_a_destructive_command(cli: Cli, ledger: Path, words: str) -> None:
     without = cli(words)
     cli(f"context add lab --node {ledger}/net/lab-1.example/config.toml")
@@ -346,7 +346,7 @@ def test_a_context_never_makes_attest_submit_but_submit_uses_it(cli: Cli, node: 
     assert cli(f"{ATTEST} --wait").stderr.startswith("EMIT-02")
     step = cli(f"{ATTEST} -o a.json").stdout.splitlines()[-1]
     assert (step, node.submissions) == ("Next: glasslog log submit a.json --wait", [])
-    assert cli("submit a.json").returncode == 0
+    assert cli("log submit a.json").returncode == 0
     assert node.submissions == [f"Bearer {TOKEN}"]
 
 
@@ -357,9 +357,9 @@ def test_a_token_goes_only_to_the_contexts_node(
     assert TOKEN not in stored_file().read_text()
     cli(f"{ATTEST} -o a.json")
     for url in (node.url, other_node.url):
-        assert cli(f"submit a.json --url {url}").returncode == cli(f"{ATTEST} --node {url}").returncode == 0
+        assert cli(f"log submit a.json --node {url}").returncode == cli(f"{ATTEST} --node {url}").returncode == 0
         monkeypatch.setenv("GLASSLOG_NODE", url)
-        assert cli("submit a.json").returncode == cli(ATTEST).returncode == 0
+        assert cli("log submit a.json").returncode == cli(ATTEST).returncode == 0
         monkeypatch.delenv("GLASSLOG_NODE")
     assert node.submissions == [f"Bearer {TOKEN}"] * 4
     assert other_node.submissions == [None] * 4
@@ -370,7 +370,7 @@ def test_a_token_file_overrides_the_one_of_the_configuration(cli: Cli, node: Stu
     write_private(Path("second"), b"s" * 43)
     cli(f"context add lab --node {write_config(Path('node.toml'), node.url)} --token-file second")
     cli(f"{ATTEST} -o a.json")
-    cli("submit a.json")
+    cli("log submit a.json")
     assert node.submissions == ["Bearer " + "s" * 43]
 
 
@@ -398,5 +398,5 @@ def test_attest_says_when_the_environment_made_it_submit(
     monkeypatch.setenv("GLASSLOG_NODE", node.url)
     implicit, explicit = cli(ATTEST), cli(f"{ATTEST} --node {node.url}")
     assert f"submitted to the permanent log through {node.url}, because GLASSLOG_NODE is set" in implicit.stderr
-    assert "GLASSLOG_NODE" not in explicit.stderr + cli(f"{ATTEST} --show-public").stderr
+    assert "GLASSLOG_NODE" not in explicit.stderr + cli(f"{ATTEST} --dry-run").stderr
     assert (implicit.returncode, implicit.stdout, len(node.submissions)) == (0, explicit.stdout, 2)

@@ -54,12 +54,12 @@ def record(name: str) -> str:
 def test_one_context_serves_writing_reading_and_operating(cli: Cli, config: Path) -> None:
     cli(f"context add lab --node {config} --policy {config.parents[1]}/policy")
     cli(f"attest run first --parent {record('first')} -o run.jsonl")
-    index = json.loads(cli("submit run.jsonl --wait --json")[0])["runs"][0]["index"]
-    assert json.loads(cli("status --json")[0])["name"] == "lab-1.example"
-    assert json.loads(cli("list --author lab-1.example --json")[0])["origin_confirmed"] is True
+    index = json.loads(cli("log submit run.jsonl --wait --json")[0])["runs"][0]["index"]
+    assert json.loads(cli("node status --json")[0])["name"] == "lab-1.example"
+    assert json.loads(cli("log list --author lab-1.example --json")[0])["origin_confirmed"] is True
     assert cli("audit")[0].startswith("INTACT")
     assert "lab-1.example is active" in cli("network change status")[0]
-    for words in (f"prove {index} -o bundle", "backup copy", "trust show"):
+    for words in (f"log prove {index} -o bundle", "node backup copy", "log policy show"):
         cli(words)
 
 

@@ -106,7 +106,7 @@ def advised(said: str) -> list[str]:
 
 
 def new(name: str = "a") -> str:
-    return f"member new {name} --jurisdiction {COUNTRIES[name]} --address {name}.example:7001"
+    return f"network member new {name} --jurisdiction {COUNTRIES[name]} --address {name}.example:7001"
 
 
 def found(**places: str) -> ChangeFile:
@@ -116,9 +116,9 @@ def found(**places: str) -> ChangeFile:
         if not Path(f"{name}.card").exists():
             do(f"{new(name)} {option}")
     cards = " ".join(f"{name}.card" for name in COUNTRIES)
-    do(f"network found net.example {cards}")
+    do(f"network genesis create net.example {cards}")
     for option in options.values():
-        do(f"network sign genesis {cards} {option}")
+        do(f"network genesis sign genesis {cards} {option}")
     do(f"node init a genesis {cards} {cards.replace('.card', '.signature')}")  # which checks all signatures
     genesis = read_bootstrap_files([Path("genesis")]).genesis
     assert genesis is not None
@@ -150,7 +150,7 @@ def check_approved(name: str, approve: str, place: str) -> None:
 
 
 def ask(options: str) -> str:
-    return f"network change propose empty --self --config a/config.toml -o asked {options}"
+    return f"network change propose empty --self --node a/config.toml -o asked {options}"
 
 
 def list_governance_files() -> list[str]:
@@ -212,7 +212,7 @@ def test_newcomer_asks_with_a_key_in_a_token_and_is_told_when_it_forgot_that() -
     found()
     Path("e").mkdir()
     Path("e/config.toml").write_text(Path("a/config.toml").read_text().replace('name = "a"', 'name = "e"'))
-    words = "network change propose empty --self --jurisdiction KE --config e/config.toml -o asked"
+    words = "network change propose empty --self --jurisdiction KE --node e/config.toml -o asked"
     do(f"{words} {at(uri())}")
     member = load_change(Path("asked")).following.member("e")  # which checks that each key signed
     assert member is not None
@@ -242,11 +242,11 @@ def test_keys_of_two_institutes_in_one_token_are_told_apart() -> None:
     of_a, of_d = advised(refused(f"{first} {at(uri(''))}", "PKCS11-06"))
     assert "the approval of a" in do(f"{first} {of_a}")
     assert "the approval of d" in do(f"{second} {of_d}")
-    (option,) = advised(refused(f"network sign genesis a.card {at(uri('object=b'))}", "PKCS11-05"))
-    refused(f"network sign genesis a.card {option}", "PKCS11-06")
+    (option,) = advised(refused(f"network genesis sign genesis a.card {at(uri('object=b'))}", "PKCS11-05"))
+    refused(f"network genesis sign genesis a.card {option}", "PKCS11-06")
     tool("--keypairgen --key-type EC:edwards25519 --label stranger")
-    refused(f"network sign genesis a.card {at(uri('object=stranger'))}", "FOUND-10")
-    refused(f"network sign genesis a.card {of_d}", "FOUND-07")
+    refused(f"network genesis sign genesis a.card {at(uri('object=stranger'))}", "FOUND-10")
+    refused(f"network genesis sign genesis a.card {of_d}", "FOUND-07")
 
 
 @pytest.mark.usefixtures("safe")
@@ -401,12 +401,12 @@ def test_uri_is_read_as_it_is_printed() -> None:
 
 
 def test_key_file_is_not_moved_into_a_folder_that_is_called_like_a_token() -> None:
-    refused(f"node move-governance-key {shlex.quote(uri())} --config config.toml", "PKCS11-10")
+    refused(f"node move-governance-key {shlex.quote(uri())} --node config.toml", "PKCS11-10")
 
 
 @pytest.mark.extended
 def test_without_the_extra_only_a_token_is_refused() -> None:
-    program = "import sys; sys.modules['pkcs11'] = None; from glasslog_cli.__main__ import run; "
+    program = "attest import sys; sys.modules['pkcs11'] = None; from glasslog_cli.__main__ import run; "
     program += f"print(run({[*new().split(), '--governance', uri()]}), run({new().split()}))"
     done = subprocess.run([sys.executable, "-c", program], check=True, capture_output=True, text=True)
     assert done.stdout.endswith("2 0\n")

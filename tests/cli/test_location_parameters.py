@@ -114,15 +114,15 @@ def output(command: str, status: int = 0) -> str:
 def test_commands_give_the_same_output_from_every_location(stored: dict[str, str]) -> None:
     output("attest dataset data --source synthetic --plain --overlap --one-in 1 -o data.json")
     [index] = Path().glob("data.records.overlap*")
-    output("export oms model --new-key key -o model.sig")
+    output("attest export oms model --new-key key -o model.sig")
     evaluation = "attest evaluation --metric loss --value 1 --dataset data.json --harness harness"
     evaluation += " --assurance-level self-reported"
     for command in (
-        "attest imprint {model} --name m",
+        "attest fingerprint {model} --name m",
         f"{evaluation} --subject {{model}}/config.json",
-        "import model.sig --key key.pub --folder {model}",
-        f"overlap count {{data}} --index {index} --json",
-        "prove-record data.records {data}/rows.jsonl --as json --json",
+        "attest import model.sig --key key.pub --folder {model}",
+        f"dataset overlap count {{data}} --index {index} --json",
+        "dataset prove data.records {data}/rows.jsonl --as json --json",
         "verify-record record.proof {data}/rows.jsonl --as json --statement data.json --json",
     ):
         assert output(command.format(**stored)) == output(command.format(model="model", data="data"))
@@ -132,11 +132,11 @@ def test_commands_give_the_same_output_from_every_location(stored: dict[str, str
 
 
 def test_signature_made_at_a_location_covers_the_local_folder(stored: dict[str, str]) -> None:
-    output(f"export oms {stored['model']} --new-key key --shards 100000 -o model.sig")
-    output("import model.sig --key key.pub --folder model")
-    assert "IMPORT-13" in output(f"import model.sig --key key.pub --folder {stored['data']}", status=2)
+    output(f"attest export oms {stored['model']} --new-key key --shards 100000 -o model.sig")
+    output("attest import model.sig --key key.pub --folder model")
+    assert "IMPORT-13" in output(f"attest import model.sig --key key.pub --folder {stored['data']}", status=2)
     config = Path("model/config.json").read_bytes()
     pointer = f"version https://git-lfs.github.com/spec/v1\noid sha256:{sha256(config).hexdigest()}\nsize 2\n"
     Path("pointer").write_text(pointer)
-    output(f"import pointer --folder {stored['model']}")
-    assert "IMPORT-13" in output(f"import pointer --folder {stored['data']}", status=2)
+    output(f"attest import pointer --folder {stored['model']}")
+    assert "IMPORT-13" in output(f"attest import pointer --folder {stored['data']}", status=2)

@@ -14,56 +14,56 @@ from glasslog_trials.digits.perceptron import Perceptron
 from glasslog_trials.digits.weights_file import write_tensors
 
 COMMANDS = """
-    assess absent.safetensors --in log --policy policy
-    assess {digest} --in log --policy absent
     attest dataset absent --source other
     attest evaluation --about absent.json --dataset d --metric m --value 1 --harness h --assurance-level self-reported
+    attest export dsse absent.json --new-key key
+    attest export slsa absent.json
+    attest import absent.json
     attest model absent.safetensors
     attest rights --facts absent.toml
     attest run absent
     audit absent --policy policy
     audit log --policy absent
-    backup copy --config absent.toml
-    compare absent log --policy policy
-    compare log copy --policy absent
+    dataset prove absent --value 1
     demo --model absent.safetensors
-    diff absent.safetensors model.safetensors
-    erase {digest} --vault absent --yes
-    escrow join absent --vault vault
-    evidence add absent --store store
-    export dsse absent.json --new-key key
-    export slsa absent.json
-    find {digest} --in absent --policy policy
-    find {digest} --in log --policy absent
-    find absent.safetensors --in log --policy policy
-    import absent.json
     journal absent
-    lineage {digest} --in log --policy absent
-    list --in absent --policy policy
-    list --in log --policy absent
-    mirror export out --from absent
-    node run --config absent.toml
-    open absent --key k --policy policy
-    opening {digest} --vault absent
-    prove 3 -o bundle --config absent.toml
-    prove 3 -o bundle --in absent
-    prove-record absent --value 1
-    prove-tensor absent.safetensors weight
+    log compare absent log --policy policy
+    log compare log copy --policy absent
+    log list --log absent --policy policy
+    log list --log log --policy absent
+    log mirror export out --log absent
+    log policy export --policy absent
+    log policy show --policy absent
+    log prove 3 -o bundle --log absent
+    log prove 3 -o bundle --node absent.toml
+    log report --log log --policy absent --policy-source s --question q
+    log report --verify absent
+    log search absent.safetensors --log log --policy policy
+    log search {digest} --log absent --policy policy
+    log search {digest} --log log --policy absent
+    log submit absent.json --node absent.toml
+    log submit absent.json --node http://127.0.0.1:1
+    log witness feed --config absent.toml
+    log witness policy --policy absent --config absent.toml
+    model assess absent.safetensors --log log --policy policy
+    model assess {digest} --log log --policy absent
+    model diff absent.safetensors model.safetensors
+    model lineage {digest} --log log --policy absent
+    model prove absent.safetensors weight
+    node backup copy --node absent.toml
+    node run --node absent.toml
+    node status --node absent.toml
     replay absent m:f --beacon {digest}
-    report log --policy absent --policy-source s --question q
-    report --verify absent
-    seal absent.json --vault vault
-    status --config absent.toml
-    submit absent.json --config absent.toml
-    submit absent.json --url http://127.0.0.1:1
-    trust policy absent
-    trust show absent
+    vault decrypt absent --key k --policy policy
+    vault erase {digest} --vault absent --yes
+    vault escrow combine absent --vault vault
+    vault originals add absent --store store
+    vault reveal {digest} --vault absent
+    vault seal absent.json --vault vault
     verify absent --policy policy
     verify-record absent --root {digest} --value 1
     verify-step absent --steps-root {digest}
     verify-tensor absent --root {digest}
-    witness feed --config absent.toml
-    witness policy --policy absent --config absent.toml
 """
 
 
@@ -91,9 +91,9 @@ def test_one_missing_file_has_one_code(
 
 
 def test_the_code_is_explained(capsys: pytest.CaptureFixture[str]) -> None:
-    assert run(["errors", "file-01"]) == 0
+    assert run(["help", "errors", "file-01"]) == 0
     assert capsys.readouterr().out.startswith("FILE-01  ")
-    assert run(["errors", "TRUST-01"]) == 0, "what it was called before leads to it"
+    assert run(["help", "errors", "TRUST-01"]) == 0, "what it was called before leads to it"
     assert capsys.readouterr().out.startswith("FILE-01  ")
-    assert run(["errors", "NONE-01"]) == EXIT_UNABLE
+    assert run(["help", "errors", "NONE-01"]) == EXIT_UNABLE
     assert "`glasslog help errors`" in capsys.readouterr().err

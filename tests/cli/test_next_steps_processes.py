@@ -26,23 +26,23 @@ EVALUATION = f"attest evaluation --subject {ANY} --metric accuracy --value 0.9 -
 PUBLISHED = ["log prove", "verify"]
 # What a person types, and the words of the commands that follow from one another.
 WAYS = {
-    f"submit 'a statement.json' --wait --config {LAB}": PUBLISHED,
+    f"log submit 'a statement.json' --wait --node {LAB}": PUBLISHED,
     f"{EVALUATION} --assurance-level self-reported --node {LAB} --wait": PUBLISHED,
     f"{EVALUATION} --assurance-level witnessed --spool 'a spool'": ["log submit", *PUBLISHED],
     f"{EVALUATION} --assurance-level self-reported -o stated.json": ["log submit", *PUBLISHED],
-    f"backup 'a copy' --config {INSTITUTE}": ["audit"],
-    f"mirror export 'a mirror' --from {DATA} --policy 'a net/policy'": ["audit"],
+    f"node backup 'a copy' --node {INSTITUTE}": ["audit"],
+    f"log mirror export 'a mirror' --log {DATA} --policy 'a net/policy'": ["audit"],
     "vault new 'a vault'": ["vault escrow split"],
     "attest dataset 'a table.csv' --source synthetic": ["dataset prove", "verify"],
-    "prove-tensor model.safetensors hidden.weight -o 'a proof'": ["verify"],
+    "model prove model.safetensors hidden.weight -o 'a proof'": ["verify"],
 }
 REFUSED = {
     "vault list 'no vault'": ["vault new", "vault escrow split"],
-    f"opening {'0' * 32} --vault 'sealed things'": ["vault list"],
+    f"vault reveal {'0' * 32} --vault 'sealed things'": ["vault list"],
 }
 KNOWN = {"CONFIG": LAB, "POLICY": "'a net/policy'", "RECORD": "'a record'"}
 COMMAND_WORDS = {
-    word for names in (*WAYS.values(), *REFUSED.values(), ["seal"]) for name in names for word in name.split()
+    word for names in (*WAYS.values(), *REFUSED.values(), ["vault seal"]) for name in names for word in name.split()
 }
 STEP = re.compile(r"glasslog ((?:'[^']*'|[^,;'\n])+)")
 
@@ -97,13 +97,15 @@ def test_next_step_of_a_refusal_works(folder: Path, command: str) -> None:
 def test_what_is_sealed_is_opened_and_disclosed_step_by_step(folder: Path) -> None:
     vault = "--vault 'sealed things'"
     with chdir(folder):
-        assert run_command("reader-key auditor -o auditor.key")[0] == 0
-        sealing = f"seal 'a statement.json' {vault} -o"
+        assert run_command("vault keygen auditor -o auditor.key")[0] == 0
+        sealing = f"vault seal 'a statement.json' {vault} -o"
         name = json.loads(run_command(f"{sealing} first.sealed --json")[1])["id"]
-    submit = f"submit first.sealed --wait --key next-steps --config {LAB}"
+    submit = f"log submit first.sealed --wait --key next-steps --node {LAB}"
     assert follow(folder, submit) == PUBLISHED
     assert follow(folder, f"{sealing} 'an item'") == ["log submit", *PUBLISHED]
     known = {**KNOWN, "ENTRY": "next-steps/0"}
-    assert follow(folder, f"opening {name} {vault} -o opened", known) == PUBLISHED
-    disclosing = f"disclose {name} {vault} --bundle bundle --to auditor.key.pub -o disclosed --receipt 'a receipt.json'"
+    assert follow(folder, f"vault reveal {name} {vault} -o opened", known) == PUBLISHED
+    disclosing = (
+        f"vault disclose {name} {vault} --bundle bundle --to auditor.key.pub -o disclosed --receipt 'a receipt.json'"
+    )
     assert follow(folder, disclosing) == ["vault seal", "log submit", *PUBLISHED]

@@ -63,7 +63,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     make_replica(made, 10)
     (made / "rows.jsonl").write_text('{"a": 1}\n')
     (made / "w.safetensors").write_bytes(make_safetensors({"a": make_given("F32", (2,))}))
-    assert run(["prove", "10", "--in", str(made / "replica"), "-o", str(made / "bundle")]) == 0
+    assert run(["log", "prove", "10", "--log", str(made / "replica"), "-o", str(made / "bundle")]) == 0
     assert run(["attest", "model", str(made / "w.safetensors"), "--no-cache", "-o", str(made / "m.json")]) == 0
     return made
 
@@ -71,11 +71,11 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.mark.parametrize(
     ("words", "unused"),
     [
-        ("status --help", HELP),
+        ("node status --help", HELP),
         ("verify --help", HELP),
         ("audit --help", HELP),
-        ("status --json --url {address}", LOGS + KEYS + "glasslog.codec"),
-        ("submit m.json --url {address}", LOGS + KEYS + "glasslog.predicates.dataset"),
+        ("node status --json --node {address}", LOGS + KEYS + "glasslog.codec"),
+        ("log submit m.json --node {address}", LOGS + KEYS + "glasslog.predicates.dataset"),
         ("verify bundle --policy policy", LOGS + "http"),
         ("audit replica --policy policy", "glasslog_artifacts glasslog_lab glasslog_node.network"),
         ("attest dataset rows.jsonl --source synthetic", LOGS + KEYS + "http glasslog_lab.formats.croissant"),

@@ -76,29 +76,42 @@ def place(tmp_path_factory: pytest.TempPathFactory) -> Path:
                 "-o",
                 "set.json",
             ],
-            ["prove-record", "index", "--value", "two"],
+            ["dataset", "prove", "index", "--value", "two"],
         ):
             assert run(words) == 0
     return folder
 
 
 def test_auditors_commands_work(place: Path) -> None:
-    there = ["--in", "log", "--policy", "policy"]
+    there = ["--log", "log", "--policy", "policy"]
     tuned = root("tuned").hex()
     commands: dict[str, list[str]] = {
         "verify": ["verify", "bundle", "--policy", "policy"],
         "audit": ["audit", "replica", "--policy", "policy", "--against", "log"],
-        "find": ["find", tuned, *there, "--proofs", "proofs"],
-        "list": ["list", "--in", "replica", "--policy", "policy"],
-        "lineage": ["lineage", tuned, *there, "--format", "svg"],
+        "find": ["log", "search", tuned, *there, "--proofs", "proofs"],
+        "list": ["log", "list", "--log", "replica", "--policy", "policy"],
+        "lineage": ["model", "lineage", tuned, *there, "--format", "svg"],
         "assess": ["assess", tuned, *there],
-        "compare": ["compare", "replica", "log", "--policy", "policy"],
-        "trust": ["trust", "show", "policy"],
-        "mirror export": ["mirror", "export", "copy", "--from", "replica", "--policy", "policy"],
-        "mirror sync": ["mirror", "sync", "log", "copy", "--policy", "policy"],
-        "prove": ["prove", str(len(Story().grow().genesis)), "--in", "replica", "-o", "again"],
+        "compare": ["log", "compare", "replica", "log", "--policy", "policy"],
+        "trust": ["log", "policy", "show", "--policy", "policy"],
+        "mirror export": ["log", "mirror", "export", "copy", "--log", "replica", "--policy", "policy"],
+        "mirror sync": ["log", "mirror", "sync", "log", "copy", "--policy", "policy"],
+        "prove": ["log", "prove", str(len(Story().grow().genesis)), "--log", "replica", "-o", "again"],
         "light client": ["python", LIGHT],
-        "report": ["report", "log", "--policy", "policy", "--policy-source", "us", "--question", "?", "-o", "r.html"],
+        "report": [
+            "log",
+            "report",
+            "--log",
+            "log",
+            "--policy",
+            "policy",
+            "--policy-source",
+            "us",
+            "--question",
+            "?",
+            "-o",
+            "r.html",
+        ],
         "verify-record": ["verify-record", "record.proof", "--value", "two", "--statement", "set.json"],
         "verify-record of a file": ["verify-record", "record.proof", "two.txt", "--statement", "set.json"],
         "every --help": ["python", "from surface.commands import describe_commands; assert describe_commands()"],

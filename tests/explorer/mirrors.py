@@ -10,7 +10,7 @@ from support.audit_ledger import World, write_tiles_folder
 
 
 def write_mirror(world: World, folder: Path) -> dict[str, str]:
-    """Write a published world as ``mirror export`` does (P1, P9, P10).
+    """Write a published world as ``log mirror export`` does (P1, P9, P10).
 
     Returns what a driver needs to open it: ``folder``, the newest ``policy``, and the ``genesis`` hash in hexadecimal.
     """

@@ -1,4 +1,4 @@
-"""A model's page says what ``glasslog assess`` says (specs/protocol/claims.md, Q5, Q6 and Q12), of the same entries."""
+"""A model's page says what ``model assess`` says (specs/protocol/claims.md, Q5, Q6 and Q12), of the same entries."""
 
 from __future__ import annotations
 

@@ -151,21 +151,21 @@ def test_exclusion_of_one_record_is_refused_and_undecided_if_forced(opaque: dict
     dataset = opaque[name]
     proof, statement = dataset.index.with_name("proof"), dataset.index.with_name("statement")
     statement.write_text(json.dumps(dataset.statement))
-    status, said = command("prove-record", dataset.index, "--value", TEXT, "-o", proof)
+    status, said = command("dataset", "prove", dataset.index, "--value", TEXT, "-o", proof)
     assert (status, said[:7]) == (2, "DATA-33")
-    assert command("prove-record", dataset.index, "--value", TEXT, "-o", proof, "--any-form")[0] == 0
+    assert command("dataset", "prove", dataset.index, "--value", TEXT, "-o", proof, "--any-form")[0] == 0
     status, said = command("verify-record", proof, "--value", TEXT, "--statement", statement, "--json")
     assert (status, json.loads(said)["verdict"]) == (3, "undecided")
 
 
 def test_shard_can_be_shown_missing_among_shards(opaque: dict[str, Attested], tmp_path: Path) -> None:
     (shard := tmp_path / "other.bin").write_bytes(struct.pack("<3H", 1, 2, 3))
-    status, said = command("prove-record", opaque["megatron"].index, shard, "-o", tmp_path / "proof")
+    status, said = command("dataset", "prove", opaque["megatron"].index, shard, "-o", tmp_path / "proof")
     assert (status, "is not in the dataset" in said) == (0, True)
 
 
 @pytest.mark.parametrize(("name", "line"), [("tabs as lines", f"3\t{ABSENT}"), ("one id a line", "17")])
 def test_line_can_be_shown_missing_among_lines_of_its_form(opaque: dict[str, Attested], name: str, line: str) -> None:
     index = opaque[name].index
-    status, said = command("prove-record", index, "--value", line, "-o", index.with_name("proof"))
+    status, said = command("dataset", "prove", index, "--value", line, "-o", index.with_name("proof"))
     assert (status, "is not in the dataset" in said) == (0, True)

@@ -48,7 +48,9 @@ def page_of(world: World, epoch: int = 1) -> bytes:
 
 
 def check(*words: object) -> tuple[int, list[str]]:
-    status, said, _ = run_cli("mirror", "check", *words, "--json")  # a slow check reports progress on standard error
+    status, said, _ = run_cli(
+        "log", "mirror", "check", "--log", *words, "--json"
+    )  # a slow check reports progress on standard error
     return status, [f"{fault['code']} {fault['fact']}" for fault in json.loads(said)["faults"]]
 
 
@@ -72,7 +74,7 @@ def site(made: Path, tmp_path: Path) -> Path:
 def test_sites_that_are_made_apart_are_equal(world: World, made: Path, tmp_path: Path) -> None:
     (tmp_path / "copies").write_text("\r\n".join(reversed(LISTED.splitlines())))
     store, site = write_store(tmp_path / "data", world), tmp_path / "site"
-    status, said = glasslog("mirror", "export", site, "--from", store, "--copies", tmp_path / "copies")
+    status, said = glasslog("log", "mirror", "export", site, "--log", store, "--copies", tmp_path / "copies")
     assert status == 0
     shutil.rmtree(site / "dates")  # a store has kept a note, which the other's source has not
     assert list_files(site) == {name: data for name, data in list_files(made).items() if name != "dates/list"}
@@ -112,7 +114,7 @@ def test_policy_that_is_trusted_stays_and_the_check_says_that_it_is_old(tmp_path
     site = mirror(world, tmp_path)
     world.change(renew=["institute-2.example"])
     write_mirror(world, tmp_path / "source")
-    status, said = glasslog("mirror", "sync", tmp_path / "source", site, "--policy", site / "policy")
+    status, said = glasslog("log", "mirror", "sync", tmp_path / "source", site, "--policy", site / "policy")
     assert (status, "is your own" in said) == (0, True)
     assert (site / "policy").read_bytes() == world.policies[1].format()
     assert check(site) == (2, ["SITE-04 policy is for epoch 1, but the log is in epoch 2"])
@@ -125,12 +127,12 @@ def test_users_own_files_are_left_alone(tmp_path: Path) -> None:
     site.mkdir()
     (site / "policy").write_bytes(own)
     (site / "index.html").write_text("<h1>Our mirror</h1>")
-    status, said = glasslog("mirror", "sync", source, site, "--site")
+    status, said = glasslog("log", "mirror", "sync", source, site, "--site")
     assert (status, said[:7], (site / "checkpoint").exists()) == (2, "SITE-02", False)
-    assert glasslog("mirror", "sync", source, site)[0] == 0
+    assert glasslog("log", "mirror", "sync", source, site)[0] == 0
     assert (site / "index.html").read_text() == "<h1>Our mirror</h1>"
     (site / "index.html").unlink()
-    status, said = glasslog("mirror", "sync", source, site, "--site", "--json")
+    status, said = glasslog("log", "mirror", "sync", source, site, "--site", "--json")
     assert (status, json.loads(said)["site"]["own_policy"], (site / "policy").read_bytes()) == (0, True, own)
     assert check(site) == (0, [])
 
@@ -158,7 +160,7 @@ def test_no_index_is_made_of_a_bundle_that_was_damaged_on_the_disk(made: Path, s
     bundle = site / "tile/entries/005"
     bundle.write_bytes(flip(bundle.read_bytes(), 100))
     for words in (("sync", made, site), ("check", site)):
-        status, said = glasslog("mirror", *words)
+        status, said = glasslog("log", "mirror", *words)
         assert (status, "MIRROR-01 tile/entries/005 has entries" in said) == (1, True)
     assert not (site / "index/head").exists()
 
@@ -168,8 +170,10 @@ def test_sound_site_is_checked_at_an_address(world: World, made: Path, tmp_path:
     (tmp_path / "other").write_bytes(World(7).policy.format())
     served = Served(made)
     try:
-        status, said, _ = run_cli("mirror", "check", served.url, "--policy", tmp_path / "policy", "--json")
-        assert glasslog("mirror", "check", served.url, "--policy", tmp_path / "other")[0] == 3
+        status, said, _ = run_cli(
+            "log", "mirror", "check", "--log", served.url, "--policy", tmp_path / "policy", "--json"
+        )
+        assert glasslog("log", "mirror", "check", "--log", served.url, "--policy", tmp_path / "other")[0] == 3
     finally:
         served.close()
     value: dict[str, Any] = json.loads(said)
@@ -233,10 +237,10 @@ def test_validator_that_stated_a_false_index_is_named(site: Path, tmp_path: Path
     at = len(world.leaves)
     (liar,) = state(world, range(3, 4), indexed=IndexState(4096, bytes(32)))
     write_mirror(world, tmp_path / "source")
-    status, said = glasslog("mirror", "sync", tmp_path / "source", site)
+    status, said = glasslog("log", "mirror", "sync", tmp_path / "source", site)
     assert (status, f"SITE-05      {liar} attested a different index" in said) == (0, True)
     assert "by institute-0.example, institute-1.example\n" in said
-    status, said = glasslog("mirror", "check", site)
+    status, said = glasslog("log", "mirror", "check", "--log", site)
     assert (status, said[:6]) == (1, "BROKEN")
     assert f"SITE-05      {liar} attested a wrong search index of size 4096, in entry {at}\n" in said
 
@@ -248,7 +252,7 @@ def test_false_index_is_only_a_note_once_its_validator_has_stated_the_right_one(
     (validator,) = state(world, range(3, 4), indexed=IndexState(4096, bytes(32)))
     state(world, range(3, 4), page_of(world))
     write_mirror(world, tmp_path / "source")
-    assert glasslog("mirror", "sync", tmp_path / "source", site)[0] == 0
-    status, said = glasslog("mirror", "check", site)
+    assert glasslog("log", "mirror", "sync", tmp_path / "source", site)[0] == 0
+    status, said = glasslog("log", "mirror", "check", "--log", site)
     assert (status, "SITE-05" in said) == (0, False)
     assert f"note         {validator} attested a wrong search index in entry {at}, and a correct one later\n" in said

@@ -208,7 +208,7 @@ def test_question_has_no_word_of_the_text_and_its_command_works_as_typed(
         "DATA-31": (*words[2:], "--value", "x"),
     }
     for wanted, arguments in refusals.items():
-        status, said = command("prove-record", *arguments)
+        status, said = command("dataset", "prove", *arguments)
         assert (status, wanted in said) == (2, True), said
 
 

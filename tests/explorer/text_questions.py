@@ -42,7 +42,7 @@ class Attested:
     def answer(self, question: str) -> bytes:
         asked, answered = self.index.with_name("question"), self.index.with_name("answer")
         asked.write_text(question, "utf-8")
-        status, said = command("prove-record", self.index, "--question", asked, "-o", answered)
+        status, said = command("dataset", "prove", self.index, "--question", asked, "-o", answered)
         assert status == 0, said
         return answered.read_bytes()
 

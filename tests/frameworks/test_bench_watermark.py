@@ -1,4 +1,4 @@
-"""``bench coins`` with its real models, made so small that they learn in seconds."""
+"""``bench watermark`` with its real models, made so small that they learn in seconds."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def test_a_trial_runs_through_and_a_second_run_adds_nothing(
     ):
         monkeypatch.setattr(module, name, value)
     path = tmp_path / "results.json"
-    words = ["bench", "coins", "--texts", str(texts), "-o", str(path)]
+    words = ["bench", "watermark", "--texts", str(texts), "-o", str(path)]
     shown = invoke(*words, catch_exceptions=False).stdout
     results = json.loads(path.read_text())
     assert len(results["students"]) == 4 + 2 * len(students.EVASIONS)

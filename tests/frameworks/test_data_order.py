@@ -324,7 +324,7 @@ def test_two_ranks_of_a_recorded_trainer_resume_in_the_middle_of_an_epoch(tmp_pa
     torchrun = [sys.executable, "-m", "torch.distributed.run", "--standalone", "--nproc-per-node=2", "train.py"]
     for _ in range(2):
         done = subprocess.run(
-            [sys.executable, "-m", "glasslog_lab", "record", "--", *torchrun],
+            [sys.executable, "-m", "glasslog_cli", "record", "--", *torchrun],
             cwd=tmp_path,
             env={**os.environ, "OMP_NUM_THREADS": "1"},
             capture_output=True,

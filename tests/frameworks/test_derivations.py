@@ -426,7 +426,7 @@ distributed.destroy_process_group()
 def test_bfloat16_release_of_an_fsdp2_run(tmp_path: Path) -> None:
     (tmp_path / "base").mkdir()
     (tmp_path / "train.py").write_text(SHARDED)
-    record = [sys.executable, "-m", "glasslog_lab", "record", "--folder", "records", "--gather", "--"]
+    record = [sys.executable, "-m", "glasslog_cli", "record", "--folder", "records", "--gather", "--"]
     ranks = [
         sys.executable,
         "-m",

@@ -48,7 +48,7 @@ def log_of(folder: Path, *files: Path) -> list[object]:
     (folder / "log").mkdir(parents=True)
     write_tiles_folder(world, folder / "log")
     (folder / "policy").write_bytes(world.policy.format())
-    return ["--in", folder / "log", "--policy", folder / "policy"]
+    return ["--log", folder / "log", "--policy", folder / "policy"]
 
 
 def test_release_is_followed_to_its_run_and_data(tmp_path: Path) -> None:
@@ -63,7 +63,7 @@ def test_release_is_followed_to_its_run_and_data(tmp_path: Path) -> None:
         "--data-order": said["orderRoot"]["digest"]["glasslogOrderV1"],
     }
     words = [part for pair in options.items() for part in pair]
-    command = [sys.executable, "-m", "glasslog_lab", "record", "--folder", str(tmp_path / "run"), *words, "--"]
+    command = [sys.executable, "-m", "glasslog_cli", "record", "--folder", str(tmp_path / "run"), *words, "--"]
     training = [sys.executable, str(tmp_path / "train.py"), str(tmp_path / "released")]
     done = subprocess.run([*command, *training], capture_output=True, text=True, timeout=PATIENCE, check=False)
     assert done.returncode == 0, done.stderr
@@ -71,18 +71,18 @@ def test_release_is_followed_to_its_run_and_data(tmp_path: Path) -> None:
     glasslog("attest", "model", tmp_path / "released", "--run", tmp_path / "run", "--license", "MIT", "-o", model)
 
     log = log_of(tmp_path / "whole", data, run, model)
-    *lines, coverage, policy = glasslog("lineage", tmp_path / "released", *log).stdout.splitlines()
+    *lines, coverage, policy = glasslog("model", "lineage", tmp_path / "released", *log).stdout.splitlines()
     assert coverage.endswith("“run”: 3 steps chained; weights hashed after every step.")
     assert policy.startswith("Trust policy: ")
     assert [line.strip().split(" (")[0].split(" ")[0] for line in lines] == ["model", "trained", "trained"]
     assert "training run 'run'" in lines[1]
     assert "dataset data.csv" in lines[2]
-    assessed = glasslog("assess", tmp_path / "released", *log, "--verbose", status=3).stdout
+    assessed = glasslog("model", "assess", tmp_path / "released", *log, "--verbose", status=3).stdout
     assert "missing:" not in assessed
     assert "4 of 5 applicable rules passed" in assessed
     assert "order committed, not examined" in assessed, "until an independent replay matches (C6)"
 
     without = log_of(tmp_path / "part", run, model)
-    told = json.loads(glasslog("assess", tmp_path / "released", *without, "--json", status=3).stdout)
+    told = json.loads(glasslog("model", "assess", tmp_path / "released", *without, "--json", status=3).stdout)
     [missing] = told["lineage"]["missing"]
     assert missing["fact"] == f"dataset {options['--dataset'][:16]} has no attestation"

@@ -80,7 +80,7 @@ def serve(folder: Path, name: str, *, coins: bool = False, **settings: Any) -> N
 
 def look(folder: Path, name: str, suspect: str, *more: object, others: bool = True) -> Result:
     models = {"model": "own", "reference": "base", "suspect": suspect}
-    words: list[object] = ["coins", "draws", folder / f"{name}-group.jsonl"]
+    words: list[object] = ["watermark", "test-keyless", folder / f"{name}-group.jsonl"]
     words += ["--others", folder / f"{name}-others.jsonl"] if others else []
     words += [word for option, model in models.items() for word in (f"--{option}", folder / model)]
     return invoke(*words, *more)
@@ -113,7 +113,7 @@ def test_the_log_tells_whether_these_are_the_answers_of_the_day(folder: Path, tm
     for rows in ("".join(parts), parts[0]):
         served.write_text(rows)
         facts, stated = tmp_path / "day.json", tmp_path / "usage.json"
-        assert invoke("coins", "day", served, "--date", "2027-01-31", "-o", facts).exit_code == 0
+        assert invoke("watermark", "commit-day", served, "--date", "2027-01-31", "-o", facts).exit_code == 0
         subject, agreement = f"teacher=sha256:{'ab' * 32}", f"sha256:{'cd' * 32}"
         words = "--facts", facts, "--subject", subject, "--agreement", agreement, "-o", stated
         assert invoke("attest", "usage", *words).exit_code == 0

@@ -140,7 +140,7 @@ def make_model(size: int = 8) -> Any:
 
 def record(folder: Path, *words: str) -> str:
     environment = {**os.environ, "HF_HUB_OFFLINE": "1", "OMP_NUM_THREADS": "1", "XDG_CACHE_HOME": str(folder / "cache")}
-    command = [sys.executable, "-m", "glasslog_lab", "record", *words]
+    command = [sys.executable, "-m", "glasslog_cli", "record", *words]
     done = subprocess.run(
         command, cwd=folder, env=environment, capture_output=True, text=True, timeout=3 * PATIENCE, check=False
     )

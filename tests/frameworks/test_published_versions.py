@@ -49,7 +49,7 @@ def test_who_read_the_published_version_is_found_and_who_had_the_records_elsewhe
     Path("first.txt").write_text("\n".join(first) + "\n")
     Path("second.txt").write_text("\n".join(second) + "\n")
     save_model(Path("base"), BASE)
-    glasslog("coins pick first.txt second.txt --plan plan")
+    glasslog("watermark apply first.txt second.txt --plan plan")
     glasslog("attest model base -o plan/base.json")
     Path("plan/plan.toml").write_text('references = ["base.json"]\n')
 
@@ -59,24 +59,24 @@ def test_who_read_the_published_version_is_found_and_who_had_the_records_elsewhe
     sealed = trial.seal(SECRET)
     coins = trial.announce(sealed)
     ServingKey(derive_key(SECRET, trial.roots[coins], trial.draw()), coins, "dataset", 1).write(Path("coins.key"))
-    glasslog("coins pick first.txt second.txt --plan plan --key coins.key -o published.txt")
+    glasslog("watermark apply first.txt second.txt --plan plan --key coins.key -o published.txt")
 
     read_into("reader", Path("published.txt").read_text().splitlines())
     read_into("author", first)  # of the records: half of what it read was published, but the coins are not in it
     for name in ("reader", "author"):
-        logged = f"--log --coins {coins.hex()} --examiner Institute"
-        glasslog(f"coins measure {name} --plan plan --reference base -o {name}.table {logged}")
+        logged = f"--attest --watermark {coins.hex()} --examiner Institute"
+        glasslog(f"watermark measure {name} --plan plan --reference base -o {name}.table {logged}")
         trial.say(EXAMINER, from_json(Path(f"{name}.table.finding.json").read_bytes()))
     trial.world.publish()
     Path("log").mkdir()
     write_tiles_folder(trial.world, Path("log"))
     Path("policy").write_bytes(trial.world.policy.format())
     Path("opening").write_bytes(encode_openings([trial.secrets[sealed]]))
-    glasslog("coins open coins.key --in log --policy policy --opening opening -o case")
+    glasslog("watermark reveal coins.key --log log --policy policy --opening opening -o case")
 
-    how = "--opened case --in log --policy policy --suspect-since 2027-02-01 --json"
-    found = json.loads(glasslog(f"coins test reader.table {how}"))
+    how = "--case case --log log --policy policy --suspect-since 2027-02-01 --json"
+    found = json.loads(glasslog(f"watermark test reader.table {how}"))
     assert (found["outcome"], found["grade"]) == ("linked", "evidence")
     assert "was trained on the published dataset, or on text from a model trained on it" in found["says"]
-    other = json.loads(glasslog(f"coins test author.table {how}", 4))
+    other = json.loads(glasslog(f"watermark test author.table {how}", 4))
     assert (other["outcome"], abs(other["z"]) < 4) == ("not-linked", True)

@@ -79,7 +79,7 @@ distributed.destroy_process_group()
 def record(folder: Path, *words: str) -> subprocess.CompletedProcess[str]:
     environment = {**os.environ, "HF_HUB_CACHE": str(folder / "hub"), "HF_HUB_OFFLINE": "1", "OMP_NUM_THREADS": "1"}
     return subprocess.run(
-        [sys.executable, "-m", "glasslog_lab", "record", *words],
+        [sys.executable, "-m", "glasslog_cli", "record", *words],
         cwd=folder,
         env=environment,
         capture_output=True,

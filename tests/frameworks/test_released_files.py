@@ -258,7 +258,7 @@ def test_weights_that_two_ranks_had_in_parts(tmp_path: Path, gathered: bool) -> 
         tmp_path / "train.py",
     ]
     gather = ["--gather"] if gathered else []
-    words = [sys.executable, "-m", "glasslog_lab", "record", "--folder", str(tmp_path / "run"), *gather, "--"]
+    words = [sys.executable, "-m", "glasslog_cli", "record", "--folder", str(tmp_path / "run"), *gather, "--"]
     done = subprocess.run(
         [*words, *ranks, tmp_path / "whole.pt"], capture_output=True, text=True, timeout=PATIENCE, check=False
     )

@@ -111,7 +111,7 @@ for batch in torch.utils.data.DataLoader([{"input_ids": torch.randn(4), "mask": 
 def record(folder: Path, script: str, *words: str) -> Path:
     (folder / "train.py").write_text(script)
     done = subprocess.run(
-        [sys.executable, "-m", "glasslog_lab", "record", *words],
+        [sys.executable, "-m", "glasslog_cli", "record", *words],
         cwd=folder,
         capture_output=True,
         text=True,

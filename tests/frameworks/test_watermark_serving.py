@@ -383,7 +383,7 @@ def write_tasks(folder: Path) -> None:
 
 def test_quality_of_a_loaded_model(folder: Path) -> None:
     write_tasks(folder)
-    words = ["coins", "quality", "coins.key", "model", "tasks.jsonl", "--rounds", "2", "--length", "20", "--json"]
+    words = ["watermark", "evaluate", "coins.key", "model", "tasks.jsonl", "--rounds", "2", "--length", "20", "--json"]
     done = invoke(*words)
     assert done.exit_code == 0, (done.output, done.exception)
     told = json.loads(done.stdout)
@@ -429,7 +429,17 @@ def test_quality_of_a_served_model(folder: Path, monkeypatch: pytest.MonkeyPatch
     (folder / "token").write_text("word\n")
     monkeypatch.setattr(Server, "serves", serves)
     with run_server(Server) as address:
-        words = ["coins", "quality", "coins.key", address, "tasks.jsonl", "--rounds", "2", "--interface-token", "token"]
+        words = [
+            "watermark",
+            "evaluate",
+            "coins.key",
+            address,
+            "tasks.jsonl",
+            "--rounds",
+            "2",
+            "--api-token-file",
+            "token",
+        ]
         assert "--tokenizer" in str(invoke(*words).exception)
         done = invoke(*words, "--tokenizer", "model")
     assert done.exit_code == (0 if serves else 3), (done.output, done.exception)
@@ -442,13 +452,23 @@ def test_quality_needs_outputs_without_the_watermark(folder: Path, monkeypatch: 
     (folder / "token").write_text("word\n")
     monkeypatch.setattr(Server, "switches", False)
     with run_server(Server) as address:
-        words = ["coins", "quality", "coins.key", address, "tasks.jsonl", "--rounds", "2", "--interface-token", "token"]
+        words = [
+            "watermark",
+            "evaluate",
+            "coins.key",
+            address,
+            "tasks.jsonl",
+            "--rounds",
+            "2",
+            "--api-token-file",
+            "token",
+        ]
         done = invoke(*words, "--tokenizer", "model")
     assert "GLASSLOG_COINS_TRUST_REQUESTS=1" in str(done.exception)
     assert ServingKey.read(folder / "coins.key").quality is None
 
 
 def test_draws_needs_the_model() -> None:
-    done = invoke("coins", "draws", "a.jsonl", "--reference", "a", "--suspect", "b")
+    done = invoke("watermark", "test-keyless", "a.jsonl", "--reference", "a", "--suspect", "b")
     assert done.exit_code == 2
     assert "Missing option '--model'" in done.output

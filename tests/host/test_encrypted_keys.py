@@ -114,7 +114,7 @@ def test_command_encrypts_changes_and_undoes(
     (tmp_path / "second").write_bytes(b"second\n")
 
     def encrypt(*words: object) -> None:
-        done = run.invoke(build_app(), ["node", "encrypt-keys", str(folder), *map(str, words)])
+        done = run.invoke(build_app(), ["node", "keys", "encrypt", str(folder), *map(str, words)])
         assert done.exit_code == 0, done.exception
 
     def read() -> list[SecretKey]:

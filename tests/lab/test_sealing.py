@@ -501,7 +501,7 @@ def test_sealed_bar_is_announced_and_opened(shell: Callable[..., str]) -> None:
 def test_commands_from_statement_to_auditor(shell: Callable[..., str]) -> None:
     Path("s.json").write_text(to_json(said(1)))
     shell("new_vault", "v")
-    assert "<commitment>" in shell("seal", "s.json", "--vault", "v", "--show-public", "--author", LAB)
+    assert "<commitment>" in shell("seal", "s.json", "--vault", "v", "--dry-run", "--author", LAB)
     name = json.loads(shell("seal", "s.json", "--vault", "v", "-o", "i.sealed", "--json"))["id"]
     log_sealed("i.sealed")
     assert "/predicateType" in shell("reveal", name, "--vault", "v")

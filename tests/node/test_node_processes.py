@@ -29,7 +29,7 @@ def testnet(tmp_path_factory: pytest.TempPathFactory) -> testnets.Testnet:
 
 
 def command(node: testnets.TestnetNode) -> list[str]:
-    return [*COMMAND, "node", "run", "--config", str(node.config_path)]
+    return [*COMMAND, "node", "run", "--node", str(node.config_path)]
 
 
 def events(path: Path) -> list[str]:
@@ -122,7 +122,7 @@ def test_ready_tells_the_truth_over_the_life_of_a_network(tmp_path: Path) -> Non
             with trio.fail_after(PATIENCE):
                 while not has_settled(made):
                     await trio.sleep(0.2)
-                withdraw = [*COMMAND, "node", "withdraw-rules", "--config", str(fourth.config_path)]
+                withdraw = [*COMMAND, "node", "withdraw-rules", "--node", str(fourth.config_path)]
                 done = await trio.run_process(withdraw, capture_stdout=True)
                 assert b"Next: stop the node" in done.stdout
                 await fleet.kill(fourth.name)

@@ -32,7 +32,7 @@ def test_an_entry_has_one_date_in_every_command_now_and_later(shared_network: te
     config = shared_network.labs[0].config_path
 
     def submit() -> int:
-        return int(ask("submit", statement, "--wait", "--json", "--config", config)["runs"][0]["index"])
+        return int(ask("log", "submit", statement, "--wait", "--json", "--node", config)["runs"][0]["index"])
 
     index = submit()
     first = list_dates(shared_network, weights, index, tmp_path / "first")
@@ -46,16 +46,16 @@ def list_dates(network: testnets.Testnet, weights: Path, index: int, folder: Pat
     """Return the date of a model's first statement, as each command and the light client say it."""
     folder.mkdir()
     policy, bundle, copy = network.policy_path, folder / "bundle", folder / "copy"
-    ask("prove", index, "-o", bundle, "--json", "--config", network.labs[0].config_path)
+    ask("log", "prove", index, "-o", bundle, "--json", "--node", network.labs[0].config_path)
     wait_until(lambda: published_size(network.validators[0]) > index)
-    ask("backup", copy, "--json", "--config", network.validators[0].config_path)
-    log = ("--in", copy, "--policy", policy)
-    found = ask("find", weights, *log, "--json")
-    lineage = ask("lineage", weights, *log, "--format", "json")
-    assessed = ask("assess", weights, *log, "--json", status=3)  # nobody says how it was trained
+    ask("node", "backup", copy, "--json", "--node", network.validators[0].config_path)
+    log = ("--log", copy, "--policy", policy)
+    found = ask("log", "search", weights, *log, "--json")
+    lineage = ask("model", "lineage", weights, *log, "--format", "json")
+    assessed = ask("model", "assess", weights, *log, "--json", status=3)  # nobody says how it was trained
     report = folder / "report.json"
     why = ("--policy-source", "its folder", "--question", "when was this stated?")
-    ask("report", copy, "--policy", policy, *why, "--model", weights, "--json", "-o", report)
+    ask("log", "report", "--log", copy, "--policy", policy, *why, "--model", weights, "--json", "-o", report)
     reported = json.loads(report.read_text())
     light = LightClient.open(folder / "seen", policy=policy)
     light.update(copy)

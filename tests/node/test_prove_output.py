@@ -1,4 +1,4 @@
-"""Where ``glasslog prove -o`` writes: a file whole or not at all, a pipe or device as it is."""
+"""Where ``glasslog log prove -o`` writes: a file whole or not at all, a pipe or device as it is."""
 
 from __future__ import annotations
 

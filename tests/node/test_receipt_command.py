@@ -1,4 +1,4 @@
-"""``glasslog receipt`` and ``verify`` among validators of which some lag, lie or are silent (E10, R5)."""
+"""``glasslog log receipt`` and ``verify`` among validators of which some lag, lie or are silent (E10, R5)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``glasslog node receipt-key`` without a running node: what it makes, shows and refuses (E9)."""
+"""``glasslog node keys receipt`` without a running node: what it makes, shows and refuses (E9)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``glasslog submit``, before anything is sent: what others will see, and what the gate says to it."""
+"""``glasslog log submit``, before anything is sent: what others will see, and what the gate says to it."""
 
 from __future__ import annotations
 
@@ -26,13 +26,13 @@ def write(path: Path) -> bytes:
 @pytest.mark.parametrize("name", ["s.json", "windows.json", "s.jsonl", "windows.jsonl", "s.cbor", "s.sealed"])
 def test_show_public_prints_the_very_bytes_and_needs_no_node(tmp_path: Path, name: str) -> None:
     items = write(tmp_path / name)
-    status, printed, _ = run_command(f"submit {tmp_path / name} --show-public --json")
+    status, printed, _ = run_command(f"log submit {tmp_path / name} --dry-run --json")
     value = json.loads(printed)
     assert (status, value["sent"]) == (0, False)
     assert [one["statement"]["predicate"]["name"] for one in value["statements"]] == ["run 0", "run 1"]
     assert "".join(one["public"].partition("<number>")[2] for one in value["statements"]) == items.hex()
-    assert value["statements"][0].keys() == {"id", "bytes", "statement", "public"}, "as attest --show-public has them"
-    _, printed, _ = run_command(f"submit {tmp_path} --show-public --author lab.example")
+    assert value["statements"][0].keys() == {"id", "bytes", "statement", "public"}, "as attest --dry-run has them"
+    _, printed, _ = run_command(f"log submit {tmp_path} --dry-run --author lab.example")
     assert printed.startswith("8400")
     assert printed.count("an attestation, public in full: {") == 2
 
@@ -40,7 +40,7 @@ def test_show_public_prints_the_very_bytes_and_needs_no_node(tmp_path: Path, nam
 def test_show_public_tells_what_is_sealed_or_signed_from_what_is_public(tmp_path: Path) -> None:
     (tmp_path / "a.sealed").write_bytes(b"\x82\x58\x20" + bytes(32) + b"\x58\x20" + bytes(32))
     (tmp_path / "b.cose").write_bytes(signed_statement(b"of somebody else"))
-    _, printed, _ = run_command(f"submit {tmp_path} --show-public --json")
+    _, printed, _ = run_command(f"log submit {tmp_path} --dry-run --json")
     sealed, signed = json.loads(printed)["statements"]
     assert (sealed["id"], sealed["statement"], "<commitment>" in sealed["public"]) == (None, None, True)
     assert bytes.fromhex(signed["public"]) == signed_statement(b"of somebody else")
@@ -49,7 +49,7 @@ def test_show_public_tells_what_is_sealed_or_signed_from_what_is_public(tmp_path
 @pytest.mark.parametrize("code", make_faulty())
 def test_what_the_gate_refuses_is_shown_only_as_it_stands(tmp_path: Path, code: str) -> None:
     (tmp_path / "s.json").write_text(to_json(make_faulty()[code]))
-    status, printed, said = run_command(f"submit {tmp_path / 's.json'} --show-public")
+    status, printed, said = run_command(f"log submit {tmp_path / 's.json'} --dry-run")
     assert (status, printed, said.partition(" ")[0]) == (2, "", code)
-    status, printed, _ = run_command(f"submit {tmp_path / 's.json'} --show-public --as-is")
+    status, printed, _ = run_command(f"log submit {tmp_path / 's.json'} --dry-run --as-is")
     assert (status, printed.startswith("8400<author><number>")) == (0, True)

@@ -38,4 +38,4 @@ def send_selectively(transport, peers, message):
 
 if __name__ == "__main__":
     effect_executor.send_message = sync_server.send_message = send_selectively
-    runpy.run_module("glasslog_node", run_name="__main__")
+    runpy.run_module("glasslog_cli", run_name="__main__")

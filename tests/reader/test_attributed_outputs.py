@@ -26,7 +26,7 @@ from support.graded_findings import EXAMINER, OF_WEIGHTS, graded
 
 ORDER = "The log shows who attested these weights first, not who made them."
 LOG = "--log log --policy policy"
-REPORT = "report log --policy policy --policy-source test --question Whose?"
+REPORT = "log report --log log --policy policy --policy-source test --question Whose?"
 PUBLIC = root("public").hex()
 
 
@@ -86,7 +86,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
 
 
 def assess(weights: str) -> str:
-    return run_command(f"assess {root(weights).hex()} {LOG} --verbose")[1]
+    return run_command(f"model assess {root(weights).hex()} {LOG} --verbose")[1]
 
 
 @pytest.mark.parametrize(
@@ -100,7 +100,7 @@ def assess(weights: str) -> str:
     ],
 )
 def test_the_answer_keeps_warnings_and_attributions(weights: str, state: str, phrases: list[str]) -> None:
-    text = " ".join(run_command(f"assess {root(weights).hex()} {LOG}")[1].split())
+    text = " ".join(run_command(f"model assess {root(weights).hex()} {LOG}")[1].split())
     assert text.startswith(f"{state}: ")
     assert [phrase for phrase in phrases if phrase not in text] == [], text
 
@@ -121,9 +121,9 @@ def test_the_details_keep_warnings_and_attributions(weights: str, phrases: list[
 @pytest.mark.parametrize(
     "command",
     [
-        f"assess {PUBLIC} {LOG} --verbose",
-        f"lineage {PUBLIC} {LOG}",
-        f"find {PUBLIC} {LOG}",
+        f"model assess {PUBLIC} {LOG} --verbose",
+        f"model lineage {PUBLIC} {LOG}",
+        f"log search {PUBLIC} {LOG}",
     ],
 )
 def test_claims_stand_side_by_side_before_any_details(command: str) -> None:
@@ -146,11 +146,11 @@ def test_answer_of_a_report_names_the_other_claim() -> None:
 
 def test_a_later_claim_is_called_a_contest_only_if_its_author_is_trusted() -> None:
     for trust, is_contested in (("", False), (f"--trust {OTHER_LAB}", True)):
-        answer = run_command(f"assess {PUBLIC} {LOG} {trust}")[1]
+        answer = run_command(f"model assess {PUBLIC} {LOG} {trust}")[1]
         (rival,) = [line for line in answer.splitlines() if line.startswith("  other claims")]
         assert all(fact in rival for fact in (OTHER_LAB, "later", "gpt2"))
         assert (say("answer.why.contested") in answer) is is_contested
-        assert ("Contested: " in run_command(f"assess {PUBLIC} {LOG} {trust} --verbose")[1]) is is_contested
+        assert ("Contested: " in run_command(f"model assess {PUBLIC} {LOG} {trust} --verbose")[1]) is is_contested
 
 
 def test_publisher_selects_one_claim() -> None:
@@ -165,7 +165,9 @@ def test_publisher_selects_one_claim() -> None:
     assert ("gpt2" in answers, "Aurora" in answers, "safety" in answers) == (True, False, False)
 
 
-@pytest.mark.parametrize("command", [f"assess {PUBLIC} {LOG}", f"lineage {PUBLIC} {LOG}", f"{REPORT} --model {PUBLIC}"])
+@pytest.mark.parametrize(
+    "command", [f"model assess {PUBLIC} {LOG}", f"model lineage {PUBLIC} {LOG}", f"{REPORT} --model {PUBLIC}"]
+)
 def test_unknown_publisher_is_a_usage_error_that_lists_the_authors(command: str) -> None:
     status, output, error = run_command(f"{command} --publisher {EXAMINER}")
     assert (status, output, error.split()[0]) == (2, "", "ASSESS-03")
@@ -189,10 +191,10 @@ def test_weights_cited_through_two_authors_keep_each_name_and_withdrawal() -> No
     assert f"Its lineage cites “Aurora”, which {LAB} withdrew as of 2027-03-01. Reason: safety." in output
     (withdrawn,) = [line for line in output.splitlines() if "WITHDRAWN" in line]
     assert f"model Aurora {PUBLIC[:16]}, attested by {LAB}" in withdrawn
-    listed = json.loads(run_command(f"lineage {asked} --json")[1])["withdrawn_sources"]
+    listed = json.loads(run_command(f"model lineage {asked} --json")[1])["withdrawn_sources"]
     assert [(node["author"], node["name"]) for node in listed] == [(LAB, "Aurora")]
     for form in ("svg", "prov-json"):
-        assert f"Aurora, attested by {LAB}" in run_command(f"lineage {asked} --format {form}")[1], form
+        assert f"Aurora, attested by {LAB}" in run_command(f"model lineage {asked} --format {form}")[1], form
 
 
 def test_correction_keeps_its_author_first() -> None:
@@ -212,7 +214,7 @@ def test_match_by_digest_is_marked_and_each_sentence_names_its_model() -> None:
 def test_base_with_only_a_name_is_shown_in_every_format() -> None:
     assert f"{LAB} says that “mini” was fine-tuned from “org/base”, by name only." in assess("named")
     for form in ("text", "svg", "prov-json"):
-        output = run_command(f"lineage {root('named').hex()} {LOG} --format {form}")[1]
+        output = run_command(f"model lineage {root('named').hex()} {LOG} --format {form}")[1]
         assert any(
             "org/base" in line and "by name only" in line and "missing" not in line for line in output.splitlines()
         ), form
@@ -226,10 +228,10 @@ def test_examiner_who_entered_a_suspect_is_not_its_owner_and_keeps_its_words() -
 
 
 def test_drawing_and_prov_have_each_claim() -> None:
-    drawing = ET.fromstring(run_command(f"lineage {PUBLIC} {LOG} --format svg")[1])
+    drawing = ET.fromstring(run_command(f"model lineage {PUBLIC} {LOG} --format svg")[1])
     texts = [text.text for text in drawing.iter("{http://www.w3.org/2000/svg}text")]
     assert texts.index(ORDER) < texts.index("gpt2") < texts.index(f"attested by {LAB}")
-    prov = json.loads(run_command(f"lineage {PUBLIC} {LOG} --format prov-json")[1])
+    prov = json.loads(run_command(f"model lineage {PUBLIC} {LOG} --format prov-json")[1])
     entries = [
         (each["prov:label"], each["prov:agent"], each["glasslog:name"]) for each in prov["wasAttributedTo"].values()
     ]
@@ -265,7 +267,7 @@ def test_root_of_an_earlier_reading_is_used_only_if_the_log_knows_no_other() -> 
 
 def test_bundle_keeps_the_publisher() -> None:
     run_command(f"{REPORT} --model {PUBLIC} --publisher {OTHER_LAB} -o report.json --bundle report.zip")
-    status, output, _ = run_command("report --replay report.zip")
+    status, output, _ = run_command("log report --replay report.zip")
     assert (status, "identical, byte for byte" in output) == (0, True)
     report = json.loads(Path("report.json").read_text("utf-8"))
     assert (report["asked"]["publisher"], report["result"]) == (OTHER_LAB, "incomplete")

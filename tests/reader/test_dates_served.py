@@ -69,11 +69,11 @@ def test_one_entry_has_one_date_wherever_and_whenever_its_proof_is_made(tmp_path
     mirror, out = tmp_path / "mirror", tmp_path / "bundle"
 
     def prove(*arguments: str) -> Verified:
-        assert run(["prove", *arguments, "-o", str(out)]) == 0
+        assert run(["log", "prove", *arguments, "-o", str(out)]) == 0
         return verify_bundle(out.read_bytes(), world.policy)
 
     def work(url: str, store: Store) -> None:
-        first = {index: prove(str(index), "--url", url) for index in (early, late)}
+        first = {index: prove(str(index), "--node", url) for index in (early, late)}
         assert [said.date and said.date.basis for said in first.values()] == ["claimed by the leader", "within 30 s"]
         seen = len(world.records)
         grow(world, 3)
@@ -89,11 +89,11 @@ def test_one_entry_has_one_date_wherever_and_whenever_its_proof_is_made(tmp_path
             prove(str(index), *where)
             for index in (early, late)
             for where in (
-                ("--url", url),
-                ("--in", url),
-                ("--in", str(mirror)),
-                ("--in", str(again)),
-                ("--in", str(copy)),
+                ("--node", url),
+                ("--log", url),
+                ("--log", str(mirror)),
+                ("--log", str(again)),
+                ("--log", str(copy)),
             )
         ]
         assert {(one.index, one.date) for one in said} == {(one.index, one.date) for one in first.values()}
@@ -101,7 +101,7 @@ def test_one_entry_has_one_date_wherever_and_whenever_its_proof_is_made(tmp_path
         grow(world, 1)
         for records in world.records[-2:]:
             store.commit(records)
-        assert prove(str(early), "--url", url) == said[0]
+        assert prove(str(early), "--node", url) == said[0]
 
     with_node(tmp_path / "store", world, work)
 
@@ -155,7 +155,7 @@ def test_prove_says_what_it_wrote(tmp_path: Path, capsys: pytest.CaptureFixture[
     world = make_dated_world()
     write_tiles_folder(world, tmp_path)
     out, index = tmp_path / "bundle", entries(world)[-1]
-    arguments = ["prove", str(index), "--in", str(tmp_path), "-o", str(out)]
+    arguments = ["log", "prove", str(index), "--log", str(tmp_path), "-o", str(out)]
     assert run(arguments) == 0
     assert is_dated(out.read_bytes())
     assert "add --format bundle" in capsys.readouterr().out.splitlines()[1]

@@ -43,7 +43,7 @@ def place(case: Story, tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture
 def ask(place: Path) -> Ask:
     def ask(*words: str) -> str:
-        printed = run_cli(*words, "--in", place / "log", "--policy", place / "policy").stdout
+        printed = run_cli(*words, "--log", place / "log", "--policy", place / "policy").stdout
         assert not ACCUSING.search(printed)
         return printed
 
@@ -52,20 +52,20 @@ def ask(place: Path) -> Ask:
 
 def test_find_tells_what_a_finding_came_to(case: Story, ask: Ask) -> None:
     """From the statement alone: what the log calls the secret's model is for who knows the log."""
-    text = ask("find", STUDENT)
+    text = ask("log", "search", STUDENT)
     assert (
         f"Evidence by text watermark, says {EXAMINER}: “student” is linked with outputs watermarked with the secret"
         in text
     )
     assert f"Measured: {EXAMINER} measured “student” to check by text watermark" in text
     assert "The attestation grades this as evidence. Its own outcome, numbers and rules make it a lead." in text
-    said = {one["index"]: one.get("said") for one in json.loads(ask("find", STUDENT, "--json"))["found"]}
+    said = {one["index"]: one.get("said") for one in json.loads(ask("log", "search", STUDENT, "--json"))["found"]}
     assert str(said[case.indices["negative"]]).startswith("Nothing found by text watermark")
     assert said[case.indices["student"]] is None
 
 
 def test_list_has_findings_of_both_versions_with_outcome_and_grade(case: Story, ask: Ask) -> None:
-    rows = {one["index"]: one for one in json.loads(ask("list", "--type", "finding", "--json"))["entries"]}
+    rows = {one["index"]: one for one in json.loads(ask("log", "list", "--type", "finding", "--json"))["entries"]}
     graded = {name: (rows[at]["outcome"], rows[at]["grade"]) for name, at in case.indices.items() if at in rows}
     assert graded == {
         "finding": ("linked", None),
@@ -78,26 +78,26 @@ def test_list_has_findings_of_both_versions_with_outcome_and_grade(case: Story, 
         "pending": ("pending", "nothing"),
         "boasting": ("linked", "lead"),
     }
-    assert {row["grade"] for row in csv.DictReader(io.StringIO(ask("list", "--type", "finding", "--csv")))} == {
+    assert {row["grade"] for row in csv.DictReader(io.StringIO(ask("log", "list", "--type", "finding", "--csv")))} == {
         "",
         "nothing",
         "lead",
         "evidence",
     }
-    text = ask("list", "--type", "findings")
+    text = ask("log", "list", "--type", "findings")
     assert "(linked, evidence)" in text
     assert "(pending)" in text
     assert "(linked, lead)" in text
 
 
 def test_assess_tells_findings_and_keeps_links_apart(case: Story, ask: Ask) -> None:
-    assert ask("assess", STUDENT).startswith("FLAGGED: ")
-    text = ask("assess", STUDENT, "--verbose")
+    assert ask("model", "assess", STUDENT).startswith("FLAGGED: ")
+    text = ask("model", "assess", STUDENT, "--verbose")
     assert LINK in text
     assert f"Tests of “student” by Institute for Examinations, attested by {EXAMINER}" in text
     assert "The probability of such a result by chance is at most 1 in 1,000 million." in text
     assert "What it does not show, according to the examiner: “Who asked," in text
-    value = json.loads(ask("assess", STUDENT, "--json"))
+    value = json.loads(ask("model", "assess", STUDENT, "--json"))
     assert {one["index"] for one in value["examinations"]} == {
         case.indices[name]
         for name in ("measured", "by-imprint", "by-coins", "by-overlap", "negative", "pending", "boasting")
@@ -105,13 +105,13 @@ def test_assess_tells_findings_and_keeps_links_apart(case: Story, ask: Ask) -> N
 
 
 def test_lineage_has_tested_links_apart_from_declared_ones(case: Story, ask: Ask) -> None:
-    lines = ask("lineage", STUDENT).splitlines()
+    lines = ask("model", "lineage", STUDENT).splitlines()
     at = case.indices["by-coins"]
     said = f"a test links “student” with “tuned”: evidence, by text watermark, says {EXAMINER} (log index {at})"
     assert said in lines
     tree = lines[next(number for number, line in enumerate(lines) if "attested by" in line) :]  # after the warnings
     assert not any("tuned" in line for line in tree if not line.startswith("a test links"))
-    value = json.loads(ask("lineage", STUDENT, "--format", "json"))
+    value = json.loads(ask("model", "lineage", STUDENT, "--format", "json"))
     assert {one["name"] for one in value["nodes"]} == {"student", "study", "harvest"}
     assert {(one["test"], one["grade"]) for one in value["tested"]} == {
         ("coins", "evidence"),
@@ -121,7 +121,7 @@ def test_lineage_has_tested_links_apart_from_declared_ones(case: Story, ask: Ask
 
 
 def test_drawing_has_tested_links_dashed_and_without_an_arrow(case: Story, ask: Ask) -> None:
-    drawing = ET.fromstring(ask("lineage", STUDENT, "--format", "svg"))
+    drawing = ET.fromstring(ask("model", "lineage", STUDENT, "--format", "svg"))
     shown = [element.text for element in drawing.iter("{http://www.w3.org/2000/svg}text")]
     assert f"tested link: evidence · {case.indices['by-coins']}" in shown
     assert {"tuned@1", "corpus"} <= set(shown)
@@ -132,7 +132,7 @@ def test_drawing_has_tested_links_dashed_and_without_an_arrow(case: Story, ask: 
 
 
 def test_prov_says_that_an_examination_used_both(case: Story, ask: Ask) -> None:
-    text = ask("lineage", STUDENT, "--format", "prov-json")
+    text = ask("model", "lineage", STUDENT, "--format", "prov-json")
     value, name = json.loads(text), f"glasslog:examination:{case.indices['by-coins']}"
     assert value["activity"][name]["glasslog:grade"] == "evidence"
     used = {one["prov:entity"] for one in value["used"].values() if one["prov:activity"] == name}

@@ -39,7 +39,7 @@ def test_every_kind_of_source_finds_what_was_just_submitted(tmp_path: Path) -> N
 
     # Not the shared network: the nodes are configured to build a search index.
     with tempfile.TemporaryDirectory() as short, run_testnet(net, configure) as made:
-        submitted = run_cli("submit", statements, "--config", lab)
+        submitted = run_cli("log", "submit", statements, "--node", lab)
         assert submitted.returncode == 0, submitted.stderr
         with open_lookup(lab, None, at_least=SMALL + 100, wait=PATIENCE) as lookup:
             assert lookup.source.label == f"unix:{short}/http"

@@ -93,8 +93,8 @@ def test_what_is_referred_to_by_file_is_found_in_the_log(tmp_path: Path, monkeyp
     Path("log").mkdir()
     write_tiles_folder(world, Path("log"))
     Path("policy").write_bytes(world.policy.format())
-    trusted = ("--in", "log", "--policy", "policy")
-    assessed: Any = json.loads(glasslog("assess", "m.safetensors", *trusted, "--json"))
+    trusted = ("--log", "log", "--policy", "policy")
+    assessed: Any = json.loads(glasslog("model", "assess", "m.safetensors", *trusted, "--json"))
     dataset, run, *_, model, evaluation, _ = (one for one in range(world.state.size) if is_stated(world, one))
     assert [one["index"] for one in assessed["lineage"]["nodes"]] == [model, run, dataset]
     assert assessed["answers"][3]["indices"] == [evaluation]
@@ -102,12 +102,12 @@ def test_what_is_referred_to_by_file_is_found_in_the_log(tmp_path: Path, monkeyp
     assert (results["dangling-reference"], results["release-unevaluated"]) == ("pass", "pass")
     assert results["contamination"] == "fail", "it was measured on what it was trained on, and the log can say so"
 
-    found: Any = json.loads(glasslog("find", "m.safetensors", *trusted, "--json"))["found"]
+    found: Any = json.loads(glasslog("log", "search", "m.safetensors", *trusted, "--json"))["found"]
     assert {model, evaluation} < {one["index"] for one in found}
 
-    bom: Any = json.loads(glasslog("export", "cyclonedx", model, dataset, evaluation, *trusted))
+    bom: Any = json.loads(glasslog("attest", "export", "cyclonedx", model, dataset, evaluation, *trusted))
     assert bom["dependencies"][0] == {"ref": "model", "dependsOn": ["data-1-rows.csv"]}
-    croissant: Any = json.loads(glasslog("export", "croissant", dataset, *trusted))
+    croissant: Any = json.loads(glasslog("attest", "export", "croissant", dataset, *trusted))
     assert [one["name"] for one in croissant["distribution"]] == ["rows.csv"]
 
     again = (

@@ -36,9 +36,10 @@ def place(tmp_path_factory: pytest.TempPathFactory) -> Path:
     write_tiles_folder(world, folder / "log")
     (folder / "policy").write_bytes(world.policy.format())
     done = run_cli(
+        "log",
         "prove",
         INDEX,
-        "--in",
+        "--log",
         folder / "log",
         "--format",
         "tlog-proof",

@@ -25,7 +25,7 @@ from glasslog_cli.command_dispatch import build_app
 from support.printed_advice import check_output
 from support.waiting import PATIENCE
 
-COMMAND = [sys.executable, "-m", "glasslog_node"]
+COMMAND = [sys.executable, "-m", "glasslog_cli"]
 
 
 class Outcome(NamedTuple):

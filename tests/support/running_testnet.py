@@ -1,4 +1,4 @@
-"""Run a testnet as real processes, with ``glasslog testnet up``.
+"""Run a testnet as real processes, with ``glasslog network testnet up``.
 
 A start takes many seconds of processor time. Use the fixture ``shared_network`` unless a test needs its own network.
 """
@@ -43,7 +43,9 @@ def run_testnet(
     log = made.folder / "up.log"
     with log.open("wb") as file:
         options = [] if beacon else ["--no-beacon"]
-        process = subprocess.Popen([*COMMAND, "testnet", "up", str(made.folder), *options], stdout=file, stderr=file)
+        process = subprocess.Popen(
+            [*COMMAND, "network", "testnet", "up", str(made.folder), *options], stdout=file, stderr=file
+        )
 
     def is_ready() -> bool:
         # Report a failed start at once and with its cause, instead of waiting until the deadline.

@@ -147,7 +147,7 @@ def test_log_is_audited_over_http_and_as_a_mirror(scene):
     publish_files(scene, "later")
     scene.system.run("log", "mirror", "sync", scene.log, "mirror", "--site")
     assert scene.system.run("audit", scene.folder / "mirror").stdout.startswith("INTACT")
-    assert run_cli("log", "mirror", "check", "mirror", "--policy", scene.network.policy_path).returncode == 0
+    assert run_cli("log", "mirror", "check", "--log", "mirror", "--policy", scene.network.policy_path).returncode == 0
 
 
 AUDIT_IN_WORKERS = """

@@ -38,6 +38,6 @@ def test_bench_audits_a_log_that_it_made_or_is_given(tmp_path: Path) -> None:
 @pytest.mark.processes
 def test_bench_of_a_log_that_is_not_whole_says_so(tmp_path: Path) -> None:
     (tmp_path / "replica").mkdir()
-    command = [sys.executable, "-m", "glasslog_node", "bench", "audit", "--rounds", "1", "--keep", str(tmp_path)]
+    command = [sys.executable, "-m", "glasslog_cli", "bench", "audit", "--rounds", "1", "--keep", str(tmp_path)]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert (done.returncode, "Traceback" in done.stderr) == (2, False), done.stderr

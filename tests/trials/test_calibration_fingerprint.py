@@ -1,4 +1,4 @@
-"""``glasslog bench imprints``: small models trained here, strangers and copies (specs/protocol/fingerprint.md, F10)."""
+"""``bench fingerprint``: small models trained here, strangers and copies (specs/protocol/fingerprint.md, F10)."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ MEASURED = TESTS / "vectors" / "imprints-found.json"
 
 
 def test_strangers_are_not_linked_and_copies_are(capsys: pytest.CaptureFixture[str]) -> None:
-    assert run(["bench", "imprints", "--pairs", "8", "--copies", "2", "--json"]) == 0
+    assert run(["bench", "fingerprint", "--pairs", "8", "--copies", "2", "--json"]) == 0
     found = json.loads(capsys.readouterr().out)
     assert [(one["pairs"], one["linked"]) for one in found["first"] + found["second"]] == [(1, 0)] * 8
     assert [(one["kind"], one["linked"]) for one in found["copies"] if one["pairs"]] == [
@@ -36,7 +36,7 @@ def test_strangers_are_not_linked_and_copies_are(capsys: pytest.CaptureFixture[s
 
 def test_any_model_shows_which_changes_its_imprint_survives(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     model = save(tmp_path / "model.pt", make_model(1, 4), torch_zip_of)
-    assert run(["bench", "imprints", "--changes", str(model), "--json"]) == 0
+    assert run(["bench", "fingerprint", "--changes", str(model), "--json"]) == 0
     found = {one["change"]: (one["public"], one["sealed"]) for one in json.loads(capsys.readouterr().out)["changes"]}
     assert found["rounded to 3 bits"] == found["pruned by 80 %"] == found["half of a merge with a stranger"] == (4, 4)
     assert found["rows shuffled, rounded to 4 bits"] == (0, 4)

@@ -1,4 +1,4 @@
-"""``bench coins`` without its models: many keys at once, and a file of results that goes on where it stopped."""
+"""``bench watermark`` without its models: many keys at once, and a file of results that goes on where it stopped."""
 
 from __future__ import annotations
 
@@ -153,7 +153,7 @@ def test_the_command_says_what_it_lacks(tmp_path: Path, monkeypatch: pytest.Monk
     monkeypatch.setitem(__import__("sys").modules, "torch", None)
     for name in ("corpus", "small_model", "model_training", "experiment"):
         monkeypatch.delitem(__import__("sys").modules, f"glasslog_trials.calibration.watermark.{name}", raising=False)
-    done = invoke("bench", "coins", "--texts", str(tmp_path), "-o", str(tmp_path / "out.json"))
+    done = invoke("bench", "watermark", "--texts", str(tmp_path), "-o", str(tmp_path / "out.json"))
     assert isinstance(done.exception, OperatingError)
     assert "EXTRA-01" in str(done.exception)
     assert str(done.exception).endswith(("pip install torch", "pip install tokenizers"))

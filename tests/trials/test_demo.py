@@ -239,7 +239,7 @@ def test_a_model_that_is_not_there_is_refused_before_anything_starts(tmp_path: P
 @pytest.mark.processes
 def test_a_model_of_ones_own_is_attested_and_six_lies_are_caught(run: Path, tmp_path: Path) -> None:
     model = run / "digits.safetensors"
-    demo = [sys.executable, "-m", "glasslog_node", "demo", "--tamper", "--json"]
+    demo = [sys.executable, "-m", "glasslog_cli", "demo", "--tamper", "--json"]
     done = subprocess.run(
         [*demo, "--model", model, "--keep", tmp_path / "kept"],
         capture_output=True,
@@ -261,7 +261,7 @@ def test_a_model_of_ones_own_is_attested_and_six_lies_are_caught(run: Path, tmp_
 
 def run_demo(folder: Path, *options: str, **environment: str) -> tuple[Json, str]:
     done = subprocess.run(
-        [sys.executable, "-m", "glasslog_node", "demo", "--json", "--keep", folder, *options],
+        [sys.executable, "-m", "glasslog_cli", "demo", "--json", "--keep", folder, *options],
         capture_output=True,
         text=True,
         check=False,

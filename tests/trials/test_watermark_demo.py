@@ -43,7 +43,7 @@ def test_answers_are_found_in_the_model_that_learned_from_them_and_in_no_other(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     folder = tmp_path / "kept"
-    command = [sys.executable, "-m", "glasslog_cli", "demo", "--taken", "--json", "--keep", str(folder)]
+    command = [sys.executable, "-m", "glasslog_cli", "demo", "--distillation", "--json", "--keep", str(folder)]
     done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=3 * PATIENCE)
     assert done.returncode == 0, done.stderr
     assert not any(word in (done.stdout + done.stderr).lower() for word in ACCUSING)

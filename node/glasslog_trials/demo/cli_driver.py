@@ -68,7 +68,7 @@ def _read_result(status: int, output: bytes | str, errors: str) -> CommandResult
 
 async def glasslog(*arguments: str) -> CommandResult:
     """Run a ``glasslog`` command."""
-    return await run("glasslog_node", *arguments)
+    return await run("glasslog_cli", *arguments)
 
 
 async def require(*words: object, fine: Sequence[int] = (0,)) -> dict[str, Any]:

@@ -208,7 +208,7 @@ async def _train_during_outage(fleet: Fleet, validator: TestnetNode, folder: Pat
 
 
 async def _attest(testnet: Testnet, model: Location, screen: Screen) -> PublishedBatch:
-    answer = await run("glasslog_lab", "attest", "model", str(model), "--json")
+    answer = await run("glasslog_cli", "attest", "model", str(model), "--json")
     if answer.status or not answer.value:
         raise OperatingError("DEMO-04", f"{model} cannot be attested: {answer.complaint}")
     statement = answer.value["statements"][0]["statement"]

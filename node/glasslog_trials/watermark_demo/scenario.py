@@ -158,7 +158,7 @@ class WatermarkDemo:
         )
         errors, printed, has_drawn = b"", b"", False
         async with trio.open_nursery() as nursery:
-            command = [sys.executable, "-P", "-m", "glasslog_node", *map(str, words)]
+            command = [sys.executable, "-P", "-m", "glasslog_cli", *map(str, words)]
             start = partial(trio.run_process, command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, check=False)
             process: trio.Process = await nursery.start(partial(start, env=make_environment()))
             assert process.stderr is not None, "stderr is a pipe"

@@ -450,7 +450,7 @@ def test_commands_prove_one_record_in_and_one_out(data: Path, *, plain: bool) ->
     assert "is not in the dataset" in run("verify", proof, *of, "--digest", answer["record"])
     root = predicate["recordsRoot"]["digest"]["glasslogRecordsV1"]
     assert "is not in the dataset" in run("verify", proof, "--root", root, "--digest", answer["record"])
-    run("prove", index, "--as", "json", "--value", inside, "--place", "7", "-o", proof)
+    run("prove", index, "--as", "json", "--value", inside, "--position", "7", "-o", proof)
     assert "record 7 of 700" in run("verify", proof, *of, "--as", "json", "--value", inside)
     assert "DATA-32" in run("verify", proof, "--value", inside, ok=False)
 

@@ -167,7 +167,7 @@ def test_float32_is_found_as_it_was_written(tmp_path: Path, level: tuple[str, ..
     columns = {"a": pa.array([0.1], pa.float32()), "b": [0.1], "c": pa.array([[0.3]], pa.list_(pa.float32()))}
     pq.write_table(pa.table(columns), tmp_path / "a.parquet")
     dataset = attest(tmp_path, {"a.parquet": (tmp_path / "a.parquet").read_bytes()}, "--plain")
-    prove = ("prove-record", dataset.index, "--as", "json", "-o", tmp_path / "proof", *level, "--value")
+    prove = ("dataset", "prove", dataset.index, "--as", "json", "-o", tmp_path / "proof", *level, "--value")
     said, step = command(*prove, '{"a":0.1,"b":0.1,"c":[0.3]}')[1].splitlines()
     assert "is in the dataset" in said
     assert command(*shlex.split(step)[2:]) == (0, f"{said}\n")
@@ -178,7 +178,7 @@ def test_float32_is_found_as_it_was_written(tmp_path: Path, level: tuple[str, ..
 def count(folder: Path, files: dict[str, str | bytes], *options: str) -> str:
     dataset = attest(folder, files, "--plain", "--overlap", "--one-in", "1", *options)
     (sample := folder / "sample.txt").write_text(RUSSIAN, "utf-8")
-    return command("overlap", "count", sample, "--index", f"{dataset.index}.overlap")[1]
+    return command("dataset", "overlap", "count", sample, "--index", f"{dataset.index}.overlap")[1]
 
 
 @pytest.mark.parametrize(
@@ -209,9 +209,23 @@ def test_questions_follow_the_reading_version_of_the_index(tmp_path: Path, readi
     for name, dataset in (("ours", ours), ("theirs", theirs)):
         (case / f"{name}.json").write_text(json.dumps(dataset.statement))
     questions, answers = tmp_path / "questions", tmp_path / "answers"
-    command("overlap", "ask", tmp_path / "ours/data", *lines, "--case", case, "--examiner", "E", "-o", questions)
-    command("overlap", "answer", questions, "--index", f"{theirs.index}.overlap", "--case", case, "-o", answers)
-    status, said = command("overlap", "verify", questions, answers, "--case", case)
+    command(
+        "dataset",
+        "overlap",
+        "challenge",
+        tmp_path / "ours/data",
+        *lines,
+        "--case",
+        case,
+        "--examiner",
+        "E",
+        "-o",
+        questions,
+    )
+    command(
+        "dataset", "overlap", "respond", questions, "--index", f"{theirs.index}.overlap", "--case", case, "-o", answers
+    )
+    status, said = command("dataset", "overlap", "verify", questions, answers, "--case", case)
     assert status == 0, said
     assert json.loads(said)["predicate"]["share"]["found"] == found
 

@@ -39,7 +39,7 @@ def test_numbers_come_in_equal_parts_whatever_their_type(tmp_path: Path) -> None
 
 
 def diff(first: Path, second: Path, capsys: pytest.CaptureFixture[str]) -> Any:
-    assert run(["diff", str(first), str(second), "--json", "--no-cache"]) == 1
+    assert run(["model", "diff", str(first), str(second), "--json", "--no-cache"]) == 1
     return json.loads(capsys.readouterr().out)
 
 
@@ -61,9 +61,9 @@ def test_diff_says_how_near_each_tensor_is(tmp_path: Path, capsys: pytest.Captur
     found = diff(first, third, capsys)  # another type, and names with something in front
     assert [(one["name"], one["second"]) for one in found["near"]] == [("w", "net.w")]
     assert found["near"][0]["distance"] == pytest.approx(away, rel=0.01)
-    assert run(["diff", str(first), str(second), "--no-cache"]) == 1
+    assert run(["model", "diff", str(first), str(second), "--no-cache"]) == 1
     assert "75.0 % of its numbers are the same; correlation 0.99" in capsys.readouterr().out
-    assert run(["diff", str(first), str(second), "--no-cache", "--no-near"]) == 1
+    assert run(["model", "diff", str(first), str(second), "--no-cache", "--no-distances"]) == 1
     assert capsys.readouterr().out == "WEIGHTS-04 w differs; 1 of 2 tensors match\n"
 
 
@@ -91,7 +91,7 @@ def test_diff_says_no_more_of_odd_numbers_than_it_knows(tmp_path: Path, capsys: 
     for change, path in enumerate(paths):
         odd = {name: Given("F32", (8, 8), (mask + change).tobytes()) for name in ("mask", "mask.2")}
         path.write_bytes(make_safetensors({**odd, "w": Given("F32", (8, 8), np.full(64, 1 + change, "<f4").tobytes())}))
-    assert run(["diff", *map(str, paths), "--no-cache"]) == 1
+    assert run(["model", "diff", *map(str, paths), "--no-cache"]) == 1
     told = capsys.readouterr().out
     cause = "the first tensor is 0 wherever both are finite, or sums overflow"
     assert f"'mask': no relative distance, as {cause}; 43.8 % of its numbers" in told

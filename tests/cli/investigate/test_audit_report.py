@@ -1,4 +1,4 @@
-"""``glasslog report`` as an examiner uses it: written, signed, verified, entered, made again by somebody else."""
+"""``glasslog log report`` as an examiner uses it: written, signed, verified, entered, made again by somebody else."""
 
 from __future__ import annotations
 
@@ -31,12 +31,14 @@ ASKED = (
 
 
 def glasslog(folder: Path, *arguments: str) -> Outcome:
-    return run_cli("report", *arguments, cwd=folder)
+    return run_cli("log", "report", *arguments, cwd=folder)
 
 
 def glasslog_process(folder: Path, *arguments: str, **environment: str) -> Outcome:
     """Run the command with another time zone, locale and hash seed, none of which may affect a report."""
-    return run_process("report", *arguments, cwd=folder, env={"TZ": "Asia/Tokyo", "LC_ALL": "C.UTF-8", **environment})
+    return run_process(
+        "log", "report", *arguments, cwd=folder, env={"TZ": "Asia/Tokyo", "LC_ALL": "C.UTF-8", **environment}
+    )
 
 
 @pytest.fixture(scope="module")
@@ -52,6 +54,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     (folder / "fingerprints").write_text(made.stdout)
     done = glasslog_process(
         folder,
+        "--log",
         "log",
         *ASKED,
         "--reply",
@@ -89,7 +92,7 @@ def test_two_signed_histories_are_said_first_of_all(folder: Path) -> None:
     other = Story().change("summary", compute="1600")
     (folder / "other").mkdir()
     write_tiles_folder(other.grow(), folder / "other")
-    done = glasslog(folder, "log", *ASKED, "--against", "other", "--bundle", "two.zip", "-o", "two.json")
+    done = glasslog(folder, "--log", "log", *ASKED, "--against", "other", "--bundle", "two.zip", "-o", "two.json")
     assert done.returncode == 1, done.stderr
     assert done.stdout.startswith(
         "This log has forked: two conflicting histories were signed.\ninstitute-0.example (DE), institute-1"
@@ -117,7 +120,7 @@ def test_file_name_says_what_is_written(folder: Path) -> None:
 
 def test_report_without_a_bundle_is_the_same_but_for_its_time(folder: Path) -> None:
     done = glasslog(
-        folder, "log", *ASKED, "--reply", "reply.txt", "--sign-key", "keys", "--format", "json", "-o", "b.json"
+        folder, "--log", "log", *ASKED, "--reply", "reply.txt", "--sign-key", "keys", "--format", "json", "-o", "b.json"
     )
     assert done.returncode == 0, done.stderr
     one, other = (json.loads((folder / name).read_text()) for name in ("report.json", "b.json"))
@@ -203,7 +206,7 @@ def test_a_replay_repeats_the_answer_only_if_its_state_differs(folder: Path, tmp
 
 
 def test_a_report_on_the_whole_log_prints_its_conclusion(folder: Path) -> None:
-    done = glasslog(folder, "log", *ASKED[:6])
+    done = glasslog(folder, "--log", "log", *ASKED[:6])
     assert done.stdout.startswith("The log is intact, and its attestations are contradictory.\n")
     assert len(done.stdout.split()) < 50
 
@@ -226,23 +229,23 @@ def test_other_software_says_so(folder: Path, tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("arguments", "code"),
     [
-        (("log",), "REPORT-01"),
+        (("--log", "log"), "REPORT-01"),
         ((*ASKED,), "REPORT-01"),
-        (("log", *ASKED, "--model", "xyz"), "FILE-01"),
-        (("log", *ASKED, "--model", "reply.txt"), "FIND-03"),
-        (("log", *ASKED, "--question", "x" * 30_000), "REPORT-01"),
-        (("log", *ASKED, "--reply", "log/checkpoint-none"), "FILE-01"),
-        (("log", *ASKED, "--policy", "reply.txt"), "POLICY-"),
-        (("log", *ASKED, "--policy", "none"), "FILE-01"),
-        (("log", *ASKED, "--format", "json", "-o", "none/r.json"), "FILE-08"),
-        (("log", *ASKED, "--bundle", "none/b.zip"), "FILE-08"),
-        (("log", *ASKED, "--format", "html", "-o", "r.pdf"), "REPORT-01"),
-        (("log", *ASKED, "--against", "log/../log"), "VERIFY-04"),
-        (("log", *ASKED, "--against", "none"), "FILE-01"),
-        (("log", *ASKED, *["--against", "policy"] * 2), "VERIFY-04"),
-        (("log", *ASKED, "--sign-key", "none"), "FILE-01"),
-        (("log", *ASKED, "--sign-key", "keys"), "REPORT-01"),
-        (("none", *ASKED), "FILE-01"),
+        (("--log", "log", *ASKED, "--model", "xyz"), "FILE-01"),
+        (("--log", "log", *ASKED, "--model", "reply.txt"), "FIND-03"),
+        (("--log", "log", *ASKED, "--question", "x" * 30_000), "REPORT-01"),
+        (("--log", "log", *ASKED, "--reply", "log/checkpoint-none"), "FILE-01"),
+        (("--log", "log", *ASKED, "--policy", "reply.txt"), "POLICY-"),
+        (("--log", "log", *ASKED, "--policy", "none"), "FILE-01"),
+        (("--log", "log", *ASKED, "--format", "json", "-o", "none/r.json"), "FILE-08"),
+        (("--log", "log", *ASKED, "--bundle", "none/b.zip"), "FILE-08"),
+        (("--log", "log", *ASKED, "--format", "html", "-o", "r.pdf"), "REPORT-01"),
+        (("--log", "log", *ASKED, "--against", "log/../log"), "VERIFY-04"),
+        (("--log", "log", *ASKED, "--against", "none"), "FILE-01"),
+        (("--log", "log", *ASKED, *["--against", "policy"] * 2), "VERIFY-04"),
+        (("--log", "log", *ASKED, "--sign-key", "none"), "FILE-01"),
+        (("--log", "log", *ASKED, "--sign-key", "keys"), "REPORT-01"),
+        (("--log", "none", *ASKED), "FILE-01"),
         (("--replay", "policy"), "REPORT-03"),
         (("--replay", "none.zip"), "FILE-01"),
         (("--new-keys", "keys"), "FILE-10"),
@@ -259,7 +262,7 @@ def test_wrong_order_is_one_line_and_a_next_step(folder: Path, arguments: tuple[
 
 def test_reply_that_is_no_text_is_refused(folder: Path) -> None:
     (folder / "scan.jpg").write_bytes(b"\xff\xd8\xff")
-    done = glasslog(folder, "log", *ASKED, "--reply", "scan.jpg")
+    done = glasslog(folder, "--log", "log", *ASKED, "--reply", "scan.jpg")
     assert (done.returncode, "not a UTF-8 text" in done.stderr) == (2, True)
 
 

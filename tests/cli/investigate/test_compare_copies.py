@@ -1,4 +1,4 @@
-"""``glasslog compare``: two files are enough to name who signed two histories."""
+"""``glasslog log compare``: two files are enough to name who signed two histories."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ CULPRITS = ["institute-1.example", "institute-2.example"]
 
 
 def glasslog_compare(place: Path, *arguments: str, policy: str = "policy") -> Outcome:
-    return run_cli("compare", *arguments, "--policy", policy, cwd=place)
+    return run_cli("log", "compare", *arguments, "--policy", policy, cwd=place)
 
 
 def judge(place: Path, *arguments: str) -> tuple[int, dict[str, Any]]:

@@ -1,4 +1,4 @@
-"""``attest imprint`` and ``trace``, as owners and examiners type them (specs/protocol/fingerprint.md)."""
+"""``attest fingerprint`` and ``trace``, as owners and examiners type them (specs/protocol/fingerprint.md)."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class Ledger:
         (self.folder / "log").mkdir()
         write_tiles_folder(self.world, self.folder / "log")
         (self.folder / "policy").write_bytes(self.world.policy.format())
-        return "--in", self.folder / "log", "--policy", self.folder / "policy"
+        return "--log", self.folder / "log", "--policy", self.folder / "policy"
 
 
 @pytest.fixture
@@ -55,14 +55,14 @@ def ledger(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Ledger:
 def test_a_model_is_attested_and_its_copy_traced(ledger: Ledger, tmp_path: Path) -> None:
     model = save(tmp_path / "model.safetensors", make_model(1))
     first = save(tmp_path / "first.pt", make_model(3), torch_zip_of)
-    status, said, _ = ledger.run("attest", "imprint", model, "--initial", first, "--json")
+    status, said, _ = ledger.run("attest", "fingerprint", model, "--initial", first, "--json")
     assert status == 0
     for one in json.loads(said)["statements"]:
         ledger.world.add_height([ledger.world.say(OWNER, from_json(json.dumps(one["statement"])))])
     log = ledger.publish()
     renamed = {f"x{at}": quantise(8)(one) for at, one in enumerate(make_model(1).values())}
     copy = save(tmp_path / "copy.onnx", renamed, onnx_of)
-    status, said, told = ledger.run("trace", copy, *log, "--examiner", "Institute One")
+    status, said, told = ledger.run("model", "match", copy, *log, "--examiner", "Institute One")
     assert status == 0
     assert told.startswith(
         "MATCH: these weights resemble at least one logged model\n"
@@ -71,23 +71,23 @@ def test_a_model_is_attested_and_its_copy_traced(ledger: Ledger, tmp_path: Path)
     predicate: Any = json.loads(said)["predicate"]
     assert (predicate["outcome"], predicate["grade"]) == ("linked", "lead")
     assert predicate["examiner"] == {"name": "Institute One"}
-    assert ledger.run("trace", copy, *log[:2])[2].startswith("MATCH in an unconfirmed log: ")
+    assert ledger.run("model", "match", copy, *log[:2])[2].startswith("MATCH in an unconfirmed log: ")
     with (tmp_path / "screen").open("w") as screen, redirect_stdout(screen), redirect_stderr(screen):
-        ledger.run("trace", copy, *log)
+        ledger.run("model", "match", copy, *log)
     shown = (tmp_path / "screen").read_text()
     assert "{" not in shown
     assert shown.endswith("add -o finding.json\n")
-    status, said, _ = ledger.run("trace", copy, *log[:2], "--json")
+    status, said, _ = ledger.run("model", "match", copy, *log[:2], "--json")
     value = json.loads(said)
     assert (status, value["trace"][0]["hits"], value["trace"][0]["outcome"]) == (3, 8, "linked")
     assert value["statements"][0]["statement"]["predicate"]["rules"][1]["state"] == "unknown"
     stranger = save(tmp_path / "stranger.safetensors", make_model(2))
-    status, said, told = ledger.run("trace", stranger, *log)
+    status, said, told = ledger.run("model", "match", stranger, *log)
     assert (status, json.loads(said)["predicate"]["outcome"]) == (4, "not-linked")
     assert told.startswith("NO MATCH: ")
     assert "  compared   1 of the 1 fingerprints in " in told
-    assert "No trust policy confirms this log." in ledger.run("trace", stranger, *log[:2])[2]
-    told = ledger.run("trace", stranger, *log, "--verbose")[2]
+    assert "No trust policy confirms this log." in ledger.run("model", "match", stranger, *log[:2])[2]
+    told = ledger.run("model", "match", stranger, *log, "--verbose")[2]
     assert "indicates a common origin (1 of 1 fingerprints had comparable matrices)." in told
 
 
@@ -96,18 +96,18 @@ def test_two_fine_tunes_of_a_public_base_that_no_log_has(ledger: Ledger, tmp_pat
     (tmp_path / "base").mkdir()
     base = save(tmp_path / "base" / "model.safetensors", make_model(9))
     one, other = (save(tmp_path / f"{at}.safetensors", make_model(at, first=make_model(9))) for at in (1, 2))
-    ledger.world.add_height([ledger.world.say(OWNER, from_json(ledger.run("attest", "imprint", one)[1]))])
+    ledger.world.add_height([ledger.world.say(OWNER, from_json(ledger.run("attest", "fingerprint", one)[1]))])
     log = ledger.publish()
-    assert "not evidence: both models may derive from a third." in ledger.run("trace", other, *log)[2]
-    short, end, _ = ledger.run("trace", other, *log, "--public", base)[2].partition("Details: --verbose")
+    assert "not evidence: both models may derive from a third." in ledger.run("model", "match", other, *log)[2]
+    short, end, _ = ledger.run("model", "match", other, *log, "--public", base)[2].partition("Details: --verbose")
     assert f"by {OWNER}, but the public model.safetensors has those matrices too" in short
     assert (short.startswith("NO LEAD: "), bool(end), len(short.split()) <= 50) == (True, True, True)
-    status, _, told = ledger.run("trace", other, *log, "--verbose")
+    status, _, told = ledger.run("model", "match", other, *log, "--verbose")
     assert status == 0
     assert told.splitlines()[1].startswith("8 of 8 matrices indicate a common origin or shared initialisation ")
     assert "That is a lead (a reason to investigate further), not evidence." in told
     assert "both may derive from a third model" in told
-    status, said, told = ledger.run("trace", other, *log, "--public", base, "--verbose")
+    status, said, told = ledger.run("model", "match", other, *log, "--public", base, "--verbose")
     root, predicate = (measure(base).content_root or b"").hex(), json.loads(said)["predicate"]
     assert (status, predicate["outcome"]) == (4, "inconclusive")
     assert f"8 excluded: model.safetensors (content root {root[:16]}…), which the examiner reports as public" in told
@@ -126,16 +126,16 @@ def test_a_recorded_seed_shows_that_nobody_else_began_so(ledger: Ledger, tmp_pat
         recorder.begin([Memory(name, "F32", one.shape, one.tobytes()) for name, one in begun.items()])
     journal, trained = read_journal(tmp_path / "run.journal"), make_model(1, first=begun)
     model, first = save(tmp_path / "model.safetensors", trained), save(tmp_path / "first.safetensors", begun)
-    said = json.loads(ledger.run("attest", "imprint", model, "--initial", first, "--json")[1])["statements"]
+    said = json.loads(ledger.run("attest", "fingerprint", model, "--initial", first, "--json")[1])["statements"]
     for one in [run_statement(journal.chain.start), *(from_json(json.dumps(one["statement"])) for one in said)]:
         ledger.world.add_height([ledger.world.say(OWNER, one)])
     log = ledger.publish()
     copy = save(tmp_path / "copy.safetensors", {name: quantise(4)(one) for name, one in trained.items()})
-    assert ledger.run("trace", copy, *log)[0] == 4
-    status, _, told = ledger.run("trace", copy, *log, "--rebuilt", first)
+    assert ledger.run("model", "match", copy, *log)[0] == 4
+    status, _, told = ledger.run("model", "match", copy, *log, "--rebuilt", first)
     assert (status, told[:10]) == (2, "IMPRINT-03")  # nobody could say what the seed was
     status, _, told = ledger.run(
-        "trace", copy, *log, "--rebuilt", first, "--run", tmp_path / "run.journal", "--verbose"
+        "model", "match", copy, *log, "--rebuilt", first, "--run", tmp_path / "run.journal", "--verbose"
     )
     if seed < 1 << 60:  # the last one is what PyTorch's generators begin from if nobody gives them a seed
         assert (status, told.partition(", which others may")[0]) == (2, f"IMPRINT-03 run 'run' has the seed {seed}")
@@ -148,7 +148,7 @@ def test_a_sealed_imprint_is_compared_once_it_is_opened(ledger: Ledger, tmp_path
     """F2: the log has 32 bytes of it, and whoever is given the bundle the rest."""
     model = save(tmp_path / "model.safetensors", make_model(1))
     Vault.create(vault := tmp_path / "vault")
-    status, said, _ = ledger.run("attest", "imprint", model, "--seal", vault, "-o", tmp_path / "i.sealed", "--json")
+    status, said, _ = ledger.run("attest", "fingerprint", model, "--seal", vault, "-o", tmp_path / "i.sealed", "--json")
     assert status == 0
     item, world = (tmp_path / "i.sealed").read_bytes(), ledger.world
     commitment = seal_item(item, world.membership.genesis_hash, OWNER, 0)
@@ -159,20 +159,20 @@ def test_a_sealed_imprint_is_compared_once_it_is_opened(ledger: Ledger, tmp_path
     (tmp_path / "i.bundle").write_bytes(open_bundle(make_dated_bundle(world.reader(), index), opening))
     shuffled = {name: one[::-1] for name, one in make_model(1).items()}
     copy = save(tmp_path / "copy.safetensors", shuffled)
-    assert ledger.run("trace", copy, *log)[0] == 4
-    status, _, told = ledger.run("trace", copy, *log, "--opened", tmp_path / "i.bundle", "--verbose")
+    assert ledger.run("model", "match", copy, *log)[0] == 4
+    status, _, told = ledger.run("model", "match", copy, *log, "--revealed", tmp_path / "i.bundle", "--verbose")
     assert (status, told.splitlines()[1][:18]) == (0, "8 of 8 matrices in")
-    assert ledger.run("trace", copy, *log[:2], "--opened", tmp_path / "i.bundle")[0] == 2
+    assert ledger.run("model", "match", copy, *log[:2], "--revealed", tmp_path / "i.bundle")[0] == 2
     (tmp_path / "cut.bundle").write_bytes((tmp_path / "i.bundle").read_bytes()[:-9])
-    assert ledger.run("trace", copy, *log, "--opened", tmp_path / "cut.bundle")[0] == 2  # 1 is a broken log
-    twice = ("--opened", tmp_path / "i.bundle") * 2
-    assert len(json.loads(ledger.run("trace", copy, *log, *twice, "--json")[1])["trace"]) == 1
+    assert ledger.run("model", "match", copy, *log, "--revealed", tmp_path / "cut.bundle")[0] == 2  # 1 is a broken log
+    twice = ("--revealed", tmp_path / "i.bundle") * 2
+    assert len(json.loads(ledger.run("model", "match", copy, *log, *twice, "--json")[1])["trace"]) == 1
     stranger = save(tmp_path / "stranger.safetensors", make_model(2))
-    assert "sealed" not in ledger.run("trace", stranger, *log, *twice)[2].partition("Trust policy: ")[0]
+    assert "sealed" not in ledger.run("model", "match", stranger, *log, *twice)[2].partition("Trust policy: ")[0]
 
 
 def test_an_examiner_without_a_name_is_refused_before_all_is_read(ledger: Ledger, tmp_path: Path) -> None:
-    status, _, told = ledger.run("trace", tmp_path / "none", "--in", tmp_path / "none", "--examiner", "")
+    status, _, told = ledger.run("model", "match", tmp_path / "none", "--log", tmp_path / "none", "--examiner", "")
     assert (status, told[:7]) == (2, "PRED-04")
 
 
@@ -181,7 +181,7 @@ def test_what_was_not_read_of_a_log_is_said(ledger: Ledger, tmp_path: Path) -> N
     log = ledger.publish()
     (entries,) = (tmp_path / "log" / "tile" / "entries").rglob("000.p/*")
     entries.unlink()
-    status, _, told = ledger.run("trace", model, *log)
+    status, _, told = ledger.run("model", "match", model, *log)
     assert status == 2
     assert told.startswith("UNDETERMINED: ")
     assert "This log could not be read completely, and may have more fingerprints." in told
@@ -194,6 +194,6 @@ def test_a_broken_log_is_no_ground_for_a_finding(ledger: Ledger, tmp_path: Path)
     data = bytearray(entries.read_bytes())
     data[-40] ^= 1
     entries.write_bytes(data)
-    status, said, told = ledger.run("trace", model, *log)
+    status, said, told = ledger.run("model", "match", model, *log)
     assert (status, said) == (1, "")
     assert told.startswith("IMPRINT-02")

@@ -1,4 +1,4 @@
-"""``glasslog coins open`` and ``coins test``, from an owner's and an examiner's files."""
+"""``glasslog watermark reveal`` and ``watermark test``, from an owner's and an examiner's files."""
 
 from __future__ import annotations
 
@@ -37,13 +37,13 @@ class Place:
         return str(self.folder / name)
 
     def open(self, output: Path, *words: str) -> int:
-        given = ["--in", self / "log", "--policy", self / "policy", "--opening", self / "opening", "-o", str(output)]
-        return run(["coins", "open", self / "coins.key", *given, *words])
+        given = ["--log", self / "log", "--policy", self / "policy", "--opening", self / "opening", "-o", str(output)]
+        return run(["watermark", "reveal", self / "coins.key", *given, *words])
 
     def test(self, table: str, *words: str, log: bool = True) -> int:
-        copy = ["--in", self / "log"] if log else []
+        copy = ["--log", self / "log"] if log else []
         return run(
-            ["coins", "test", self / table, "--opened", self / "case", "--policy", self / "policy", *copy, *words]
+            ["watermark", "test", self / table, "--case", self / "case", "--policy", self / "policy", *copy, *words]
         )
 
 
@@ -91,9 +91,9 @@ def test_a_student_is_evidence_and_the_finding_is_written(
 
 
 def test_an_owner_looks_at_home_without_opening_anything(place: Place, capsys: pytest.CaptureFixture[str]) -> None:
-    assert run(["coins", "look", place / "student", "--key", place / "coins.key"]) == 0
+    assert run(["watermark", "precheck", place / "student", "--key", place / "coins.key"]) == 0
     assert "would likely obtain evidence" in read(capsys)
-    assert run(["coins", "look", place / "other", "--key", place / "coins.key", "--json"]) == 4
+    assert run(["watermark", "precheck", place / "other", "--key", place / "coins.key", "--json"]) == 4
     assert json.loads(read(capsys))["would_be"] == "nothing"
 
 
@@ -103,7 +103,7 @@ def test_at_home_too_a_key_without_an_institute_takes_more(place: Place, capsys:
     for institute in (None, "institute-0.example"):
         key = place.folder / f"{institute}.key"
         ServingKey(seed("a key"), place.coins, "text", 6, institute=institute).write(key)
-        run(["coins", "look", place / "student", "--key", str(key), "--json"])
+        run(["watermark", "precheck", place / "student", "--key", str(key), "--json"])
         takes[institute] = round(json.loads(read(capsys))["takes"]["evidence"], 1)
     assert takes == {None: 10.6, "institute-0.example": 7.5}
 
@@ -142,10 +142,10 @@ def test_looks_are_not_left_out_by_an_older_copy_of_the_log(
     case = CaseFile.decode((place.folder / "case").read_bytes())
     (tmp_path / "case").write_bytes(replace(case, logged=()).encode())
     sizes = [at + 1 for at, leaf in enumerate(place.trial.world.leaves) if isinstance(decode_leaf(leaf), HeightEnd)]
-    given = ["--opened", str(tmp_path / "case"), "--policy", place / "policy", "--in", place / "log"]
-    assert run(["coins", "test", place / "student", *given, "--at", str(sizes[-2])]) == 2
+    given = ["--case", str(tmp_path / "case"), "--policy", place / "policy", "--log", place / "log"]
+    assert run(["watermark", "test", place / "student", *given, "--at", str(sizes[-2])]) == 2
     assert capsys.readouterr().err.startswith("COINS-16 ")
-    assert run(["coins", "test", place / "student", *given, "--at", str(sizes[-1])]) == 0
+    assert run(["watermark", "test", place / "student", *given, "--at", str(sizes[-1])]) == 0
 
 
 def test_a_table_that_nobody_logged_cannot_be_tested(place: Place, capsys: pytest.CaptureFixture[str]) -> None:
@@ -181,23 +181,23 @@ def test_a_secret_is_not_opened_before_anybody_measured(tmp_path: Path, capsys: 
     (tmp_path / "policy").write_bytes(trial.world.policy.format())
     (tmp_path / "opening").write_bytes(encode_openings([trial.secrets[sealed]]))
     given = [
-        "--in",
+        "--log",
         str(tmp_path / "log"),
         "--policy",
         str(tmp_path / "policy"),
         "--opening",
         str(tmp_path / "opening"),
     ]
-    asked = ["coins", "open", coins.hex(), *given, "-o", str(tmp_path / "case")]
+    asked = ["watermark", "reveal", coins.hex(), *given, "-o", str(tmp_path / "case")]
     assert run(asked) == 2
     assert capsys.readouterr().err.startswith("COINS-17 ")
     assert not (tmp_path / "case").exists()
     assert run([*asked, "--unlogged"]) == 0
     table = measure(think("a model"), think("base"), trial)
     (tmp_path / "table").write_bytes(table.encode())
-    given = ["--opened", str(tmp_path / "case"), "--in", str(tmp_path / "log"), "--policy", str(tmp_path / "policy")]
+    given = ["--case", str(tmp_path / "case"), "--log", str(tmp_path / "log"), "--policy", str(tmp_path / "policy")]
     capsys.readouterr()
-    assert run(["coins", "test", str(tmp_path / "table"), *given]) == 1
+    assert run(["watermark", "test", str(tmp_path / "table"), *given]) == 1
     assert "the suspect is not in the log up to size" in read(capsys)
 
 
@@ -206,8 +206,8 @@ def test_a_secret_is_not_opened_before_anybody_measured(tmp_path: Path, capsys: 
     [
         ({"table": "policy"}, [], "COINS-09"),
         ({"table": "none"}, [], "FILE-01"),
-        ({"--opened": "student"}, [], "COINS-14"),
-        ({"--in": "policy"}, [], "SOURCE-01"),
+        ({"--case": "student"}, [], "COINS-14"),
+        ({"--log": "policy"}, [], "SOURCE-01"),
         ({}, ["--suspect-since", "soon"], "COINS-18"),
         ({}, ["--at", "3"], "COINS-16"),
         ({"--pending": "student"}, [], "BUNDLE-01"),
@@ -216,10 +216,10 @@ def test_a_secret_is_not_opened_before_anybody_measured(tmp_path: Path, capsys: 
 def test_what_is_wrong_is_named(
     place: Place, changed: dict[str, str], words: list[str], code: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    given = {"table": "student", "--opened": "case", "--policy": "policy", "--in": "log", **changed}
+    given = {"table": "student", "--case": "case", "--policy": "policy", "--log": "log", **changed}
     table = given.pop("table")
     named = [word for option, name in given.items() for word in (option, place / name)]
-    assert run(["coins", "test", place / table, *named, *words]) == 2
+    assert run(["watermark", "test", place / table, *named, *words]) == 2
     assert capsys.readouterr().err.startswith(f"{code} ")
 
 
@@ -230,9 +230,9 @@ def test_what_is_wrong_is_named(
 def test_what_opens_no_case_is_named(
     place: Place, key: str, opening: str, code: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    given = ["--in", place / "log", "--policy", place / "policy", "--opening", place / opening]
+    given = ["--log", place / "log", "--policy", place / "policy", "--opening", place / opening]
     word = key if len(key) == 64 else place / key
-    assert run(["coins", "open", word, *given, "-o", str(tmp_path / "case")]) == 2
+    assert run(["watermark", "reveal", word, *given, "-o", str(tmp_path / "case")]) == 2
     assert capsys.readouterr().err.startswith(f"{code} ")
 
 

@@ -1,4 +1,4 @@
-"""``glasslog list``: the same entries out of a replica and a mirror, in forms that others read."""
+"""``glasslog log list``: the same entries out of a replica and a mirror, in forms that others read."""
 
 from __future__ import annotations
 
@@ -188,8 +188,9 @@ def test_command_prints_utf8_whatever_the_locale(places: list[str]) -> None:
     day = datetime.fromtimestamp(START / 1000 + 86_400, UTC).strftime("%Y-%m-%d")
     ascii_locale = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
     done = run_process(
+        "log",
         "list",
-        "--in",
+        "--log",
         "tiles",
         "--policy",
         "policy",
@@ -214,19 +215,19 @@ def test_command_prints_utf8_whatever_the_locale(places: list[str]) -> None:
         (("--type", "modle"), "LIST-03 unknown entry type modle. Next: did you mean 'model'?"),
         (("--from", "2027-02-30"), "LIST-03 --from 2027-02-30 is not a date"),
         (("--from", "2027-02-03", "--to", "2027-02-02"), "LIST-03 --from 2027-02-03 is after"),
-        (("--config", "x"), "LIST-03 --log and --node are both given"),
+        (("--node", "x"), "LIST-03 --log and --node are both given"),
         (("--csv", "--json"), "LIST-03 --csv and --json are both given"),
     ],
 )
 def test_what_names_nothing_is_refused(places: list[str], words: Sequence[str], said: str) -> None:
     with pytest.raises(OperatingError, match=said):
-        build_app()(["list", "--in", places[1], *words], standalone_mode=False)
+        build_app()(["log", "list", "--log", places[1], *words], standalone_mode=False)
 
 
 def test_text_says_what_is_sealed_what_was_checked_and_what_was_not_read(
     places: list[str], capsys: pytest.CaptureFixture[str]
 ) -> None:
-    words = ["list", "--in", places[0], "--author", LAB, "--limit", "3"]
+    words = ["log", "list", "--log", places[0], "--author", LAB, "--limit", "3"]
     assert build_app()(words, standalone_mode=False) == 3
     said = capsys.readouterr().out
     assert "sealed: its contents are not in the log" in said
@@ -237,10 +238,10 @@ def test_text_says_what_is_sealed_what_was_checked_and_what_was_not_read(
 
 def test_json_and_counts_say_the_same(places: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     policy = str(Path(places[0]).with_name("policy"))
-    build_app()(["list", "--in", places[0], "--policy", policy, "--json"], standalone_mode=False)
+    build_app()(["log", "list", "--log", places[0], "--policy", policy, "--json"], standalone_mode=False)
     value = json.loads(capsys.readouterr().out)
     assert (value["origin_confirmed"], value["more"], value["count"]) == (True, False, len(value["entries"]))
-    build_app()(["list", "--in", places[0], "--policy", policy, "--json", "--summary"], standalone_mode=False)
+    build_app()(["log", "list", "--log", places[0], "--policy", policy, "--json", "--summary"], standalone_mode=False)
     counts = json.loads(capsys.readouterr().out)["counts"]
     assert {(one["author"], one["type"]): one["count"] for one in counts} == Counter(
         (one["author"], one["type"]) for one in value["entries"]

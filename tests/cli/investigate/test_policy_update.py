@@ -1,4 +1,4 @@
-"""``trust update``: a policy follows its log over changes, and stops where no proof leads on."""
+"""``log policy update``: a policy follows its log over changes, and stops where no proof leads on."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def read_current(path: Path) -> Policy:
 
 
 def run(*arguments: object) -> Result:
-    return invoke("trust", "update", *arguments)
+    return invoke("log", "policy", "update", *arguments)
 
 
 def test_policy_follows_every_change_and_the_old_one_is_kept(mirror: Path, tmp_path: Path) -> None:
@@ -122,7 +122,7 @@ def test_mirror_takes_over_what_leads_over_changes(tmp_path: Path) -> None:
         (served / "change" / str(epoch)).write_bytes(data)
     policy = write_policy(tmp_path, 3)
     for _ in range(2):
-        result = invoke("mirror", "sync", str(served), str(copy), "--policy", str(policy))
+        result = invoke("log", "mirror", "sync", str(served), str(copy), "--policy", str(policy))
         assert result.exit_code == 0, result.exception or result.output
     for name in ("handover/1", "handover/2", "change/1", "change/2"):
         assert (copy / name).read_bytes() == (served / name).read_bytes()
@@ -133,7 +133,7 @@ def test_mirror_takes_over_what_leads_over_changes(tmp_path: Path) -> None:
 def test_mirror_refuses_what_is_not_of_its_log(tmp_path: Path) -> None:
     swapped = {1: world().hand_overs[2]}
     served = write_mirror(tmp_path / "served", swapped)
-    result = invoke("mirror", "sync", str(served), str(tmp_path / "copy"))
+    result = invoke("log", "mirror", "sync", str(served), str(tmp_path / "copy"))
     assert "MIRROR-01 handover/1" in str(result.exception or result.output)
     assert not (tmp_path / "copy" / "handover").exists()
 
@@ -143,7 +143,7 @@ def test_witnesses_that_a_policy_names_stay(mirror: Path, tmp_path: Path) -> Non
     policy, config = write_policy(tmp_path, 1), tmp_path / "witnesses.toml"
     witness = f'url = "https://one.example"\nkeys = ["{key.format()}"]\n'
     config.write_text(f"[witnessing]\nquorum = 1\n[witnessing.witnesses.one]\n{witness}")
-    arguments = ["witness", "policy", "--policy", str(policy), "--config", str(config)]
+    arguments = ["log", "witness", "policy", "--policy", str(policy), "--config", str(config)]
     policy.write_text(invoke(*arguments).stdout)
     demanded = Policy.parse(policy.read_bytes())
     assert run(policy, mirror).exit_code == 0

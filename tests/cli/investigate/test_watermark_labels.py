@@ -47,8 +47,10 @@ def test_labels_from_plan_to_finding(tmp_path: Path, capsys: pytest.CaptureFixtu
     odds = [chance.gauss(0, 1) + (1 if derive_g_value(key, number) else -1) for number in range(INPUTS)]
     (tmp_path / "said.jsonl").write_text("".join(json.dumps({"log_odds": one}) + "\n" for one in odds))
     table = tmp_path / "table"
-    logged = ["--log", "--coins", coins.hex(), "--examiner", "An Institute"]
-    assert run(["coins", "measure", str(tmp_path / "said.jsonl"), "--plan", str(plan), "-o", str(table), *logged]) == 0
+    logged = ["--attest", "--watermark", coins.hex(), "--examiner", "An Institute"]
+    assert (
+        run(["watermark", "measure", str(tmp_path / "said.jsonl"), "--plan", str(plan), "-o", str(table), *logged]) == 0
+    )
     pending = from_json((tmp_path / "table.finding.json").read_bytes())
 
     opening, index = None, 0
@@ -61,9 +63,9 @@ def test_labels_from_plan_to_finding(tmp_path: Path, capsys: pytest.CaptureFixtu
     write_tiles_folder(trial.world, tmp_path / "log")
     (tmp_path / "policy").write_bytes(trial.world.policy.format())
     (tmp_path / "opening").write_bytes(encode_openings([trial.secrets[sealed]]))
-    copy = ["--in", str(tmp_path / "log"), "--policy", str(tmp_path / "policy")]
+    copy = ["--log", str(tmp_path / "log"), "--policy", str(tmp_path / "policy")]
     opened = ["--opening", str(tmp_path / "opening"), "-o", str(tmp_path / "case")]
-    asked = ["coins", "open", str(tmp_path / "coins.key"), *copy, *opened]
+    asked = ["watermark", "reveal", str(tmp_path / "coins.key"), *copy, *opened]
     beside = ["--suspect-since", "2027-02-01", "--suspects", str(tmp_path / "list")]
     if opening is not None:
         assert run(asked) == 2
@@ -76,7 +78,8 @@ def test_labels_from_plan_to_finding(tmp_path: Path, capsys: pytest.CaptureFixtu
     capsys.readouterr()
     finding = tmp_path / "finding.json"
     assert (
-        run(["coins", "test", str(table), "--opened", str(tmp_path / "case"), *copy, *beside, "-o", str(finding)]) == 0
+        run(["watermark", "test", str(table), "--case", str(tmp_path / "case"), *copy, *beside, "-o", str(finding)])
+        == 0
     )
     said = GradedFinding.read(from_json(finding.read_bytes()))
     assert (said.grade, said.examiner.name) == ("evidence", "An Institute")
@@ -85,7 +88,7 @@ def test_labels_from_plan_to_finding(tmp_path: Path, capsys: pytest.CaptureFixtu
 
     # With a trust policy that requires witnesses, the case counts only once the log shows their cosignatures.
     (tmp_path / "policy").write_bytes(require_witnesses(trial.world.policy).format())
-    tested = ["coins", "test", str(table), "--opened", str(tmp_path / "case"), *beside, *copy]
+    tested = ["watermark", "test", str(table), "--case", str(tmp_path / "case"), *beside, *copy]
     assert run(tested) == 2
     (tmp_path / "log/witnessed").mkdir()
     (tmp_path / "log/witnessed/checkpoint").write_bytes(cosign(trial.world.note).format())

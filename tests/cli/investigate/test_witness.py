@@ -1,4 +1,4 @@
-"""``witness check``, ``witness policy`` and ``trust show`` over policies that name witnesses (N7)."""
+"""``log witness check``, ``log witness policy`` and ``log policy show`` over policies that name witnesses (N7)."""
 
 from __future__ import annotations
 
@@ -47,7 +47,10 @@ def folder(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Path:
         ]
         (tmp_path / "witnesses.toml").write_text(f"[witnessing]\nquorum = {needed}\n" + "".join(entries))
         assert (
-            run(["witness", "policy", "--policy", f"{tmp_path}/policy", "--config", f"{tmp_path}/witnesses.toml"]) == 0
+            run(
+                ["log", "witness", "policy", "--policy", f"{tmp_path}/policy", "--config", f"{tmp_path}/witnesses.toml"]
+            )
+            == 0
         )
         (tmp_path / f"policy-{needed}").write_text(capsys.readouterr().out)
     return tmp_path
@@ -55,7 +58,9 @@ def folder(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Path:
 
 @pytest.mark.parametrize("target", ["mirror", "mirror/witnessed/checkpoint"])
 def test_witnessed_checkpoint_is_told_as_such(folder: Path, capsys: pytest.CaptureFixture[str], target: str) -> None:
-    assert run(["witness", "check", f"{folder}/{target}", "--policy", f"{folder}/policy-2", "--json"]) == 0
+    assert (
+        run(["log", "witness", "check", "--log", f"{folder}/{target}", "--policy", f"{folder}/policy-2", "--json"]) == 0
+    )
     said = json.loads(capsys.readouterr().out)
     assert (said["size"], {"bft", "witnesses", "one", "two"} <= set(said["cosigned"])) == (SIZE, True)
 
@@ -73,7 +78,7 @@ def test_witnessed_checkpoint_is_told_as_such(folder: Path, capsys: pytest.Captu
 def test_what_lacks_is_told_in_a_line(
     folder: Path, capsys: pytest.CaptureFixture[str], target: str, policy: str, status: int, said: str
 ) -> None:
-    assert run(["witness", "check", f"{folder}/{target}", "--policy", f"{folder}/{policy}"]) == status
+    assert run(["log", "witness", "check", "--log", f"{folder}/{target}", "--policy", f"{folder}/{policy}"]) == status
     printed = capsys.readouterr()
     assert (printed.out, printed.err.startswith(said), printed.err.count("\n")) == ("", True, 1)
 
@@ -88,7 +93,7 @@ def test_log_that_is_not_the_one_witnessed_is_told(
     for name, data in {**fork.files, "checkpoint": make_checkpoint(fork.checkpoint, make_validators(3))}.items():
         (folder / "mirror" / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / "mirror" / name).write_bytes(data)
-    assert run(["witness", "check", f"{folder}/mirror", "--policy", f"{folder}/policy-2"]) == status
+    assert run(["log", "witness", "check", "--log", f"{folder}/mirror", "--policy", f"{folder}/policy-2"]) == status
     said = capsys.readouterr().err
     assert said.startswith("WITNESS-05 the served log ")
     if status == 1:  # and the step that it names convicts who signed both
@@ -98,12 +103,12 @@ def test_log_that_is_not_the_one_witnessed_is_told(
 
 
 def test_policy_with_witnesses_is_explained_and_cut_back(folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert run(["trust", "show", f"{folder}/policy-2"]) == 0
+    assert run(["log", "policy", "show", "--policy", f"{folder}/policy-2"]) == 0
     shown = capsys.readouterr().out
     assert "It requires: the validators above and 2 of (one, two, three)\n" in shown
-    assert run(["trust", "show", f"{folder}/policy-2", "--json"]) == 0
+    assert run(["log", "policy", "show", "--policy", f"{folder}/policy-2", "--json"]) == 0
     assert set(json.loads(capsys.readouterr().out)["witnesses"]) == {"one/04", "two/04", "three/04"}
-    assert run(["witness", "policy", "--policy", f"{folder}/policy-2"]) == 0
+    assert run(["log", "witness", "policy", "--policy", f"{folder}/policy-2"]) == 0
     assert capsys.readouterr().out.encode() == (folder / "policy").read_bytes()
 
 
@@ -114,7 +119,7 @@ def test_policy_for_other_programs_has_one_log_line_and_addresses(
     names = [validator.member.name for validator in make_validators(4)]
     addresses = [word for name in names for word in ("--address", f"{name}=https://{name}.example/log")]
     given = f"{folder}/policy-2"
-    assert run(["trust", "policy", given, "--log", names[2], *addresses]) == 0
+    assert run(["log", "policy", "export", "--policy", given, "--validator", names[2], *addresses]) == 0
     written = capsys.readouterr().out
     lines = [line.split(" ") for line in written.splitlines()]
     key = make_validators(4)[2].cosigner.log.format()
@@ -125,13 +130,13 @@ def test_policy_for_other_programs_has_one_log_line_and_addresses(
     ]
     note = (folder / "mirror/witnessed/checkpoint").read_bytes()
     assert judge(written.encode(), note)[0], "a stranger's reader is satisfied by the same checkpoints"
-    assert run(["trust", "policy", f"{folder}/policy", *addresses]) == 0
+    assert run(["log", "policy", "export", "--policy", f"{folder}/policy", *addresses]) == 0
     (folder / "located").write_text(capsys.readouterr().out)
-    assert run(["trust", "show", f"{folder}/located", "--json"]) == 0
+    assert run(["log", "policy", "show", "--policy", f"{folder}/located", "--json"]) == 0
     shown = json.loads(capsys.readouterr().out)["validators"]
     assert [each["address"] for each in shown] == [f"https://{name}.example/log" for name in names]
     assert [each["vkey"] for each in shown] == [one.cosigner.log.format() for one in make_validators(4)]
-    assert run(["trust", "show", f"{folder}/located"]) == 0
+    assert run(["log", "policy", "show", "--policy", f"{folder}/located"]) == 0
     said = capsys.readouterr().out
     assert all(each[word] in said for each in shown for word in ("address", "vkey"))
 
@@ -140,5 +145,5 @@ def test_policy_for_other_programs_has_one_log_line_and_addresses(
 def test_policy_of_a_validator_that_is_not_there_is_refused(
     folder: Path, capsys: pytest.CaptureFixture[str], option: list[str]
 ) -> None:
-    assert run(["trust", "policy", f"{folder}/policy", *option]) == 2
+    assert run(["log", "policy", "export", "--policy", f"{folder}/policy", *option]) == 2
     assert capsys.readouterr().err.startswith("TRUST-02 ")

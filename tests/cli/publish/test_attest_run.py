@@ -102,7 +102,7 @@ def test_a_folder_is_all_its_runs_and_what_was_not_watched(tmp_path: Path) -> No
 
 def test_what_is_published_is_what_was_chosen_and_is_shown_before(tmp_path: Path) -> None:
     journal = record(tmp_path)
-    shown = invoke("attest", "run", str(journal), "--show-public", "--author", "lab.example")
+    shown = invoke("attest", "run", str(journal), "--dry-run", "--author", "lab.example")
     assert shown.exit_code == 0
     assert '"lr"' not in shown.output
     shown = invoke(

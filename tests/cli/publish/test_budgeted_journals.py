@@ -87,7 +87,7 @@ def test_a_step_without_a_commitment_is_linked_to_no_weights(killed: Path) -> No
         glasslog.publish(saved, name="m@1", license="MIT", run=killed, dry_run=True)
     segment, records = read_journal(killed).segments[0]
     Path("step.proof").write_bytes(prove_step(records, 2).encode())
-    status, printed, said = run_command(f"verify step.proof --root {segment.steps_root.hex()} --model saved")
+    status, printed, said = run_command(f"verify step.proof --root {segment.steps_root.hex()} --content saved")
     assert (status, "has no weight commitment" in printed + said) == (1, True)
 
 

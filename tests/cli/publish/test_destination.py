@@ -1,4 +1,4 @@
-"""Where statements go: the screen, a file, a spool; what --show-public prints is what leaves."""
+"""Where statements go: the screen, a file, a spool; what --dry-run prints is what leaves."""
 
 from __future__ import annotations
 

@@ -87,7 +87,7 @@ def test_folder_is_signed_with_a_new_key_and_imported(tmp_path: Path) -> None:
 
 def test_show_public_writes_nothing(tmp_path: Path) -> None:
     (tmp_path / "README.md").write_text("---\nlicense: mit\n---\n")
-    shown = call("import", tmp_path / "README.md", "--show-public", "--author", "lab", "--evidence", tmp_path / "kept")
+    shown = call("import", tmp_path / "README.md", "--dry-run", "--author", "lab", "--evidence", tmp_path / "kept")
     assert "an attestation, public in full" in shown
     assert not (tmp_path / "kept").exists()
 
@@ -276,7 +276,7 @@ def test_what_is_not_published_of_a_run_is_named_to_whoever_imports(tmp_path: Pa
     for name, text in {"meta.yaml": f"run_id: {'a' * 32}", "params/lr": "0.1", "params/hf_token": "hf_SECRET"}.items():
         (run / name).parent.mkdir(parents=True, exist_ok=True)
         (run / name).write_text(text)
-    result = invoke("import", str(run), "--show-public", app=app, catch_exceptions=False)
+    result = invoke("import", str(run), "--dry-run", app=app, catch_exceptions=False)
     assert "not published: 2 of its names and values: hf_token, lr. Next: add --publish" in result.stderr
     assert "SECRET" not in result.output
     assert "hf_token" not in result.stdout

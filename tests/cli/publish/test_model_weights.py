@@ -41,12 +41,12 @@ class Done(NamedTuple):
 
 
 def run(*words: object) -> Done:
-    """Run ``python -m glasslog_lab`` in this process, which is a third of a second quicker."""
+    """Run ``python -m glasslog_cli`` in this process, which is a third of a second quicker."""
     out, err, argv, status = io.StringIO(), io.StringIO(), sys.argv, 0
-    sys.argv = ["glasslog_lab", *map(str, words)]
+    sys.argv = ["glasslog_cli", *map(str, words)]
     try:
         with redirect_stdout(out), redirect_stderr(err):
-            runpy.run_module("glasslog_lab", run_name="__main__")
+            runpy.run_module("glasslog_cli", run_name="__main__")
     except SystemExit as exit_:
         status = exit_.code if isinstance(exit_.code, int) else int(exit_.code is not None)
     finally:
@@ -70,7 +70,7 @@ def model(tmp_path: Path) -> Path:
 
 
 def test_attest_prints_the_statement_the_bytes_and_the_id_without_a_node(model: Path) -> None:
-    done = run("attest", "model", model, "--show-public", "--json", "--no-cache", "--license", "MIT", "--name", "tiny")
+    done = run("attest", "model", model, "--dry-run", "--json", "--no-cache", "--license", "MIT", "--name", "tiny")
     assert (done.returncode, done.stderr) == (0, "")
     [stated] = json.loads(done.stdout)["statements"]
     statement = from_json(json.dumps(stated["statement"]))
@@ -83,7 +83,7 @@ def test_attest_prints_the_statement_the_bytes_and_the_id_without_a_node(model: 
 
 
 def test_attest_in_a_process_of_its_own(model: Path) -> None:
-    command = [sys.executable, "-m", "glasslog_lab", "attest", "model", str(model), "--show-public", "--json"]
+    command = [sys.executable, "-m", "glasslog_cli", "attest", "model", str(model), "--dry-run", "--json"]
     done = subprocess.run([*command, "--no-cache"], capture_output=True, text=True, check=False)
     assert (done.returncode, done.stderr) == (0, "")
     assert ROOT in done.stdout
@@ -123,16 +123,16 @@ def test_diff_names_the_tensor(model: Path, tmp_path: Path) -> None:
     data[0] ^= 1
     other = tmp_path / "other.pt"
     other.write_bytes(torch_zip_of({**MODEL, "layers.3.mlp": Given("F32", (2, 2), bytes(data))}))
-    done = run("diff", model, other, "--no-cache")
+    done = run("model", "diff", model, other, "--no-cache")
     line, near = done.stdout.splitlines()
     assert (done.returncode, line) == (1, "WEIGHTS-04 layers.3.mlp differs; 4 of 5 tensors match")
     assert near.startswith("  'layers.3.mlp': ")
     assert "75.0 % of its numbers are the same" in near
-    found = json.loads(run("diff", model, other, "--no-cache", "--json").stdout)
+    found = json.loads(run("model", "diff", model, other, "--no-cache", "--json").stdout)
     assert (found["values"], found["matching"], found["total"], found["same"]) == (["layers.3.mlp"], 4, 5, False)
     (tmp_path / "tensors.cbor").write_bytes(encode_list(tensors_of(MODEL)))
     for path in (model, tmp_path / "tensors.cbor"):
-        same = run("diff", path, model, "--no-cache")
+        same = run("model", "diff", path, model, "--no-cache")
         assert (same.returncode, same.stdout) == (0, "all 5 tensors match\n")
 
 
@@ -143,8 +143,8 @@ def test_diff_with_a_statement_compares_roots(model: Path, tmp_path: Path) -> No
     other = tmp_path / "other.safetensors"
     other.write_bytes(make_safetensors({"x": make_given("U8", (1,))}))
     for path in (statement, tmp_path / "statement.cbor"):
-        assert run("diff", path, model, "--no-cache").stdout == "all 5 tensors match\n"
-        done = run("diff", other, path, "--no-cache")
+        assert run("model", "diff", path, model, "--no-cache").stdout == "all 5 tensors match\n"
+        done = run("model", "diff", other, path, "--no-cache")
         assert done.returncode == 1
         assert done.stdout.startswith("WEIGHTS-05 ")
         assert done.stdout.count("\n") == 1
@@ -152,7 +152,7 @@ def test_diff_with_a_statement_compares_roots(model: Path, tmp_path: Path) -> No
 
 def test_one_tensor_is_proved_and_verified_with_the_protocol_alone(model: Path, tmp_path: Path) -> None:
     name, proof = "layers.2.mlp", tmp_path / "p"
-    done = run("prove-tensor", model, name, "-o", proof, "--no-cache")
+    done = run("model", "prove", model, name, "-o", proof, "--no-cache")
     assert (done.returncode, done.stderr) == (0, "")
     assert f"--root {ROOT}" in done.stdout
     one = next(tensor for tensor in tensors_of(MODEL) if tensor.name == name)
@@ -172,7 +172,7 @@ def test_one_tensor_is_proved_and_verified_with_the_protocol_alone(model: Path, 
 
 def test_what_does_not_verify_is_refused(model: Path, tmp_path: Path) -> None:
     proof = tmp_path / "p"
-    assert run("prove-tensor", model, "layers.2.mlp", "-o", proof, "--no-cache").returncode == 0
+    assert run("model", "prove", model, "layers.2.mlp", "-o", proof, "--no-cache").returncode == 0
     (tmp_path / "raw").write_bytes(b"other")
     (tmp_path / "not").write_bytes(codec.encode(["x"]))
     (tmp_path / "long").write_bytes(bytes(70_000))
@@ -223,7 +223,7 @@ def test_what_is_not_read_has_no_tensors_to_compare_list_or_count(tmp_path: Path
         "'model.joblib' is a pickle, which cannot be read without running it; its tensors are not read."
         " The attestation has"
     )
-    for words in (("diff", path, path), ("attest", "model", path, "--tensors", tmp_path / "t.cbor")):
+    for words in (("model", "diff", path, path), ("attest", "model", path, "--tensors", tmp_path / "t.cbor")):
         assert "its tensors are not read" in refuse("WEIGHTS-07", *words, "--no-cache")
 
 

@@ -32,7 +32,7 @@ from support.weights_files import make_raw_safetensors
 
 pytestmark = pytest.mark.processes
 
-RECORD = [sys.executable, "-m", "glasslog_lab", "record"]
+RECORD = [sys.executable, "-m", "glasslog_cli", "record"]
 PYTHON = shlex.quote(sys.executable)
 TRAIN = """
 from glasslog_lab.recorder import Recorder

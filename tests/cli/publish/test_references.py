@@ -207,7 +207,7 @@ def test_bare_id_is_stated_as_one_where_nothing_else_can_be_meant(folder: Path) 
     # What waits in the spool, or was sent from there, is looked up there: no network is needed.
     (waiting,) = pack([encode_statement(dataset_statement())])
     Spool(folder / "spool").put(waiting)
-    done = run(Evaluation, *words, "--spool", "spool", "--show-public")
+    done = run(Evaluation, *words, "--spool", "spool", "--dry-run")
     assert RECORDS_ROOT.hex() in done.stdout
     assert "an id has 64" in refused(
         "ATTEST-07", Release, "--about", "m.json", "--evaluations", EVALUATED[:63], *RELEASE
@@ -217,7 +217,7 @@ def test_bare_id_is_stated_as_one_where_nothing_else_can_be_meant(folder: Path) 
 def test_statement_of_a_spooled_submission_is_named_by_its_position(folder: Path) -> None:
     (several,) = pack([encode_statement(one) for one in (model_statement(), dataset_statement())])
     Spool(folder / "spool" / "done").put(several)
-    words = ("--about", "m.json", *EVALUATION, "--spool", "spool", "--show-public", "--dataset")
+    words = ("--about", "m.json", *EVALUATION, "--spool", "spool", "--dry-run", "--dataset")
     assert RECORDS_ROOT.hex() in run(Evaluation, *words, f"{several.key}/1").stdout
     refused("ATTEST-07", Evaluation, *words, several.key)
     refused("ATTEST-05", Evaluation, *words, f"{several.key}/2")

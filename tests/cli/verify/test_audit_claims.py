@@ -87,7 +87,7 @@ def test_dates_and_clocks_are_shown_and_leave_the_status_alone(tmp_path: Path) -
 
 def test_ledger_alone_says_nothing_of_claims(dishonest: tuple[list[str], Story]) -> None:
     arguments, _ = dishonest
-    result = run_cli("audit", *arguments, "--ledger-only", "--verbose")
+    result = run_cli("audit", *arguments, "--log-only", "--verbose")
     assert (result.returncode, "verdicts" in result.stdout) == (0, False)
-    assert "  claims " not in run_cli("audit", *arguments, "--ledger-only").stdout
-    assert "judgement" not in json.loads(run_cli("audit", *arguments, "--ledger-only", "--json").stdout)
+    assert "  claims " not in run_cli("audit", *arguments, "--log-only").stdout
+    assert "judgement" not in json.loads(run_cli("audit", *arguments, "--log-only", "--json").stdout)

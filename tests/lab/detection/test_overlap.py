@@ -42,15 +42,31 @@ class Asked:
         self.secret = () if options else ("--secret", folder / "own.records.secret")
         self.questions, self.answers = folder / "questions", folder / "answers"
         self.ask("-o", self.questions)
-        run("overlap", "answer", self.questions, "--index", find_index(folder), *self.where, "-o", self.answers)
+        run(
+            "dataset",
+            "overlap",
+            "respond",
+            self.questions,
+            "--index",
+            find_index(folder),
+            *self.where,
+            "-o",
+            self.answers,
+        )
 
     def ask(self, *options: object, code: str | None = None) -> Any:
         words = (self.folder / "own.jsonl", *self.where, *self.secret, "--examiner", EXAMINER, *options)
-        return run("overlap", "ask", *words, code=code)
+        return run("dataset", "overlap", "challenge", *words, code=code)
 
     def verify(self, *options: object, code: str | None = None) -> Any:
         said = run(
-            "overlap", "verify", self.questions, self.answers, *(options or (*self.where, "--pairs", 1)), code=code
+            "dataset",
+            "overlap",
+            "verify",
+            self.questions,
+            self.answers,
+            *(options or (*self.where, "--pairs", 1)),
+            code=code,
         )
         return said if code else said["predicate"]
 
@@ -105,11 +121,11 @@ def test_blinded_data_sets_are_asked_as_others_are(tmp_path: Path) -> None:
     assert (finding["outcome"], finding["grade"]) == ("linked", "evidence")
     assert float(finding["share"]["low"]) < 0.4 < float(finding["share"]["high"])
     own, secret = asked.folder / "own.jsonl", tmp_path / "own.records.secret"
-    words = ("overlap", "answer", asked.questions, "--index", find_index(tmp_path), *asked.where)
+    words = ("dataset", "overlap", "respond", asked.questions, "--index", find_index(tmp_path), *asked.where)
     run(*words, "--secret", secret, code="DATA-30")
     assert run(*words, "--json", "-o", tmp_path / "again")["found"] == finding["share"]["found"]
     assert (tmp_path / "again").read_bytes() == asked.answers.read_bytes()
-    run("overlap", "ask", own, *asked.where, "--examiner", EXAMINER, code="OVERLAP-04")
+    run("dataset", "overlap", "challenge", own, *asked.where, "--examiner", EXAMINER, code="OVERLAP-04")
 
 
 def test_anybody_who_asks_again_has_the_same_questions(asked: Asked, tmp_path: Path) -> None:
@@ -141,7 +157,18 @@ def test_a_small_data_set_is_told_what_gives_more_questions(tmp_path: Path) -> N
         data = write_rows(tmp_path / f"{name}.jsonl", texts)
         words = ("attest", "dataset", data, "--source", "other", "--overlap", "--one-in", 4, "--plain")
         run(*words, "--index", tmp_path / name, "-o", case / f"{name}.json")
-    ask = ("overlap", "ask", tmp_path / "own.jsonl", "--case", case, "--examiner", EXAMINER, "-o", tmp_path / "q")
+    ask = (
+        "dataset",
+        "overlap",
+        "challenge",
+        tmp_path / "own.jsonl",
+        "--case",
+        case,
+        "--examiner",
+        EXAMINER,
+        "-o",
+        tmp_path / "q",
+    )
     assert "--one-in 1` keeps more" in run(*ask)  # but no 400: there are 106 sequences
 
 
@@ -152,8 +179,20 @@ def test_public_texts_are_not_asked_for(asked: Asked, tmp_path: Path) -> None:
     left, struck = (int(said.split(mark)[0].split()[-1]) for mark in (" n-grams", " are in the public"))
     assert left == pytest.approx(8 * struck / 7, rel=0.2)
     answers = tmp_path / "answers"
-    run("overlap", "answer", tmp_path / "questions", "--index", find_index(asked.folder), *asked.where, "-o", answers)
-    finding = run("overlap", "verify", tmp_path / "questions", answers, *asked.where, "--pairs", 1)["predicate"]
+    run(
+        "dataset",
+        "overlap",
+        "respond",
+        tmp_path / "questions",
+        "--index",
+        find_index(asked.folder),
+        *asked.where,
+        "-o",
+        answers,
+    )
+    finding = run("dataset", "overlap", "verify", tmp_path / "questions", answers, *asked.where, "--pairs", 1)[
+        "predicate"
+    ]
     assert (finding["outcome"], finding["grade"], finding["share"]["found"]) == ("not-linked", "nothing", 0)
     assert "none is in dataset 13: an overlap below 0.75 %" in finding["says"]
     assert "n-grams that occur in the listed public texts were excluded" in finding["says"]
@@ -164,15 +203,17 @@ def test_public_texts_are_not_asked_for(asked: Asked, tmp_path: Path) -> None:
 @pytest.mark.extended
 def test_a_sample_is_counted(index: Path, tmp_path: Path) -> None:
     sample = write_rows(tmp_path / "seized.jsonl", STRANGE[:100])
-    said = run("overlap", "count", sample, "--index", index, "--json")
+    said = run("dataset", "overlap", "count", sample, "--index", index, "--json")
     assert said["found"] == said["sequences"] > 400
     assert (said["low"], said["high"]) == (pytest.approx(1, abs=0.01), 1)
     (tmp_path / "disk").mkdir()
     (tmp_path / "disk" / "notes.txt").write_text("\n".join(STRANGE))
     (tmp_path / "disk" / "letter.doc").write_bytes(b"\xd0\xcf\x11\xe0\0" * 99)
-    assert "1 of the sample's records have no text" in run("overlap", "count", tmp_path / "disk", "--index", index)
+    assert "1 of the sample's records have no text" in run(
+        "dataset", "overlap", "count", tmp_path / "disk", "--index", index
+    )
     sample = write_rows(tmp_path / "short.jsonl", ["not so long"])
-    assert "of the 0 n-grams" in run("overlap", "count", sample, "--index", index, code="OVERLAP-07").fact
+    assert "of the 0 n-grams" in run("dataset", "overlap", "count", sample, "--index", index, code="OVERLAP-07").fact
 
 
 # --- what is refused ------------------------------------------------------------------------------
@@ -183,17 +224,28 @@ def test_questions_that_were_changed_are_not_answered(asked: Asked, tmp_path: Pa
     word = OWN[0].split()[0].encode()
     (tmp_path / "questions").write_bytes(data.replace(word, word[::-1]))
     index = find_index(asked.folder)
-    error = run("overlap", "answer", tmp_path / "questions", "--index", index, *asked.where, code="OVERLAP-02")
+    error = run(
+        "dataset", "overlap", "respond", tmp_path / "questions", "--index", index, *asked.where, code="OVERLAP-02"
+    )
     assert "not proven to be in the owner's dataset" in error.fact
     (tmp_path / "questions").write_bytes(data[:-9])
-    run("overlap", "answer", tmp_path / "questions", "--index", index, *asked.where, code="OVERLAP-01")
-    run("overlap", "answer", asked.questions, "--index", asked.folder / "own.records", *asked.where, code="OVERLAP-01")
+    run("dataset", "overlap", "respond", tmp_path / "questions", "--index", index, *asked.where, code="OVERLAP-01")
+    run(
+        "dataset",
+        "overlap",
+        "respond",
+        asked.questions,
+        "--index",
+        asked.folder / "own.records",
+        *asked.where,
+        code="OVERLAP-01",
+    )
 
 
 def test_another_index_than_the_logged_one_answers_nothing(asked: Asked, tmp_path: Path) -> None:
     index, other = tmp_path / "x.records", asked.folder / "other.jsonl"
     run("attest", "dataset", other, "--source", "other", "--overlap", "--plain", "--index", index, "--json")
-    words = ("overlap", "answer", asked.questions, "--index", f"{index}.overlap", *asked.where)
+    words = ("dataset", "overlap", "respond", asked.questions, "--index", f"{index}.overlap", *asked.where)
     assert "but the challenge is for" in run(*words, code="OVERLAP-03").fact
 
 
@@ -201,14 +253,14 @@ def test_an_examiner_without_a_name_is_refused_before_anybody_answers(asked: Ask
     """The finding could not name it, and that came out once both sides had done their part."""
     words = (asked.folder / "own.jsonl", *asked.where, "-o", tmp_path / "questions")
     for name in ("", "x" * 300):
-        run("overlap", "ask", *words, "--examiner", name, code="PRED-04")
+        run("dataset", "overlap", "challenge", *words, "--examiner", name, code="PRED-04")
     assert not (tmp_path / "questions").exists()
 
 
 def test_only_the_logged_data_set_can_be_asked_from(asked: Asked, tmp_path: Path) -> None:
     """An owner who leaves records out, or adds some, comes to another root (H8)."""
     part = write_rows(tmp_path / "own.jsonl", OWN[:60])
-    words = ("overlap", "ask", part, *asked.where, *asked.secret, "--examiner", EXAMINER)
+    words = ("dataset", "overlap", "challenge", part, *asked.where, *asked.secret, "--examiner", EXAMINER)
     assert "neither dataset in the case" in run(*words, code="OVERLAP-04").fact
 
 
@@ -223,7 +275,19 @@ def test_a_table_is_asked_from_as_it_was_attested(tmp_path: Path) -> None:
     words = ("attest", "dataset", "--source", "other", "--overlap", "--one-in", 10, "--plain")
     run(*words, folder, *options, "--index", folder / "own.records", "-o", case / "own.json")
     run(*words, other, "--index", tmp_path / "other.records", "-o", case / "other.json")
-    ask = ("overlap", "ask", folder, *options, "--case", case, "--examiner", EXAMINER, "-o", folder / "questions")
+    ask = (
+        "dataset",
+        "overlap",
+        "challenge",
+        folder,
+        *options,
+        "--case",
+        case,
+        "--examiner",
+        EXAMINER,
+        "-o",
+        folder / "questions",
+    )
     for _ in range(2):
         assert run(*ask, "--json")["questions"] == 400
     run(*ask, "--field", "text", code="OVERLAP-04")
@@ -263,9 +327,22 @@ def test_without_a_log_there_are_leads(tmp_path: Path) -> None:
         words = ("attest", "dataset", data, "--source", "other", "--overlap", "--one-in", 10, "--plain")
         run(*words, "--index", tmp_path / name, "-o", case / f"{name}.json")
     files = tmp_path / "questions", tmp_path / "answers"
-    run("overlap", "ask", tmp_path / "own.jsonl", "--case", case, "--examiner", EXAMINER, "-o", files[0])
-    run("overlap", "answer", files[0], "--index", tmp_path / "other.overlap", "--case", case, "-o", files[1])
-    finding = run("overlap", "verify", *files, "--case", case, "--pairs", 1)["predicate"]
+    run(
+        "dataset",
+        "overlap",
+        "challenge",
+        tmp_path / "own.jsonl",
+        "--case",
+        case,
+        "--examiner",
+        EXAMINER,
+        "-o",
+        files[0],
+    )
+    run(
+        "dataset", "overlap", "respond", files[0], "--index", tmp_path / "other.overlap", "--case", case, "-o", files[1]
+    )
+    finding = run("dataset", "overlap", "verify", *files, "--case", case, "--pairs", 1)["predicate"]
     assert (finding["outcome"], finding["grade"]) == ("linked", "lead")
     assert states(finding) == {**dict.fromkeys(RULES, "held"), "H6": "broken", "H7": "broken"}
     assert "from the dataset “own.jsonl”, 400 are in the dataset “other.jsonl”" in finding["says"]
@@ -344,7 +421,7 @@ def write_as(folder: Path, form: str, texts: list[str]) -> Path:
 @pytest.mark.parametrize("form", ["csv", "tsv", "json", "txt", "jsonl.gz", "tar", "zip", "parquet"])
 def test_texts_are_found_in_whatever_files_they_come(index: Path, tmp_path: Path, form: str) -> None:
     sample = write_as(tmp_path, form, STRANGE)
-    said = run("overlap", "count", sample, "--index", index, "--json")
+    said = run("dataset", "overlap", "count", sample, "--index", index, "--json")
     assert said["found"] > 700
     assert said["sequences"] - said["found"] < (150 if form == "txt" else 1)  # where one text ends and the next begins
 
@@ -358,7 +435,20 @@ def test_questions_show_records_of_whatever_files(tmp_path: Path, form: str) -> 
     for at, data in enumerate((own, other)):
         words = ("attest", "dataset", data, "--source", "other", "--overlap", "--one-in", 10, "--plain")
         run(*words, "--index", tmp_path / f"i{at}", "-o", case / f"{at}.json")
-    run("overlap", "ask", own, "--case", case, "--examiner", EXAMINER, "-o", tmp_path / "q", "--questions", 100)
+    run(
+        "dataset",
+        "overlap",
+        "challenge",
+        own,
+        "--case",
+        case,
+        "--examiner",
+        EXAMINER,
+        "-o",
+        tmp_path / "q",
+        "--questions",
+        100,
+    )
     questions = Challenge.decode((tmp_path / "q").read_bytes())
     assert len(questions.verify()) == 100
 
@@ -382,15 +472,15 @@ def test_a_second_index_is_not_the_one_to_be_asked(tmp_path: Path) -> None:
     files = tmp_path / "questions", tmp_path / "answers"
 
     def ask() -> Challenge:
-        run("overlap", "ask", tmp_path / "own.jsonl", *where, "--examiner", EXAMINER, "-o", files[0])
+        run("dataset", "overlap", "challenge", tmp_path / "own.jsonl", *where, "--examiner", EXAMINER, "-o", files[0])
         return Challenge.decode(files[0].read_bytes())
 
     assert ask().one_in == 10
     (case.path / "index").unlink()
     assert ask().one_in == 11
-    run("overlap", "answer", files[0], "--index", find_index(tmp_path), *where, "-o", files[1])
+    run("dataset", "overlap", "respond", files[0], "--index", find_index(tmp_path), *where, "-o", files[1])
     (case.path / "index").write_bytes(first)
-    finding = run("overlap", "verify", *files, *where, "--pairs", 1)["predicate"]
+    finding = run("dataset", "overlap", "verify", *files, *where, "--pairs", 1)["predicate"]
     assert (finding["grade"], states(finding)["H7"]) == ("lead", "broken")
     assert "had logged another index" in finding["rules"][1]["note"]
     assert "sampled after both datasets were committed" in finding["says"]  # which is true all the same
@@ -412,13 +502,13 @@ def test_nobody_logs_an_index_for_another(tmp_path: Path) -> None:
     stated["predicate"]["overlap"] = said["predicate"]["overlap"]
     case.log("forged", LAB, from_json(json.dumps(stated)))
     case.draw("beacon-2")
-    ask = ("overlap", "ask", own, *where, "--examiner", EXAMINER, "-o", tmp_path / "questions")
+    ask = ("dataset", "overlap", "challenge", own, *where, "--examiner", EXAMINER, "-o", tmp_path / "questions")
     assert "an n-gram index" in run(*ask, code="OVERLAP-04").fact
     (case.path / "other").unlink()  # now only the owner stated the other's root
     run(*ask)
     [index] = tmp_path.glob("forged.overlap-*")
-    run("overlap", "answer", tmp_path / "questions", "--index", index, *where, "-o", tmp_path / "answers")
-    verify = ("overlap", "verify", tmp_path / "questions", tmp_path / "answers", *where, "--pairs", 1)
+    run("dataset", "overlap", "respond", tmp_path / "questions", "--index", index, *where, "-o", tmp_path / "answers")
+    verify = ("dataset", "overlap", "verify", tmp_path / "questions", tmp_path / "answers", *where, "--pairs", 1)
     finding = run(*verify)["predicate"]
     assert (finding["outcome"], finding["grade"], states(finding)["H7"]) == ("linked", "lead", "broken")
     assert f"{LAB} logged both datasets" in finding["rules"][1]["note"]
@@ -429,7 +519,7 @@ def test_a_case_without_the_bytes_that_questions_rest_on_says_so(asked: Asked, t
         if path.name != "beacon-2":
             (tmp_path / path.name).write_bytes(path.read_bytes())
     words = (asked.questions, asked.answers, "--case", tmp_path, "--policy", asked.case.policy)
-    assert "the challenge was sampled" in run("overlap", "verify", *words, code="OVERLAP-04").fact
+    assert "the challenge was sampled" in run("dataset", "overlap", "verify", *words, code="OVERLAP-04").fact
 
 
 def test_a_text_too_long_for_a_record_is_refused_and_not_passed_over(tmp_path: Path) -> None:

@@ -74,7 +74,7 @@ def test_envelope_of_a_logged_statement_is_the_exporters_and_says_so(place: Path
 
 def test_log_itself_is_read_and_the_statement_is_the_same(place: Path, tmp_path: Path) -> None:
     key = ("--policy", place / "policy", "--new-key")
-    call("dsse", f"{LAB}/1", "--in", place / "log", *key, tmp_path / "a", "-o", tmp_path / "a.json")
+    call("dsse", f"{LAB}/1", "--log", place / "log", *key, tmp_path / "a", "-o", tmp_path / "a.json")
     call("dsse", place / "bundle", *key, tmp_path / "b", "-o", tmp_path / "b.json")
     assert read(tmp_path / "a.json", tmp_path / "a.pub") == read(tmp_path / "b.json", tmp_path / "b.pub")
 

@@ -114,7 +114,7 @@ def api(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Api]:
         binds = node.config.http.bind, node.config.http.public_bind, node.config.http.probe_bind
         urls = {name: f"http://{bind}" for name, bind in zip(LISTENERS, binds, strict=True)}
         headers = {"authorization": f"Bearer {read_token(node.config.token_path)}", "connection": "close"}
-        command = [*COMMAND, "node", "serve-public", "--config", str(node.config_path)]
+        command = [*COMMAND, "node", "serve-public", "--node", str(node.config_path)]
         with (
             subprocess.Popen(command) as process,
             httpx.Client(headers=headers, timeout=PATIENCE, verify=NO_TLS, trust_env=False) as client,

@@ -208,7 +208,7 @@ def test_import_asks_by_which_rules_a_signed_statement_enters(tmp_path: Path, te
 
     async def work(api: Api) -> None:
         place = f"--key {tmp_path}/key.pem --node {api.client.base_url} --token-file {tmp_path}/token"
-        command = f"import {tmp_path}/e.json {place} --json"
+        command = f"attest import {tmp_path}/e.json {place} --json"
         status, printed, said = await trio.to_thread.run_sync(run_command, command)
         assert status == 0, said
         assert len(json.loads(printed)["statements"]) == entered, "its record, and the statement itself"

@@ -61,7 +61,9 @@ def submit(network: testnets.Testnet, folder: Path, name: str, count: int) -> in
         for number in range(count)
     ]
     (folder / name).write_text(json.dumps(stated))
-    receipt = json.loads(glasslog("submit", folder / name, "--wait", "--json", "--config", network.labs[0].config_path))
+    receipt = json.loads(
+        glasslog("log", "submit", folder / name, "--wait", "--json", "--node", network.labs[0].config_path)
+    )
     url = f"http://{network.validators[0].config.http.bind}"
     wait_until(lambda: published(url).size >= receipt["checkpoint"])
     return published(url).size
@@ -108,11 +110,11 @@ def test_log_passes_a_stranger_s_audit_wherever_it_is_served(
         config = stack.enter_context(witness(tmp_path, network.policy_path))
         with node.config_path.open("a") as file:
             file.write(config.read_text())
-        glasslog("witness", "feed", "--once", "--config", node.config_path)
+        glasslog("log", "witness", "feed", "--once", "--config", node.config_path)
         # Mirrored from the node, witnessed beside the mirror too.
         mirror = tmp_path / "mirror"
-        glasslog("mirror", "sync", url, mirror, "--policy", network.policy_path)
-        glasslog("witness", "feed", "--once", "--config", config, "--from", mirror, "-o", mirror / "witnessed")
+        glasslog("log", "mirror", "sync", url, mirror, "--policy", network.policy_path)
+        glasslog("log", "witness", "feed", "--once", "--config", config, "--log", mirror, "-o", mirror / "witnessed")
         plain = stack.enter_context(serve_folder(mirror))
         urls = [url, f"{url}/witnessed", plain, f"{plain}/witnessed"]
         if NGINX is not None:
@@ -124,8 +126,8 @@ def test_log_passes_a_stranger_s_audit_wherever_it_is_served(
         assert done.stdout.splitlines() == [f"{one} {sizes[-1]}" for one in urls], done.stderr
         # Whoever asks for the witness's word besides the quorum's gets it, by a stranger's reading of the policy.
         demanding = tmp_path / "policy"
-        demanding.write_text(glasslog("witness", "policy", "--policy", network.policy_path, "--config", config))
-        assert "WITNESSED" in glasslog("witness", "check", url, "--policy", demanding)
+        demanding.write_text(glasslog("log", "witness", "policy", "--policy", network.policy_path, "--config", config))
+        assert "WITNESSED" in glasslog("log", "witness", "check", "--log", url, "--policy", demanding)
         (tmp_path / "note").write_bytes(read(f"{url}/witnessed/checkpoint"))
         command = [sys.executable, str(TESTS / "support/independent_policy.py"), str(demanding), str(tmp_path / "note")]
         judged = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)

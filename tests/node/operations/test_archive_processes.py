@@ -74,7 +74,7 @@ def test_a_validator_moves_its_old_entries_and_goes_on(tmp_path: Path) -> None:
     made = testnets.new_testnet(tmp_path / "net", validators=4, labs=1, time_ms=1_000)
     ours, second, third, fourth = made.validators
     lab, cold, policy = made.labs[0], tmp_path / "cold", made.folder / "policy"
-    data, config = ours.config.data, ("--config", ours.config_path)
+    data, config = ours.config.data, ("--node", ours.config_path)
     old = ("/tile/entries/000", "/tile/entries/001.p/7", "/v1/entries/300")
 
     def said(words: str) -> Callable[[], bool]:
@@ -131,8 +131,8 @@ def test_a_validator_moves_its_old_entries_and_goes_on(tmp_path: Path) -> None:
     trio.run(test)
     assert not said("state was lost")()
     run("audit", data, "--policy", policy)
-    run("backup", tmp_path / "copy", *config)
-    assert str(cold) in run("backup", tmp_path / "full", "--full", *config)
+    run("node", "backup", tmp_path / "copy", *config)
+    assert str(cold) in run("node", "backup", tmp_path / "full", "--full", *config)
     shutil.rmtree(data)
     run("node", "restore", tmp_path / "full", *config)
     shutil.rmtree(data)
@@ -153,15 +153,15 @@ def size_of(node: testnets.TestnetNode) -> int:
 def test_a_mirror_is_an_archive_and_an_archive_gives_a_mirror(tmp_path: Path) -> None:
     make_replica(tmp_path, 8_500)  # the second block of 4,096 moves
     data, mirror, policy = tmp_path / "replica", tmp_path / "mirror", tmp_path / "policy"
-    run("mirror", "export", mirror, "--from", data)
+    run("log", "mirror", "export", mirror, "--log", data)
     files = {path.relative_to(mirror): path.read_bytes() for path in mirror.rglob("*") if path.is_file()}
     make_replica(tmp_path / "other", 10)  # of the same origin
-    run("mirror", "export", tmp_path / "other/mirror", "--from", tmp_path / "other/replica")
+    run("log", "mirror", "export", tmp_path / "other/mirror", "--log", tmp_path / "other/replica")
     with pytest.raises(OperatingError, match="MIRROR-03"):
         archive_store(data, tmp_path / "other/mirror")
     with LogFolder(mirror).locked():  # nothing has to be written
         assert archive_store(data, mirror).written == 0
-    run("mirror", "export", tmp_path / "again", "--from", data)
+    run("log", "mirror", "export", tmp_path / "again", "--log", data)
     for folder in (mirror, tmp_path / "again"):
         assert {path.relative_to(folder): path.read_bytes() for path in folder.rglob("*") if path.is_file()} == files
     run("audit", data, "--policy", policy)

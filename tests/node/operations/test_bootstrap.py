@@ -289,7 +289,7 @@ def node(tmp_path: Path) -> Iterator[testnets.TestnetNode]:
 
 
 def check(node: testnets.TestnetNode) -> tuple[int, dict[str, dict[str, object]]]:
-    status, printed, _ = run_command(f"node check --config {node.config_path} --json")
+    status, printed, _ = run_command(f"node check --node {node.config_path} --json")
     return status, {each["what"]: each for each in json.loads(printed)["checks"]}
 
 
@@ -340,7 +340,7 @@ def test_moved_governance_key_stays_encrypted_and_keeps_what_it_approved(
 
 def test_check_names_keys_as_a_notice_of_their_theft_has_to(node: testnets.TestnetNode) -> None:
     author = load_genesis(node.config.genesis).member(node.name).author_key or b""
-    receipt = json.loads(run_command(f"node receipt-key --config {node.config_path} --json")[1])["kid"]
+    receipt = json.loads(run_command(f"node keys receipt --node {node.config_path} --json")[1])["kid"]
     _, found = check(node)
     assert found["author key"]["fact"] == f"sha256:{sha256(author).hexdigest()}"
     assert found["receipt key"]["fact"] == f"sha256:{receipt}"

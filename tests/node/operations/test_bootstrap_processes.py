@@ -63,7 +63,7 @@ def run_nodes(hosts: Hosts, homes: Mapping[int, Path], command: str) -> Iterator
 def inside(hosts: Hosts, place: int, command: str) -> list[str]:
     words = speak_as(place, command).split()
     assert words.pop(0) == "glasslog"
-    return [*hosts.inside(place), sys.executable, "-m", "glasslog_node", *words]
+    return [*hosts.inside(place), sys.executable, "-m", "glasslog_cli", *words]
 
 
 def ask(hosts: Hosts, home: Path, command: str) -> tuple[int, str]:

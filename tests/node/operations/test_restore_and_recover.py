@@ -37,7 +37,7 @@ def restore(copy: Path, node: testnets.TestnetNode, *words: str) -> str:
     Raises:
         OperatingError: as the command ended.
     """
-    done = invoke("node", "restore", str(copy), "--config", str(node.config_path), *words, catch_exceptions=False)
+    done = invoke("node", "restore", str(copy), "--node", str(node.config_path), *words, catch_exceptions=False)
     assert done.exit_code == 0
     return done.stdout
 

@@ -52,7 +52,7 @@ def list_causes(client: httpx.Client) -> list[str]:
 
 def test_node_reports_a_hung_sync_and_recovers_when_it_returns(tmp_path: Path) -> None:
     node = testnets.new_testnet(tmp_path / "net", validators=4, labs=1, time_ms=1_000).labs[0]
-    config, lock_path = ["--config", str(node.config_path)], tmp_path / "disk.lock"
+    config, lock_path = ["--node", str(node.config_path)], tmp_path / "disk.lock"
     headers = {"authorization": f"Bearer {node.config.token_path.read_text().strip()}"}
     with (
         lock_path.open("w") as lock,
@@ -75,7 +75,7 @@ def test_node_reports_a_hung_sync_and_recovers_when_it_returns(tmp_path: Path) -
             assert ready.status_code == 503
             assert "DISK-02 the disk is stalled: a write" in ready.json()["fact"]
             assert 'glasslog_state{state="failed"} 1.0' in client.get("/metrics").text
-            status = subprocess.run([*COMMAND, "status", *config], capture_output=True, text=True, check=True)
+            status = subprocess.run([*COMMAND, "node", "status", *config], capture_output=True, text=True, check=True)
             assert "DISK-02 the disk is stalled" in status.stdout
 
             fcntl.flock(lock, fcntl.LOCK_UN)

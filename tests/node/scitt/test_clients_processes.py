@@ -86,9 +86,9 @@ def test_statement_of_pycose_gets_receipts_that_scitt_cose_and_cwt_accept(
     wait_for_replicas(shared_network)
     # Every validator gives one of the same checkpoint, and the file that carries them all stands alone.
     (tmp_path / "s.cose").write_bytes(statement)
-    given = [option for node in shared_network.validators for option in ("--from", address(node))]
+    given = [option for node in shared_network.validators for option in ("--node", address(node))]
     output, policy = str(tmp_path / "t.cose"), str(shared_network.policy_path)
-    gathered = run_cli("receipt", str(tmp_path / "s.cose"), *given, "--policy", policy, "-o", output)
+    gathered = run_cli("log", "receipt", str(tmp_path / "s.cose"), *given, "--policy", policy, "-o", output)
     assert "4 of 4 validators, 3 needed" in gathered.stdout, gathered.stderr
     assert run_cli("verify", output, "--policy", policy).stdout.startswith("VERIFIED")
     receipts = [CoseReceipt.parse(data) for data in TransparentStatement.parse(Path(output).read_bytes()).receipts]
@@ -131,7 +131,7 @@ def test_public_s_process_gives_receipts_with_the_help_of_its_node(network: test
     with httpx.Client(base_url=address(node), timeout=PATIENCE) as client:
         headers = {"content-type": COSE, "authorization": f"Bearer {token(node)}", "prefer": "wait=60"}
         assert client.post("/entries", content=leaf, headers=headers).status_code == 201
-    process = subprocess.Popen([*COMMAND, "node", "serve-public", "--config", str(node.config_path)])
+    process = subprocess.Popen([*COMMAND, "node", "serve-public", "--node", str(node.config_path)])
     try:
         socket = network.folder / "public"
         wait_until(socket.exists)
@@ -149,11 +149,13 @@ def test_public_s_process_gives_receipts_with_the_help_of_its_node(network: test
 def test_keys_are_declared_replaced_and_found_by_the_policy_alone(network: testnets.Testnet) -> None:
     """E9: what an institute loses with its disk, the log still has."""
     node, policy = network.validators[3], str(network.policy_path)
-    config, log = ("--config", str(node.config_path)), address(network.validators[1])
-    first = run_cli("node", "receipt-key", *config).stdout
+    config, log = ("--node", str(node.config_path)), address(network.validators[1])
+    first = run_cli("node", "keys", "receipt", *config).stdout
     assert first in network.receipt_keys_path.read_text()
-    assert run_cli("trust", "receipt-keys", log, "--policy", policy).stderr.startswith("KEY-11 ")
-    replaced = run_cli("node", "receipt-key", "--new", *config)
+    assert run_cli("log", "policy", "receipt-keys", log, "--policy", policy).stderr.startswith("KEY-11 ")
+    replaced = run_cli("node", "keys", "receipt", "--new", *config)
     assert replaced.returncode == 0, replaced.stderr
     assert replaced.stdout != first
-    wait_until(lambda: run_cli("trust", "receipt-keys", log, "--policy", policy).stdout == first + replaced.stdout)
+    wait_until(
+        lambda: run_cli("log", "policy", "receipt-keys", log, "--policy", policy).stdout == first + replaced.stdout
+    )

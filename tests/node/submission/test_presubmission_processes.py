@@ -35,7 +35,7 @@ def network(shared_network: testnets.Testnet) -> testnets.Testnet:
 
 
 def command(network: testnets.Testnet, line: str, as_is: bool) -> str:
-    status, printed, said = run_command(f"{line}{' --as-is' if as_is else ''} --config {network.labs[0].config_path}")
+    status, printed, said = run_command(f"{line}{' --as-is' if as_is else ''} --node {network.labs[0].config_path}")
     assert (status == 0) == as_is, said
     return printed + said
 
@@ -47,13 +47,13 @@ def write(folder: Path, statement: Statement, name: str = "s.json") -> Path:
 
 
 def submit_file(network: testnets.Testnet, folder: Path, statement: Statement, as_is: bool) -> str:
-    return command(network, f"submit {write(folder, statement)}", as_is)
+    return command(network, f"log submit {write(folder, statement)}", as_is)
 
 
 def submit_spool(network: testnets.Testnet, folder: Path, statement: Statement, as_is: bool) -> str:
     (folder / "spool").mkdir()
     write(folder / "spool", statement)
-    return command(network, f"submit {folder / 'spool'}", as_is)
+    return command(network, f"log submit {folder / 'spool'}", as_is)
 
 
 def submit_kept(network: testnets.Testnet, folder: Path, statement: Statement, as_is: bool) -> str:
@@ -63,7 +63,7 @@ def submit_kept(network: testnets.Testnet, folder: Path, statement: Statement, a
         Client(spool=folder / "spool").submit([statement], as_is=True)
     else:
         Spool(folder / "spool").put(batch)
-    _, printed, said = run_command(f"submit {folder / 'spool'} --config {network.labs[0].config_path}")
+    _, printed, said = run_command(f"log submit {folder / 'spool'} --node {network.labs[0].config_path}")
     if not as_is:
         assert (folder / "spool" / "refused" / f"{batch.key}.cbor").read_bytes() == batch.body, "nothing is lost"
         said += (folder / "spool" / "refused" / f"{batch.key}.json").read_text()
@@ -120,8 +120,8 @@ def sign(statement: Statement) -> bytes:
 
 
 WAYS: Mapping[str, Way] = {
-    "submit FILE": submit_file,
-    "submit SPOOL": submit_spool,
+    "log submit FILE": submit_file,
+    "log submit SPOOL": submit_spool,
     "a spool of others": submit_kept,
     "attest --node": attest,
     "Client.submit": client,
@@ -159,14 +159,14 @@ def send_waived(network: testnets.Testnet, way: str, folder: Path, statement: St
     lab, options = network.labs[0], "".join(f" --waive {waiver}" for waiver in waivers)
     config = str(lab.config_path)
     if way == "submit":
-        return run_command(f"submit {write(folder, statement)}{options} --config {config}")[2]
+        return run_command(f"log submit {write(folder, statement)}{options} --node {config}")[2]
     if way == "attest":
         return catch(lambda: emit([statement], Destination(as_json=True, node=config, waive=waivers)))
     if way == "spool":  # the waivers stay in the spool for whoever sends it
         said = catch(lambda: emit([statement], Destination(as_json=True, spool=folder, waive=waivers)))
         if not said:
-            assert run_command(f"submit {folder} --show-public")[0] == 0
-        return said or run_command(f"submit {folder} --config {config}")[2]
+            assert run_command(f"log submit {folder} --dry-run")[0] == 0
+        return said or run_command(f"log submit {folder} --node {config}")[2]
     if way == "stream":
         with Client(config) as to:
             return catch(lambda: to.stream(count=1, waive=waivers).send(statement))
@@ -206,13 +206,13 @@ def test_statement_spooled_before_the_check_was_stricter_is_sent_by_the_printed_
 ) -> None:
     statement, config = make_run(next(NUMBERS), key=make_word(32), other_key=make_word(32)), network.labs[0].config_path
     Spool(tmp_path).put(next(pack([encode_statement(statement)])))
-    status, _, said = run_command(f"submit {tmp_path} --config {config}")
+    status, _, said = run_command(f"log submit {tmp_path} --node {config}")
     assert status == 1
     first = re.findall(r"--waive (\w+)", said)[0]
-    status, _, said = run_command(f"submit {tmp_path} --waive {first} --config {config}")
+    status, _, said = run_command(f"log submit {tmp_path} --waive {first} --node {config}")
     assert (status, said.count("[--waive ")) == (1, 1)
     (printed,) = re.findall(r"waive these findings: glasslog (.*?) --node CONFIG", said)
-    assert run_command(f"{printed} --config {shlex.quote(str(config))}")[0] == 0
+    assert run_command(f"{printed} --node {shlex.quote(str(config))}")[0] == 0
     assert list((tmp_path / "refused").iterdir()) == []
     wait_until(lambda: is_in(statement, read_log(network)))
 

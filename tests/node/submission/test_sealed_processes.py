@@ -54,13 +54,15 @@ def test_sealed_run_is_verified_opened_erased_and_still_verifies(network: testne
     assert [one["predicateType"] for one in said] == [TrainingRun.type_uri(), *[TrainingSegment.type_uri()] * 2]
     kept = [vault.keep(statement) for statement in said]
     (tmp_path / "run.sealed").write_bytes(b"".join(item for _, item in kept))
-    done = run_cli("submit", str(tmp_path / "run.sealed"), "--config", config, "--wait", "--json", "--key", "sealed")
+    done = run_cli(
+        "log", "submit", str(tmp_path / "run.sealed"), "--node", config, "--wait", "--json", "--key", "sealed"
+    )
     assert done.returncode == 0, done.stderr
     assert json.loads(done.stdout)["count"] == 3
 
     def prove(position: int, *opening: str) -> Path:
         out = tmp_path / f"bundle-{position}-{len(opening)}"
-        done = run_cli("prove", f"sealed/{position}", "-o", str(out), "--config", config, *opening)
+        done = run_cli("log", "prove", f"sealed/{position}", "-o", str(out), "--node", config, *opening)
         assert done.returncode == 0, done.stderr
         return out
 
@@ -79,10 +81,10 @@ def test_sealed_run_is_verified_opened_erased_and_still_verifies(network: testne
     opening = ("--opening", str(tmp_path / "opening"))
     opened = prove(0, *opening, "--field", "/predicate/datasets/0/name")
     assert verify(opened)["field"] == {"name": "/predicate/datasets/0/name", "value": SECRET_WORDS[1]}
-    unnamed = run_cli("prove", "sealed/0", "-o", str(tmp_path / "x"), "--config", config, *opening)
+    unnamed = run_cli("log", "prove", "sealed/0", "-o", str(tmp_path / "x"), "--node", config, *opening)
     assert unnamed.stderr.startswith("SEAL-25 ")
     wrong = run_cli(
-        "prove", "sealed/1", "-o", str(tmp_path / "x"), "--config", config, *opening, "--field", "/subject/0/name"
+        "log", "prove", "sealed/1", "-o", str(tmp_path / "x"), "--node", config, *opening, "--field", "/subject/0/name"
     )
     assert wrong.stderr.startswith("BUNDLE-08 ")
     assert not (tmp_path / "x").exists()
@@ -96,7 +98,7 @@ def test_sealed_run_is_verified_opened_erased_and_still_verifies(network: testne
         assert not any(word.encode() in leaves for word in SECRET_WORDS)
         files = [path for path in node.folder.rglob("*") if path.is_file()]
         assert not any(word.encode() in path.read_bytes() for path in files for word in SECRET_WORDS)
-    copy = run_cli("backup", str(tmp_path / "copy"), "--config", config)
+    copy = run_cli("node", "backup", str(tmp_path / "copy"), "--node", config)
     assert copy.returncode == 0, copy.stderr
     audited = run_cli("audit", str(tmp_path / "copy"), "--policy", policy)
     assert audited.returncode == 0, audited.stdout + audited.stderr
@@ -111,12 +113,14 @@ def test_report_on_a_running_node_is_entered_and_found_by_its_digest(network: te
     config = str(network.labs[0].config_path)
     first = tmp_path / "first.json"
     first.write_text(to_json(make_own_statement("before the report")))
-    entered = run_cli("submit", str(first), "--config", config, "--wait", "--json")
+    entered = run_cli("log", "submit", str(first), "--node", config, "--wait", "--json")
     assert entered.returncode == 0, entered.stderr
     wait_until(lambda: published_size(network.nodes[0]) >= json.loads(entered.stdout)["checkpoint"])
     asked = ("--policy-source", "made with it", "--question", "Is it whole?", "--examiner", "Authority")
     made = run_cli(
+        "log",
         "report",
+        "--log",
         store,
         "--policy",
         policy,
@@ -130,9 +134,11 @@ def test_report_on_a_running_node_is_entered_and_found_by_its_digest(network: te
         "--json",
     )
     assert made.returncode == 0, made.stdout + made.stderr
-    done = run_cli("submit", str(statement), "--config", config, "--wait", "--json")
+    done = run_cli("log", "submit", str(statement), "--node", config, "--wait", "--json")
     assert done.returncode == 0, done.stderr
     for sought in (json.loads(made.stdout)["report_sha256"], str(report)):
-        found = run_cli("find", sought, "--in", str(network.labs[0].config.data), "--policy", policy, "--json")
+        found = run_cli(
+            "log", "search", sought, "--log", str(network.labs[0].config.data), "--policy", policy, "--json"
+        )
         assert found.returncode == 0, found.stderr
         assert [one["type"] for one in json.loads(found.stdout)["found"]] == [AuditReport.type_uri()]

@@ -30,7 +30,9 @@ from support.waiting import PATIENCE, wait_until
 def running(network: testnets.Testnet) -> Iterator[None]:
     log = network.folder / "up.log"
     with log.open("wb") as file:
-        process = subprocess.Popen([*COMMAND, "testnet", "up", str(network.folder)], stdout=file, stderr=file)
+        process = subprocess.Popen(
+            [*COMMAND, "network", "testnet", "up", str(network.folder)], stdout=file, stderr=file
+        )
     try:
         wait_until(lambda: has_settled(network))
         yield
@@ -66,18 +68,18 @@ def test_a_run_without_node_is_in_the_ledger_once(tmp_path: Path) -> None:
     assert len(ids) == 1 + 4
     with running(network):
         for _ in range(2):
-            sent = run_process("submit", spool, "--wait", "--config", config)
+            sent = run_process("log", "submit", spool, "--wait", "--node", config)
             assert sent.returncode == 0, sent.stderr
         again = run_process("attest", "run", str(journal), "--node", config, "--wait", "--json")
         assert again.returncode == 0, again.stderr
         receipts = json.loads(again.stdout)["submissions"]
         bundle = tmp_path / "bundle"
-        proved = run_process("prove", f"{receipts[0]['submission']}/0", "-o", str(bundle), "--config", config)
+        proved = run_process("log", "prove", f"{receipts[0]['submission']}/0", "-o", str(bundle), "--node", config)
         assert proved.returncode == 0, proved.stderr
         assert run_process("verify", str(bundle), "--policy", str(network.policy_path)).returncode == 0
         # What the node has can be referred to as it is proved: by submission and position.
         words = ("--about", f"{receipts[0]['submission']}/0", "--reason", "error", "--since", "2026-12-18", "--json")
-        withdrawn = run_process("attest", "withdrawal", *words, "--node", config, "--show-public")
+        withdrawn = run_process("attest", "withdrawal", *words, "--node", config, "--dry-run")
         assert withdrawn.returncode == 0, withdrawn.stderr
         (one,) = json.loads(withdrawn.stdout)["statements"]
         assert one["statement"]["predicate"]["target"]["digest"] == {"glasslogStatementV1": ids[0]}

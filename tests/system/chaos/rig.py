@@ -151,7 +151,7 @@ class Answer:
 
 async def glasslog(*arguments: object) -> Answer:
     """Run ``glasslog`` as a process."""
-    command = [sys.executable, "-m", "glasslog_node", *map(str, arguments)]
+    command = [sys.executable, "-m", "glasslog_cli", *map(str, arguments)]
     with trio.fail_after(PATIENCE):
         done = await trio.run_process(command, stdin=b"", capture_stdout=True, capture_stderr=True, check=False)
     assert isinstance(done, subprocess.CompletedProcess)

@@ -58,9 +58,9 @@ def test_backup_of_a_node_under_load_is_intact_and_torn_copies_are_not_believed(
         async with network(testnet) as fleet:
             async with load.running():
                 await wait_for_growth(fleet, testnet.nodes)
-                answer = await glasslog("backup", tmp_path / "copy", "--config", node.config_path, "--json")
+                answer = await glasslog("node", "backup", tmp_path / "copy", "--node", node.config_path, "--json")
                 assert answer.status == 0, answer.err
-                again = await glasslog("backup", tmp_path / "copy", "--config", node.config_path)
+                again = await glasslog("node", "backup", tmp_path / "copy", "--node", node.config_path)
                 assert again.status == UNABLE
                 assert again.err.startswith("STORE-10 ")
                 for copy in copies:

@@ -53,7 +53,7 @@ def run_node(node: Node) -> Answer:
     """Start the node, which must not stay up."""
 
     async def main() -> Answer:
-        return await glasslog("node", "run", "--config", node.config_path)
+        return await glasslog("node", "run", "--node", node.config_path)
 
     return trio.run(main)
 
@@ -254,9 +254,11 @@ def test_second_process_on_the_same_data_is_refused(place: Place) -> None:
 
 def test_commands_that_find_no_node_say_so_in_one_line(place: Place, tmp_path: Path) -> None:
     async def main() -> None:
-        check_one_line(await glasslog("status", "--config", place.node.config_path), "CLIENT-01")
-        check_one_line(await glasslog("status", "--config", tmp_path / "absent.toml"), "FILE-01")
-        check_one_line(await glasslog("testnet", "up", tmp_path / "absent"), "TESTNET-04")
-        check_one_line(await glasslog("backup", tmp_path / "copy", "--config", place.node.config_path), "STORE-02")
+        check_one_line(await glasslog("node", "status", "--node", place.node.config_path), "CLIENT-01")
+        check_one_line(await glasslog("node", "status", "--node", tmp_path / "absent.toml"), "FILE-01")
+        check_one_line(await glasslog("network", "testnet", "up", tmp_path / "absent"), "TESTNET-04")
+        check_one_line(
+            await glasslog("node", "backup", tmp_path / "copy", "--node", place.node.config_path), "STORE-02"
+        )
 
     trio.run(main)

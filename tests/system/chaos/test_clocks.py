@@ -107,7 +107,7 @@ async def submit(testnet: testnets.Testnet, folder: Path, what: str) -> int:
             }
         )
     )
-    sent = await glasslog("submit", statement, "--wait", "--json", "--config", testnet.labs[0].config_path)
+    sent = await glasslog("log", "submit", statement, "--wait", "--json", "--node", testnet.labs[0].config_path)
     assert sent.status == 0, sent.err
     return int(json.loads(sent.out)["runs"][0]["index"])
 
@@ -115,7 +115,7 @@ async def submit(testnet: testnets.Testnet, folder: Path, what: str) -> int:
 async def date_of(testnet: testnets.Testnet, index: int, folder: Path) -> tuple[str, str]:
     """Return the date of an entry and what it rests on, as `verify` says of its bundle."""
     bundle = folder / f"{index}.bundle"
-    proved = await glasslog("prove", index, "-o", bundle, "--config", testnet.labs[0].config_path)
+    proved = await glasslog("log", "prove", index, "-o", bundle, "--node", testnet.labs[0].config_path)
     assert proved.status == 0, proved.err
     verified = await glasslog("verify", bundle, "--policy", testnet.folder / "policy", "--json")
     assert verified.status == 0, verified.err
@@ -125,7 +125,7 @@ async def date_of(testnet: testnets.Testnet, index: int, folder: Path) -> tuple[
 
 async def check_named(node: Node, how: str) -> None:
     async def is_named() -> bool:
-        told = await glasslog("status", "--why", "--config", node.config_path)
+        told = await glasslog("node", "status", "--why", "--node", node.config_path)
         return "CLOCK-01" in told.out and how in told.out
 
     await until(f"status of {node.name} names its clock", is_named)

@@ -57,7 +57,7 @@ def test_killed_validator_is_missed_by_nobody_and_catches_up_and_the_killed_lab_
 
 
 async def names_missing(node: Node, dead: Sequence[Node]) -> bool:
-    answer = await glasslog("status", "--config", node.config_path, "--why")
+    answer = await glasslog("node", "status", "--node", node.config_path, "--why")
     reason = answer.out.partition("QUORUM-01 ")[2].partition(". Next")[0]
     return answer.status == 0 and all(f"{gone.name} ({gone.jurisdiction})" in reason for gone in dead)
 
@@ -75,7 +75,7 @@ def test_with_two_validators_killed_finalization_stops_names_them_and_goes_on_wh
                 await kill(fleet, *dead)
                 for node in live:
                     await until(f"{node.name} names who is missing", partial(names_missing, node, dead))
-                answer = await glasslog("status", "--config", live[0].config_path, "--why")
+                answer = await glasslog("node", "status", "--node", live[0].config_path, "--why")
                 report(answer.out.splitlines()[-1])
                 stopped = [(await status_of(fleet, node))["height"] for node in live]
                 await load.wait_for(500)

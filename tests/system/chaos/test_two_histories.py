@@ -47,7 +47,7 @@ async def publish_common_size(fleet: Fleet, statements: Path, first: int) -> byt
     count = COMMON_SIZE - size - 2  # a block's header and the height's seal come with them
     said = [decode_statement(make_statement(first + number)) for number in range(count)]
     await trio.Path(statements).write_text("\n".join(map(to_json, said)))
-    submitted = await glasslog("submit", statements, "--config", fleet.testnet.labs[0].config_path, "--wait")
+    submitted = await glasslog("log", "submit", statements, "--node", fleet.testnet.labs[0].config_path, "--wait")
     assert submitted.status == 0, submitted.err
     async with open_client(witness.config, timeout=PATIENCE) as client:
         return (await client.get("/checkpoint")).content
@@ -85,11 +85,11 @@ def test_network_that_lived_twice_with_two_common_keys_is_a_fork_by_these_two(tm
         author = testnet.labs[0].name  # who stated something else in each life, under the same numbers
         assert {culprit["name"] for culprit in value["culprits"]} == {*twice, author}
         notes = [replica.with_suffix(".note") for replica in replicas]
-        compared = await glasslog("compare", *notes, "--policy", testnet.policy_path, "--json")
+        compared = await glasslog("log", "compare", *notes, "--policy", testnet.policy_path, "--json")
         culprits = json.loads(compared.out)["culprits"]
         assert (compared.status, {culprit["name"] for culprit in culprits}) == (1, twice)
         assert {culprit["offence"] for culprit in culprits} == {"two-roots"}
-        for again in (arguments, ("compare", *notes, "--policy", testnet.policy_path)):
+        for again in (arguments, ("log", "compare", *notes, "--policy", testnet.policy_path)):
             for line in (await glasslog(*again)).out.splitlines():
                 if line.startswith(("BROKEN", "FORK", "  AUDIT", "  cosigned", "  culprit", "  shown")):
                     report(line)

@@ -49,7 +49,7 @@ class MixedFleet(Fleet):
         self._sources_of = sources_of or {}
 
     async def start(self, node: Node) -> trio.Process:
-        command = [*self.inside(node), sys.executable, "-m", "glasslog_node", "node", "run", "--with-parent"]
+        command = [*self.inside(node), sys.executable, "-m", "glasslog_cli", "node", "run", "--with-parent"]
         sources = self._sources_of.get(node.name, self.sources)
         if not (sources / "node" / "glasslog_node" / "api" / "access.py").exists():  # a release that rejects these keys
             lines = node.config_path.read_text().splitlines(keepends=True)
@@ -67,7 +67,7 @@ class MixedFleet(Fleet):
             }
         with (node.folder / LOG_FILE).open("ab") as log:
             self.processes[node.name] = process = await trio.lowlevel.open_process(
-                [*command, "--config", str(node.config_path)],
+                [*command, "--node", str(node.config_path)],
                 stdin=subprocess.PIPE,
                 stdout=log,
                 stderr=subprocess.STDOUT,

@@ -77,7 +77,7 @@ def run_servers(folder: Path) -> Generator[Servers]:
     with run_testnet(folder, _add_public_bind, labs=0) as made, (folder / "public.log").open("wb") as log:
         node = made.validators[0]
         public = split_address(node.config.http.public_bind or "")
-        command = [*COMMAND, "node", "serve-public", "--config", str(node.config_path)]
+        command = [*COMMAND, "node", "serve-public", "--node", str(node.config_path)]
         with subprocess.Popen(command, stderr=log) as process:
             try:
                 wait_until(lambda: is_healthy(public))

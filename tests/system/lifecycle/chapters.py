@@ -26,7 +26,7 @@ QUOTA_ENTRIES = 3
 async def found(life: Life) -> None:
     """The released software makes the network."""
     life.auditor.mkdir(parents=True)
-    await life.type(life.folder, "testnet new net --validators 4 --labs 2", released=True)
+    await life.type(life.folder, "network testnet new net --validators 4 --labs 2", released=True)
     testnet = load_testnet(life.net)
     life.members = {node.name: node for node in testnet.nodes}
     life.validators = [node.name for node in testnet.validators]
@@ -37,7 +37,7 @@ async def begin(life: Life) -> None:
     """The released software runs it. An auditor keeps a bundle, a policy and a light client's memory."""
     await side_by_side(life.start, life.members)
     index = await life.publish(LAB, released=True)
-    await life.type(LAB, f"prove {index} -o {life.auditor}/released.bundle --config config.toml", released=True)
+    await life.type(LAB, f"log prove {index} -o {life.auditor}/released.bundle --node config.toml", released=True)
     for name, copy in (("genesis", "genesis"), ("policy", "policy"), ("policy", "released.policy")):
         shutil.copy(life.net / name, life.auditor / copy)
     await life.type(life.auditor, "verify released.bundle --policy policy", released=True)
@@ -64,16 +64,16 @@ async def upgrade(life: Life) -> None:
     await install(LAB)
     await _check_versions(life, dict.fromkeys((DE, FR, JP, LAB), "rules v1-2") | {LATE_LAB: "rules v1"})
     await life.type(BR, f"{CHANGE} check {file}", says=f"The software of {LATE_LAB} does not support rules version 2")
-    await life.type_in_vain(BR, "node check --config config.toml", says="node keys move-governance")
+    await life.type_in_vain(BR, "node check --node config.toml", says="node keys move-governance")
     for name in (BR, DE, FR):  # one institute leaves its key where the released software put it
-        await life.type(name, f"node move-governance-key ../{name}.governance --config config.toml")
-    nameless = f"submit {life.write_statement(LAB, named=False)} --config config.toml"
+        await life.type(name, f"node move-governance-key ../{name}.governance --node config.toml")
+    nameless = f"log submit {life.write_statement(LAB, named=False)} --node config.toml"
     await life.type_in_vain(LAB, nameless, says="name")
     await carry_out(life, "version 2 of the rules", file)
     await life.type(LAB, f"{nameless} --wait", says="published")
-    late = f"submit {life.write_statement(LATE_LAB)} --key late --config config.toml"
+    late = f"log submit {life.write_statement(LATE_LAB)} --key late --node config.toml"
     await life.type(LATE_LAB, late, says="durably taken", released=True)
-    await life.type(LATE_LAB, "status --why --config config.toml", released=True)
+    await life.type(LATE_LAB, "node status --why --node config.toml", released=True)
     await install(LATE_LAB)
     await life.type(LATE_LAB, f"{late} --wait", says="published")
     await life.stop(LATE_LAB)  # until the end
@@ -81,7 +81,7 @@ async def upgrade(life: Life) -> None:
 
 async def _check_versions(life: Life, expected: dict[str, str]) -> None:
     await life.until_all("it is linked", lambda status: all(peer["connected"] for peer in status["peers"]), [BR])
-    lines = (await life.type(BR, "status --config config.toml")).splitlines()
+    lines = (await life.type(BR, "node status --node config.toml")).splitlines()
     for name, versions in expected.items():
         assert any(line.startswith(f"  {name} ") and line.endswith(versions) for line in lines), lines
 
@@ -157,7 +157,7 @@ async def lower_quota(life: Life) -> None:
     folder = life.net / LAB
     many = [(folder / life.write_statement(LAB)).read_text() for _ in range(4 * QUOTA_ENTRIES)]
     (folder / "many.jsonl").write_text("\n".join(many))
-    runs = (await life.ask(LAB, "submit many.jsonl --wait --config config.toml"))["runs"]
+    runs = (await life.ask(LAB, "log submit many.jsonl --wait --node config.toml"))["runs"]
     with Store.open(life.members[LAB].config.data, readonly=True) as store:
         heights = Counter(store.height_of_index(run["index"] + at) for run in runs for at in range(run["count"]))
     assert (heights.total(), max(heights.values())) == (len(many), QUOTA_ENTRIES), heights
@@ -168,15 +168,19 @@ async def lose_a_jurisdiction(life: Life) -> None:
     await kill(life.fleet, life.members[DE], life.members[DE_2])
     for _ in life.validators:  # whoever leads
         await life.publish(LAB)
-    await life.type(BR, "status --why --config config.toml", says=f"{DE_2} (validator, DE): absent")
+    await life.type(BR, "node status --why --node config.toml", says=f"{DE_2} (validator, DE): absent")
     await side_by_side(life.start, (DE, DE_2))
     await life.until_all("it votes", lambda status: status["voting"] and status["ready"], (DE, DE_2))
     others = life.folder / "others"
     others.mkdir()
     for number, place in enumerate(("DE", "DE", "FR", "JP"), 1):
-        await life.type(others, f"member new i{number}.example --jurisdiction {place} --address 127.0.0.1:700{number}")
+        await life.type(
+            others, f"network member new i{number}.example --jurisdiction {place} --address 127.0.0.1:700{number}"
+        )
     cards = " ".join(path.name for path in others.glob("*.card"))
-    await life.type_in_vain(others, f"network found other.example {cards}", says="DE holds 2 of 4 validators and could")
+    await life.type_in_vain(
+        others, f"network genesis create other.example {cards}", says="DE holds 2 of 4 validators and could"
+    )
 
 
 async def come_back(life: Life) -> None:
@@ -189,9 +193,9 @@ async def come_back(life: Life) -> None:
 async def look_back(life: Life) -> None:
     """Somebody who has only the first day's policy and bundle verifies that, follows all changes, and audits a copy."""
     await life.type(life.auditor, "verify released.bundle --policy released.policy", says="VERIFIED")
-    await life.type(life.auditor, f"trust update released.policy {life.address(JP_2)} -o updated.policy")
+    await life.type(life.auditor, f"log policy update released.policy {life.address(JP_2)} -o updated.policy")
     assert (life.auditor / "updated.policy").read_bytes() == (life.auditor / "policy").read_bytes()
-    await life.type(LATE_LAB, f"backup {life.auditor}/copy --config config.toml")
+    await life.type(LATE_LAB, f"node backup {life.auditor}/copy --node config.toml")
     await life.type(life.auditor, "audit copy --policy updated.policy --since released.bundle", says="INTACT")
 
 

@@ -25,7 +25,7 @@ PAUSE_SECONDS_MAX = 120.0
 # What a program that holds no log does. Both releases have the client under this name.
 LIGHT = """
 import sys
-from glasslog_node.light import LightClient
+from glasslog_reader.light import LightClient
 
 state, kind, trusted, log, *bundles = sys.argv[1:]
 client = LightClient.open(state, **{kind: trusted})
@@ -54,8 +54,8 @@ def settle_in(life: Life, name: str, role: Role, jurisdiction: str) -> None:
 
 async def take_copy(life: Life, name: str) -> None:
     """Put a copy of a member's store in a newcomer's place."""
-    await life.type(life.validators[0], f"backup ../{name}.copy --config config.toml")
-    await life.type(name, f"node restore ../{name}.copy --config config.toml", says="passed the audit")
+    await life.type(life.validators[0], f"node backup ../{name}.copy --node config.toml")
+    await life.type(name, f"node restore ../{name}.copy --node config.toml", says="passed the audit")
 
 
 def name_peer(life: Life, at: str, newcomer: str, key: str) -> None:
@@ -172,7 +172,7 @@ async def read_lightly(life: Life, line: str, *, released: bool = False) -> int:
 async def follow(life: Life, index: int) -> None:
     """Readers follow past this leaf: by the policy and the memory of the released software, and from the genesis."""
     log = life.address(LAB)
-    await life.type(life.auditor, f"trust update policy {log}")
+    await life.type(life.auditor, f"log policy update policy {log}")
     audited = await life.type(life.auditor, f"audit {log} --policy policy --verbose", says="INTACT")
     assert re.findall(r"^  epoch (\d+) .* approved by", audited, re.MULTILINE) == [*map(str, range(2, life.epoch + 1))]
     begun = ("seen policy released.policy", f"seen-fresh-{life.epoch} genesis genesis")

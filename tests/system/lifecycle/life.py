@@ -104,7 +104,7 @@ class Life:
 
     async def attempt(self, where: str | Path, line: str, *, released: bool = False) -> tuple[int, str]:
         """Type ``glasslog`` and this line."""
-        words = ["-m", "glasslog_node", *shlex.split(line)]
+        words = ["-m", "glasslog_cli", *shlex.split(line)]
         return await self.run(where, words, f"glasslog {line}", self.released if released else self.present)
 
     async def type(self, where: str | Path, line: str, *, says: str = "", released: bool = False) -> str:
@@ -135,7 +135,7 @@ class Life:
 
     async def publish(self, name: str, *, named: bool = True, released: bool = False) -> int:
         """Submit a statement to a member's node, wait until it is published, and return its index in the log."""
-        line = f"submit {self.write_statement(name, named=named)} --wait --config config.toml"
+        line = f"log submit {self.write_statement(name, named=named)} --wait --node config.toml"
         return int((await self.ask(name, line, released=released))["runs"][0]["index"])
 
     # --- nodes ------------------------------------------------------------------------------------
@@ -159,7 +159,7 @@ class Life:
         """As the manual has it: the next one's turn comes when this one is ready."""
         await self.stop(name)
         await self.start(name)
-        await self.type(name, "status --wait --config config.toml")
+        await self.type(name, "node status --wait --node config.toml")
 
     async def until_all(self, what: str, holds: Callable[[dict[str, Any]], bool], names: Iterable[str]) -> None:
         """Wait until these nodes say of themselves what has to hold."""

@@ -54,7 +54,7 @@ async def publish_as_guest(life: Life, lab: str, host: str) -> None:
         taken = await client.post("/entries", content=statement, headers=headers)
         assert taken.status_code == 201, taken.content
         index = int(taken.headers["location"].rpartition("/")[2])
-    await life.type(life.auditor, f"prove {index} -o guest.bundle --url {life.address(host)}")
+    await life.type(life.auditor, f"log prove {index} -o guest.bundle --node {life.address(host)}")
     await life.type(life.auditor, "verify guest.bundle --policy policy", says=host)
     assert statement in (life.auditor / "guest.bundle").read_bytes()
 

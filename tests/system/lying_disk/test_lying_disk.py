@@ -116,7 +116,7 @@ def test_a_backup_refuses_a_damaged_entry_and_a_stopped_node_is_told_to_repair_i
     flip_text(network.data(victim) / "data.mdb", b"first1-7 score 41")
     backup = run_process("node", "backup", tmp_path / "backup", "--node", network.config(victim))
     assert (backup.returncode, (tmp_path / "backup").exists()) == (2, False)
-    export = run_process("log", "mirror", "export", tmp_path / "site", "--from", network.data(victim))
+    export = run_process("log", "mirror", "export", tmp_path / "site", "--log", network.data(victim))
     assert (export.returncode, "STORE-17" in export.stderr) == (2, True), export
     checked = run_process("node", "check", "--scrub", "--node", network.config(victim))
     assert (checked.returncode, "WRONG  scrub: STORE-17" in checked.stdout) == (2, True), checked

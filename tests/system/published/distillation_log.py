@@ -49,10 +49,12 @@ def wait_until(condition: Callable[[], bool]) -> None:
 def run_network(folder: Path) -> Generator[Testnet]:
     """Run the experiment's testnet, which is stopped while models compute."""
     if not folder.exists():
-        glasslog("testnet", "new", folder)
+        glasslog("network", "testnet", "new", folder)
     network = load_testnet(folder)
     with (folder / "up.log").open("ab") as log:
-        process = subprocess.Popen([*COMMAND, "testnet", "up", folder, "--no-beacon"], stdout=log, stderr=log)
+        process = subprocess.Popen(
+            [*COMMAND, "network", "testnet", "up", folder, "--no-beacon"], stdout=log, stderr=log
+        )
     try:
         for node in network.nodes:
             wait_until(lambda node=node: _answers(node))

@@ -25,7 +25,7 @@ from glasslog_node.submission.service import Author
 from glasslog_store import search_index
 Author._validated = lambda self, batch: batch.statements
 search_index._rows_of = lambda *_: ()
-runpy.run_module("glasslog_node", run_name="__main__")
+runpy.run_module("glasslog_cli", run_name="__main__")
 """
 BLOCKS_IN_FLIGHT = 3
 
@@ -53,7 +53,7 @@ async def main(folder, options):
     body, published = b"".join(DENSE[options.kind]()) * 17, []
     async with open_fleet(network, start=False) as fleet:
         for node in network.nodes:
-            program = ("-c", FAULTY) if node == network.labs[0] else ("-m", "glasslog_node")
+            program = ("-c", FAULTY) if node == network.labs[0] else ("-m", "glasslog_cli")
             await fleet.start(node, Installation((options.python, "-P", *program)))
         await fleet.wait_until_connected(240)
         lab, other = (

@@ -14,11 +14,11 @@ from glasslog_trials.bench.compare.result_types import (
 )
 
 _REPEATS = 3  # multiplier of the number of pairs, because each is short
-_WORDS = ("status", "verify", "audit")
+_COMMANDS = (("node", "status"), ("verify",), ("audit",))
 
 
-def _measure_start_up(setting: BenchSettings, word: str) -> list[Outcome]:
-    command, baseline = partial(run, setting.ours, word, "--help"), partial(run, setting.ours, "--help")
+def _measure_start_up(setting: BenchSettings, words: tuple[str, ...]) -> list[Outcome]:
+    command, baseline = partial(run, setting.ours, *words, "--help"), partial(run, setting.ours, "--help")
     for compiling in (command, baseline):
         compiling()
     return [Pairs([(ours.cpu, bare.cpu) for ours, bare in setting.in_turn(command, baseline, _REPEATS)])]
@@ -26,8 +26,8 @@ def _measure_start_up(setting: BenchSettings, word: str) -> list[Outcome]:
 
 TRIALS = tuple(
     Trial(
-        [Row(f"start-{word}", f"{word} --help, processor time", "glasslog --help", "s", at_most=1.3)],
-        partial(_measure_start_up, word=word),
+        [Row(f"start-{words[-1]}", f"{' '.join(words)} --help, processor time", "glasslog --help", "s", at_most=1.3)],
+        partial(_measure_start_up, words=words),
     )
-    for word in _WORDS
+    for words in _COMMANDS
 )

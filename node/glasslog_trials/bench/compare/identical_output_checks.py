@@ -56,16 +56,16 @@ def _make_of_dataset(setting: BenchSettings, program: Installation, name: str, *
     if form == "jsonl":
         *_, record = list_records(count // 2 + 1, letters)
         value = ("--as", "json", "--value", record.to_json())
-        asked |= {"presence": value, "place": (*value, "--place", record.id)}
+        asked |= {"presence": value, "place": (*value, "--position", record.id)}
     for what, words in asked.items():
-        run(program, "prove-record", index, *words, "--secret", find_secret(setting), "-o", index.with_name(what))
+        run(program, "dataset", "prove", index, *words, "--secret", find_secret(setting), "-o", index.with_name(what))
         outputs[f"proof of {what} in {name}"] = index.with_name(what).read_bytes()
     return outputs
 
 
 def _make_of_model(program: Installation, model: Path, proof: Path) -> dict[str, object]:
     attestation = _read_statement(run(program, "attest", "model", model, "--no-cache", "--json").output)
-    run(program, "prove-tensor", model, "layers.3.0.weight", "-o", proof)
+    run(program, "model", "prove", model, "layers.3.0.weight", "-o", proof)
     return {"digests of weights": attestation["subject"], "proof of a tensor": proof.read_bytes()}
 
 

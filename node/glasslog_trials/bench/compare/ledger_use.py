@@ -148,13 +148,13 @@ def _compare_audits(setting: BenchSettings) -> list[Outcome]:
     attestations = mix.list(setting.scaled(_AUDITED_LOG) // TRAINING_ATTESTATIONS)
     with create_replica(setting.scratch, maker) as store:
         _append(store, maker, attestations)
-    words = ("audit", setting.scratch / "replica", "--policy", setting.scratch / "policy", "--json")
+    words = ("audit", "--log", setting.scratch / "replica", "--policy", setting.scratch / "policy", "--json")
 
     def audit(installation: Installation) -> float:
         return run(installation, *words).cpu
 
     for installation in installations:
-        run(installation, *words, "--ledger-only")  # compiles most of the bytecode
+        run(installation, *words, "--log-only")  # compiles most of the bytecode
     ours, theirs = (partial(audit, installation) for installation in installations)
     return [Pairs(setting.in_turn(ours, theirs))]
 

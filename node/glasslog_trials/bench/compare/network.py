@@ -48,7 +48,7 @@ def create_network(
 ) -> Testnet:
     """Create a network with one lab, by default without the explorer's index, in a spelling that every release has."""
     folder = Path(tempfile.mkdtemp(dir=scratch))
-    run(installation, "testnet", "new", folder, "--validators", validators)
+    run(installation, "network", "testnet", "new", folder, "--validators", validators)
     for config in () if has_explorer else folder.glob("*/config.toml"):
         config.write_text(config.read_text("utf-8").replace("\nindex = true\n", "\nindex = false\n"), "utf-8")
     return load_testnet(folder)

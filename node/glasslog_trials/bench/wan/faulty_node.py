@@ -49,4 +49,4 @@ if __name__ == "__main__":
     import runpy
 
     _inject(sys.argv.pop(1))
-    runpy.run_module("glasslog_node", run_name="__main__")
+    runpy.run_module("glasslog_cli", run_name="__main__")

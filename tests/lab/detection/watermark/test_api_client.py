@@ -277,6 +277,15 @@ def test_reasoning_is_not_scored(response: Body) -> None:
 def test_a_day_s_root_still_covers_every_row_as_released(tmp_path: Path) -> None:
     rows = [{"prompt": "On day", "answer": answer} for answer in (chat("On day one"), "", chat("a", "content_filter"))]
     (tmp_path / "day.jsonl").write_text("\n".join(map(json.dumps, rows)))
-    words = ["coins", "day", str(tmp_path / "day.jsonl"), "--date", "2027-01-31", "-o", str(tmp_path / "f"), "--json"]
+    words = [
+        "watermark",
+        "commit-day",
+        str(tmp_path / "day.jsonl"),
+        "--date",
+        "2027-01-31",
+        "-o",
+        str(tmp_path / "f"),
+        "--json",
+    ]
     root = json.loads(invoke(*words).stdout)["root"]
     assert root == digest_day([("On day", " one"), ("On day", ""), ("On day", "a")]).hex()

@@ -22,7 +22,7 @@ RECORDS = 40
 
 
 def glasslog(*words: object) -> Result:
-    return invoke("coins", "pick", *words)
+    return invoke("watermark", "apply", *words)
 
 
 def told(*words: object) -> dict[str, Any]:

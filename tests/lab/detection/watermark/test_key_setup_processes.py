@@ -72,7 +72,16 @@ def glasslog(line: str, node: testnets.TestnetNode) -> dict[str, Any]:
 
 
 def prepare(folder: Path, *more: str) -> str:
-    words = ("coins new --model", MODEL, "--plan", folder / "plan", "--vault", folder / "vault", "-o", folder / "key")
+    words = (
+        "watermark init --model",
+        MODEL,
+        "--plan",
+        folder / "plan",
+        "--vault",
+        folder / "vault",
+        "-o",
+        folder / "key",
+    )
     return " ".join(map(str, (*words, *more)))
 
 
@@ -131,7 +140,7 @@ class Stumbling(httpx.BaseTransport):
 
 def test_random_bytes_follow_one_another_whatever_happens(network: testnets.Testnet) -> None:
     node = network.validators[0]
-    first = glasslog("attest beacon", node)
+    first = glasslog("node beacon", node)
 
     def enter_at_once() -> None:
         with Client(str(node.config_path)) as client:
@@ -182,7 +191,7 @@ def test_key_is_what_anybody_works_out_again_and_a_killed_command_goes_on(
     status, _, said = run_command(f"{words} --node {lab.config_path}")
     assert status == 2
     assert f"{institute.name} has not published a beacon value yet" in said
-    glasslog("attest beacon", institute)
+    glasslog("node beacon", institute)
 
     command = [sys.executable, "-m", "glasslog_cli", *words.split(), "--node", str(lab.config_path)]
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as process:
@@ -195,8 +204,8 @@ def test_key_is_what_anybody_works_out_again_and_a_killed_command_goes_on(
         process.send_signal(signal.SIGKILL)
     assert not (folder / "key").exists()
     await_published(institute, int(index))
-    drawn = glasslog("attest beacon", institute)
-    glasslog("attest beacon", institute)
+    drawn = glasslog("node beacon", institute)
+    glasslog("node beacon", institute)
     made = glasslog(words, lab)
     assert made["drawn"] == drawn["index"], "the first after the secret, not the newest"
 
@@ -266,9 +275,9 @@ def test_no_crash_enters_anything_twice(
     status, printed, _ = run_command(f"{words} --node {lab.config_path}")
     assert status == 0
     assert "assumes that you tried 2^40 keys" in printed
-    status, _, said = run_command(f"{words} --anew --node {lab.config_path}")
+    status, _, said = run_command(f"{words} --new-secret --node {lab.config_path}")
     assert (status, "FILE-10" in said) == (2, True)
     other = words.replace(str(folder / "key"), str(folder / "other"))
-    made = glasslog(f"{other} --anew", lab)
+    made = glasslog(f"{other} --new-secret", lab)
     assert ServingKey.read(folder / "other").coins.hex() == made["coins"]
     assert ServingKey.read(folder / "other").key != ServingKey.read(folder / "key").key

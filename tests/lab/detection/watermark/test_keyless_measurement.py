@@ -203,7 +203,7 @@ def write_rows(path: Path, rows: Sequence[object]) -> Path:
 def test_a_day_is_written_down_for_the_log(tmp_path: Path) -> None:
     rows = [{"prompt": "Red?", "answer": "No"}, {"prompt": "Blue?", "answer": "Yes"}]
     served, facts, stated = write_rows(tmp_path / "served.jsonl", rows), tmp_path / "day.json", tmp_path / "usage.json"
-    done = invoke("coins", "day", served, "--date", "2027-01-31", "-o", facts)
+    done = invoke("watermark", "commit-day", served, "--date", "2027-01-31", "-o", facts)
     assert "Next: log it" in done.output, done
     subject, agreement = f"teacher=sha256:{'ab' * 32}", f"sha256:{'cd' * 32}"
     invoke("attest", "usage", "--facts", facts, "--subject", subject, "--agreement", agreement, "-o", stated)

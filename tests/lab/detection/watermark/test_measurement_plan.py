@@ -200,7 +200,7 @@ def test_coins_new_names_the_file_that_is_missing(folder: Path, tmp_path: Path) 
     ):
         options = {**given, name: tmp_path / "absent" / "it"}
         words = " ".join(f"--{option} {value}" for option, value in options.items())
-        status, printed, said = run_command(f"coins new --without-institute --node http://127.0.0.1:1 {words}")
+        status, printed, said = run_command(f"watermark init --without-institute --node http://127.0.0.1:1 {words}")
         assert (status, printed, said.split(" ")[0]) == (2, "", code)
         assert "absent" in said
     assert not (tmp_path / "vault" / "coins").exists()

@@ -88,7 +88,7 @@ FORMS: dict[str, Callable[[Path], Path]] = {
 
 @pytest.mark.parametrize("form", FORMS)
 def test_labels_are_measured_from_what_a_classifier_gives(form: str, plan: Path, tmp_path: Path) -> None:
-    done = invoke("coins", "measure", FORMS[form](tmp_path), "--plan", plan, "-o", tmp_path / "table", "--json")
+    done = invoke("watermark", "measure", FORMS[form](tmp_path), "--plan", plan, "-o", tmp_path / "table", "--json")
     assert done.exit_code == 0, done.output
     table = Table.decode((tmp_path / "table").read_bytes())
     assert (table.layers, len(table), table.about["places"], table.about["access"]) == (1, 200, 200, "logits")
@@ -110,19 +110,32 @@ def test_labels_are_measured_from_what_a_classifier_gives(form: str, plan: Path,
     ],
 )
 def test_labels_that_do_not_fit_the_plan_are_refused(rows: list[Any], fact: str, plan: Path, tmp_path: Path) -> None:
-    done = invoke("coins", "measure", write_json(tmp_path / "s.jsonl", rows), "--plan", plan, "-o", tmp_path / "table")
+    done = invoke(
+        "watermark", "measure", write_json(tmp_path / "s.jsonl", rows), "--plan", plan, "-o", tmp_path / "table"
+    )
     assert fact in str(done.exception)
     assert not (tmp_path / "table").exists()
 
 
 def test_a_measurement_is_logged_before_the_secret_is_opened(plan: Path, tmp_path: Path) -> None:
     table, suspect = tmp_path / "table", FORMS["log-odds"](tmp_path)
-    assert "Next: log it" in invoke("coins", "measure", suspect, "--plan", plan, "-o", table).output
+    assert "Next: log it" in invoke("watermark", "measure", suspect, "--plan", plan, "-o", table).output
     before = table.read_bytes()
-    refused = invoke("coins", "measure", table, "--plan", plan, "-o", table, "--log")
+    refused = invoke("watermark", "measure", table, "--plan", plan, "-o", table, "--attest")
     assert "--watermark ID" in str(refused.exception)
     logged = invoke(
-        "coins", "measure", table, "--plan", plan, "-o", table, "--log", "--coins", COINS, "--examiner", "Audit House"
+        "watermark",
+        "measure",
+        table,
+        "--plan",
+        plan,
+        "-o",
+        table,
+        "--attest",
+        "--watermark",
+        COINS,
+        "--examiner",
+        "Audit House",
     )
     assert logged.exit_code == 0, logged.output
     assert table.read_bytes() == before, "it was measured already"
@@ -141,8 +154,8 @@ def test_a_measurement_is_logged_before_the_secret_is_opened(plan: Path, tmp_pat
 
 def test_a_measurement_can_be_sealed_until_the_test(plan: Path, tmp_path: Path) -> None:
     table, vault = tmp_path / "table", Vault.create(tmp_path / "vault")
-    words = "--log", "--coins", COINS, "--examiner", "Audit House", "--vault", tmp_path / "vault"
-    done = invoke("coins", "measure", FORMS["log-odds"](tmp_path), "--plan", plan, "-o", table, *words)
+    words = "--attest", "--watermark", COINS, "--examiner", "Audit House", "--vault", tmp_path / "vault"
+    done = invoke("watermark", "measure", FORMS["log-odds"](tmp_path), "--plan", plan, "-o", table, *words)
     assert done.exit_code == 0, done.output
     [name] = vault.names()
     statement = vault.read(name).statement
@@ -157,14 +170,14 @@ def test_a_measurement_can_be_sealed_until_the_test(plan: Path, tmp_path: Path) 
 
 def test_a_file_of_weights_is_no_file_of_answers(plan: Path, tmp_path: Path) -> None:
     (tmp_path / "model.gguf").write_bytes(b"GGUF")
-    done = invoke("coins", "measure", tmp_path / "model.gguf", "--plan", plan, "-o", tmp_path / "table")
+    done = invoke("watermark", "measure", tmp_path / "model.gguf", "--plan", plan, "-o", tmp_path / "table")
     assert "name the folder" in str(done.exception)
 
 
 def test_answers_of_a_known_model_are_logged_as_that_model_s(plan: Path, tmp_path: Path) -> None:
     """Then the log says since when there is this suspect, and nobody's word is needed for it."""
     suspect, table = FORMS["log-odds"](tmp_path), tmp_path / "table"
-    measure = ["coins", "measure", suspect, "--plan", plan, "-o", table, "--of", COINS]
+    measure = ["watermark", "measure", suspect, "--plan", plan, "-o", table, "--of", COINS]
     done = invoke(*measure, "--json")
     assert json.loads(done.stdout)["suspect"] == {TENSORS: COINS}
     measure[2] = table
@@ -176,9 +189,11 @@ def test_a_finding_does_not_call_a_model_by_the_file_of_its_answers(plan: Path, 
     root, stated, table = {TENSORS: bytes.fromhex(COINS)}, tmp_path / "model.json", tmp_path / "table"
     model = Model(name="reader 2", format="safetensors", content_root=Commitment(digest=root))
     stated.write_text(to_json(model.statement(Subject("reader 2", root))))
-    measure = ["coins", "measure", FORMS["log-odds"](tmp_path), "--plan", plan, "-o", table]
+    measure = ["watermark", "measure", FORMS["log-odds"](tmp_path), "--plan", plan, "-o", table]
     for of, name in ((stated, "reader 2"), (COINS, "suspect")):
-        assert invoke(*measure, "--of", of, "--log", "--coins", COINS, "--examiner", "An Institute").exit_code == 0
+        assert (
+            invoke(*measure, "--of", of, "--attest", "--watermark", COINS, "--examiner", "An Institute").exit_code == 0
+        )
         (subject,) = json.loads((tmp_path / "table.finding.json").read_text())["subject"]
         assert subject == {"name": name, "digest": {TENSORS: COINS}}
 
