@@ -412,8 +412,8 @@ def load_measurement(
     """Load a measurement from its index, with the secret that it was blinded with.
 
     Raises:
-        OperatingError: DATA-25 the files do not match ``croissant``; DATA-26 not an index, or an index of release
-            0.1.0, which has no file list; DATA-30 the secret is wrong.
+        OperatingError: DATA-25 the files do not match ``croissant``; DATA-26 not an index, or an index of version
+            1, which has no file list; DATA-30 the secret is wrong.
     """
     with RecordsIndex(index) as opened:
         roots = opened.exact.roots
@@ -421,7 +421,7 @@ def load_measurement(
         if blinding is not None and blinding.keys_root() != roots.keys_root:
             refuse("DATA-30", f"{index} was measured with another secret than that of {secret}")
         if opened.about is None:
-            refuse("DATA-26", f"{index} was written by release 0.1.0, and has no list of the files")
+            refuse("DATA-26", f"{index} is an index of version 1, which has no list of the files")
         files = tuple(opened.files())
         normal = None if opened.normal is None else opened.normal.roots
         indexed = IndexContents(opened.about, files, total_files(files, blinding), roots, normal)

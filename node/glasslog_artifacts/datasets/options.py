@@ -12,7 +12,7 @@ from glasslog_artifacts.datasets.readers.source_files import EXPANSION_MAX, Sour
 from glasslog_host.errors import OperatingError
 from glasslog_host.text_files import quote
 
-READING = 3  # the current reading version (D16); release 0.1.0 had 1, and 0.2.0 had 2
+READING = 3  # the current reading version (D16)
 
 RecordFormat: TypeAlias = Literal[
     "auto", "files", "json", "lines", "csv", "tsv", "samples", "members", "parquet", "arrow", "warc", "unzipped"
@@ -118,7 +118,7 @@ class ReadOptions:
 
     Args:
         format: The record format, such as ``json``, ``csv``, ``parquet``, ``lines`` or ``files``; ``auto`` detects it.
-        reading: The reading version. An earlier version reproduces the roots of an earlier release.
+        reading: The reading version. To recompute a logged root, give the version that its attestation names.
         field: The field of each row to use as the record, instead of the whole row.
         table: The dialect of CSV and TSV files.
         encoding: The encoding of text files without a byte order mark.
@@ -166,45 +166,41 @@ def _is_encoding(name: str) -> bool:
 class ReaderNotes:
     """Notes for the user on how files were read.
 
-    ``read_otherwise`` is true if reading version 1 would give a different root (D16), and ``new`` if it would refuse
-    the dataset. ``contents`` are the content kinds found in the records (D29).
+    ``contents`` are the content kinds found in the records (D29).
     """
 
     def __init__(self) -> None:
         self._files = dict[str, list[str]]()  # file names by note; `lines` drops repeats, which keeps merging cheap
-        self.read_otherwise = False
-        self.new = False
         self.contents = set[str]()
 
-    def add(self, fact: str, name: str, *, read_otherwise: bool = False) -> None:
-        """Add a note about a file, once. ``read_otherwise`` means that release 0.1.0 read this file differently."""
+    def add(self, fact: str, name: str) -> None:
+        """Add a note about a file, once."""
         if not (names := self._files.setdefault(fact, [])) or names[-1] != name:
             names.append(name)
-        self.read_otherwise |= read_otherwise
 
     def merge(self, later: ReaderNotes) -> None:
         """Append the notes of a later part of the dataset."""
         for fact, names in later._files.items():
             self._files.setdefault(fact, []).extend(names)
-        self.read_otherwise |= later.read_otherwise
         self.contents |= later.contents
 
     def take(self) -> ReaderNotes:
         """Return the notes so far, and clear them."""
         taken = ReaderNotes()
-        taken._files, taken.read_otherwise, self._files = self._files, self.read_otherwise, {}
+        taken._files, self._files = self._files, {}
         taken.contents = set(self.contents)
         return taken
 
-    def as_plain(self) -> tuple[dict[str, list[str]], bool, list[str]]:
+    def as_plain(self) -> tuple[dict[str, list[str]], list[str]]:
         """Return the notes in a form that JSON can store."""
-        return self._files, self.read_otherwise, sorted(self.contents)
+        return self._files, sorted(self.contents)
 
     @classmethod
-    def from_plain(cls, plain: tuple[dict[str, list[str]], bool, list[str]]) -> ReaderNotes:
+    def from_plain(cls, plain: tuple[dict[str, list[str]], list[str]]) -> ReaderNotes:
         """Restore notes from the result of ``as_plain``."""
         notes = cls()
-        notes._files, notes.read_otherwise, notes.contents = plain[0], plain[1], set(plain[2])
+        notes._files, contents = plain
+        notes.contents = set(contents)
         return notes
 
     def lines(self) -> list[str]:
@@ -215,6 +211,4 @@ class ReaderNotes:
         ]
         if len(found) > _LINES_MAX:
             found[_LINES_MAX:] = [f"and {len(found) - _LINES_MAX} more notes about other files"]
-        if self.read_otherwise and not self.new:
-            found.append("release 0.1.0 read this differently and gave another root: --reading 1 reproduces it")
         return found

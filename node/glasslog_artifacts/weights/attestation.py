@@ -62,7 +62,7 @@ def measure_to_attest(
 ) -> ModelMeasurement:
     """Measure a model for its own attestation or pin, by default with the newest version. Raises as ``measure``.
 
-    If version 2 gives the same root, its measurement is returned, so that the statement is the one that 0.4.0 makes.
+    If version 2 gives the same root, its measurement is returned, so that the statement has no ``reading`` (K23).
     """
     location, version = as_location(path), newest_version() if reading is None else VERSIONS[reading]
     if version.number <= VERSION_2.number:

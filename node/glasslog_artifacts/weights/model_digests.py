@@ -87,7 +87,7 @@ class ModelMeasurement:
 
     @cached_property
     def earlier_root(self) -> bytes | None:
-        """The content root that releases 0.1.0 and 0.2.0 computed, if it differs.
+        """The content root under reading version 1, if it differs.
 
         It may cover only an auxiliary file.
         """

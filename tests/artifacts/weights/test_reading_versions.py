@@ -1,4 +1,4 @@
-"""Reading versions 1 and 2 are those of release 0.4.0, and a later version does not disturb them (K23)."""
+"""Reading versions 1 and 2 give their recorded roots, and a later version does not disturb them (K23)."""
 
 import base64
 import inspect

@@ -278,7 +278,7 @@ def open_work_folder(
 
 def _lock_folder(folder: Path, stack: ExitStack) -> None:
     """Create or reuse the folder and lock it. Discard its contents if other users could have written them."""
-    if folder.is_symlink() or folder.is_file():  # an earlier release left a file of this name
+    if folder.is_symlink() or folder.is_file():  # a link could lead the secret keys elsewhere
         folder.unlink()
     folder.mkdir(mode=0o700, exist_ok=True)
     try:

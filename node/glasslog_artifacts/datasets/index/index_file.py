@@ -74,7 +74,7 @@ class DatasetFile:
 class IndexMetadata:
     """The metadata of an index: ``reading`` is the reading version (D16), and ``record_form`` is defined in D3.
 
-    ``contents`` are the content kinds of the records (D29); indexes of releases before 0.3.0 have none.
+    ``contents`` are the content kinds of the records (D29); an index of version 2 may end before this field.
     """
 
     name: str

@@ -1,8 +1,8 @@
 """Write and query a dataset's n-gram index, which is built while the dataset is attested (H4).
 
 The file has the magic line, the n-gram keys in the format of a record index, a CBOR array and its length. The array has
-the epoch, the sampling rate and the records root; since 0.3.0 also the reading version, the number of records and the
-number without text. The Merkle tree, blinding and proofs are those of a dataset, with n-grams in place of records.
+the epoch, the sampling rate and the records root, optionally followed by the reading version, the number of records and
+the number without text. The Merkle tree, blinding and proofs are those of a dataset, with n-grams in place of records.
 """
 
 from __future__ import annotations

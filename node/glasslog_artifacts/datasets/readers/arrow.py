@@ -182,7 +182,7 @@ def read_parquet(name: str, reading: InputFile, options: ReadOptions, notes: Rea
         if options.reading > 1 and (times := _find_int96(file.schema)):
             seconds = read_batches(open_as("s"), times)
             if any(_is_far(arrow, column) for batch, _ in seconds for column in batch.columns):
-                notes.add("has times before 1678 or after 2262, read to the microsecond", name, read_otherwise=True)
+                notes.add("has times before 1678 or after 2262, read to the microsecond", name)
                 file = open_as("us")
         rows = ArrowRowConverter(name, arrow, file.schema_arrow, options)
         yield from _gather(source, rows, read_batches(file, None if options.field is None else rows.names), notes)

@@ -83,10 +83,6 @@ class CsvDialect:
     columns: Columns | None = None
     sure: bool = False  # the user specified the quoting
 
-    def differs(self, usual: str) -> bool:
-        """Return whether reading version 1 (release 0.1.0) would read this table differently, or refuse it."""
-        return (self.separator, self.quoting, self.skip, self.header) != (usual, _DOUBLED, 0, True)
-
 
 class _Row(NamedTuple):
     line: int

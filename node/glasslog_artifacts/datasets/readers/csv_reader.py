@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import csv
-from collections import deque
 from collections.abc import Iterator, Sequence
 from itertools import chain, islice
 
@@ -44,26 +43,29 @@ def read_table(name: str, stream: ByteStream, usual: str, options: ReadOptions, 
             the wrong width, or an ambiguous dialect; DATA-27 no column ``options.field``.
     """
     allow_long_fields()
-    stream, converted = read_utf8(name, stream, options, notes)
+    stream = read_utf8(name, stream, options, notes)
+    layout = _choose_dialect(name, stream, usual, options, notes)
+    return _Rows(name, _Lines(name, stream, layout), layout).read(options, notes)
+
+
+def _choose_dialect(name: str, stream: ByteStream, usual: str, options: ReadOptions, notes: ReaderNotes) -> CsvDialect:
+    """Return a table's dialect, without consuming the stream. Reading version 1 detects nothing (D16)."""
     if options.reading == 1:
-        layout = CsvDialect(options.table.between or usual, sure=True)
-        return _Rows(name, _Lines(name, stream, layout, None), layout, None, new=False).read(options, notes)
+        return CsvDialect(options.table.between or usual, sure=True)
     size = TEXT_HEAD_BYTES
     while len(head := stream.peek(size)) == size <= RECORD_BYTES_MAX and b"\n" not in head and b"\r" not in head:
         size *= 16  # a very long header
-    layout = detect_dialect(name, head, options.table, usual, notes, whole=len(head) < size)
-    legacy = _LegacyParse(usual) if layout.differs(usual) and not converted else None
-    return _Rows(name, _Lines(name, stream, layout, legacy), layout, legacy, new=converted).read(options, notes)
+    return detect_dialect(name, head, options.table, usual, notes, whole=len(head) < size)
 
 
 class _Rows:
-    """A reader of one table's rows; ``new`` is true if reading version 1 refused the table.
+    """A reader of one table's rows.
 
     Runs of regular rows are passed on unparsed. All other rows are parsed here, so only this class reports errors.
     """
 
-    def __init__(self, name: str, text: _Lines, layout: CsvDialect, legacy: _LegacyParse | None, *, new: bool) -> None:
-        self._name, self._text, self._layout, self._legacy, self._new = name, text, layout, legacy, new
+    def __init__(self, name: str, text: _Lines, layout: CsvDialect) -> None:
+        self._name, self._text, self._layout = name, text, layout
         self._rows = layout.quoting.read(text, layout.separator)
         self._last = list[str]()  # the last record's row, or else the first row
 
@@ -96,9 +98,6 @@ class _Rows:
         if field is not None and field not in columns.names:
             refuse("DATA-27", f"{quote(self._name)} has no column {quote(field)}")
         self._text.begin_records(columns)
-        if self._legacy is not None:
-            self._legacy.add_row(columns.names)
-        self._new = self._new or (self._layout.header and list(columns.names) != first)
         self._last = first
         return columns
 
@@ -112,7 +111,6 @@ class _Rows:
             if len(row) != width or (skips_blank and not any(row)):
                 if not row or (skips_blank and is_blank(row)):
                     blank += len(row) == width
-                    self._new = self._new or len(row) not in {0, width}
                     continue
                 row = self._fit_width(row, columns, lenient=lenient)  # noqa: PLW2901  the same row, corrected
             if void and any(row[place] for place in void):
@@ -120,8 +118,6 @@ class _Rows:
             if self._text.taken > safe:
                 self._check_record(row, making)
             self._last = row
-            if self._legacy is not None:
-                self._legacy.add_row(row)
             yield row
         if lenient:
             self._finish(self._last, columns, notes, dropped=blank)
@@ -155,7 +151,6 @@ class _Rows:
         """Trim extra empty fields from a row, or pad it for empty unnamed columns; otherwise raise DATA-18."""
         width = len(columns.names)
         if lenient and is_blank(row[width:]) and not any(columns.names[len(row) :]):
-            self._new = True
             return row[:width] + [""] * (width - len(row))
         sizes = f"{format_count(len(row), 'field')} under {format_count(width, 'column')}"
         fact = f"{quote(self._name)} line {self._text.number}: {sizes}"
@@ -192,16 +187,14 @@ class _Rows:
                 self._name,
             )
         if dropped:
-            otherwise = not self._new and self._legacy is None
-            notes.add("rows that contain only separators are left out", self._name, read_otherwise=otherwise)
-        notes.read_otherwise |= self._legacy is not None and self._legacy.read_otherwise()
+            notes.add("rows that contain only separators are left out", self._name)
 
 
 class _Lines:
     """An iterator over a table's decoded lines, with their line ends, which limits the bytes of one row."""
 
-    def __init__(self, name: str, stream: ByteStream, layout: CsvDialect, legacy: _LegacyParse | None) -> None:
-        self._name, self._layout, self._legacy = name, layout, legacy
+    def __init__(self, name: str, stream: ByteStream, layout: CsvDialect) -> None:
+        self._name, self._layout = name, layout
         self._chunks, self._end = stream.chunks(), layout.line_end.encode()
         self._buffer, self._at = b"", 0
         self._fault: Exception | None = None  # a stream error that comes after the buffered bytes
@@ -254,8 +247,6 @@ class _Lines:
         if last is None or end < min(start + _RUN_BYTES_MIN, len(self._buffer)):
             return None
         data = self._buffer[start:end]
-        if self._legacy is not None and not self._legacy.pass_over(data, regular):
-            return None
         self._at, self.number = end, self.number + lines
         return RegularRowsChunk(self._name, making, regular, data), last - start
 
@@ -277,8 +268,6 @@ class _Lines:
         except UnicodeDecodeError:
             raise refuse_encoding(self._name, self.number, line) from None
         self.last = text
-        if self._legacy is not None:
-            self._legacy.add(text)
         if not self._width:
             self._first.append(text)
         elif '"' in text or (goes_on and text.strip()):
@@ -326,86 +315,3 @@ class _Lines:
         if chunks:
             self._buffer, self._at = b"".join([memoryview(self._buffer)[self._at :], *chunks]), 0
         return bool(chunks)
-
-
-class _LegacyParse:
-    """A second parse under the rules of release 0.1.0 (reading version 1), to detect differing rows (D16)."""
-
-    def __init__(self, separator: str) -> None:
-        self._separator = separator
-        self._open = False  # the next line continues a quoted field
-        self._row = list[str]()
-        self._width = 0
-        self._refused = False
-        self._rows, self._rows_now = deque[int](), deque[int]()  # hashes of rows that only one version has yet
-        self._apart = False  # the versions found different rows
-        self._has_names = self._has_records = False
-
-    def add_row(self, row: Sequence[str | None]) -> None:
-        """Add the next row, as the current reader parsed it, to the comparison. The header comes first."""
-        self._has_records, self._has_names = self._has_records or self._has_names, True
-        self._compare(self._rows_now, row)
-
-    def read_otherwise(self) -> bool:
-        """Return whether reading version 1 accepts the whole table and finds different rows than the current reader."""
-        taken = self._width > 0 and not self._refused and not self._open
-        return taken and self._has_records and (self._apart or self._rows != self._rows_now)
-
-    def pass_over(self, data: bytes, now: RegularRowSyntax) -> bool:
-        """Skip a run of regular rows; return False if they have to be parsed for the comparison."""
-        if self._refused:
-            return True
-        if self._open or not self._width:
-            return False
-        regular = RegularRowSyntax(
-            separator=self._separator, mark='"', line_end=now.line_end, filled=b"\1" * self._width
-        )
-        if not (self._apart or self._reads_alike(data, now)) or regular.find_run(data, 0, len(data)).end < len(data):
-            return False
-        self._has_records = True
-        return True
-
-    def _reads_alike(self, data: bytes, now: RegularRowSyntax) -> bool:
-        """Return whether the old and current readers found the same rows so far, and will also agree on ``data``."""
-        if self._rows or self._rows_now or now.separator != self._separator:
-            return False
-        fields = (now.line_end.encode() + data).replace(now.separator.encode(), now.line_end.encode())
-        return now.mark == '"' or not any(f"{now.line_end}{mark}".encode() in fields for mark in f'"{now.mark}')
-
-    def _compare(self, rows: deque[int], row: Sequence[str | None]) -> None:
-        if self._apart or self._refused:
-            return
-        rows.append(hash(tuple(row)))
-        if self._rows and self._rows_now:
-            self._apart = self._rows.popleft() != self._rows_now.popleft()
-
-    def add(self, line: str) -> None:
-        """Parse the table's next line under the rules of release 0.1.0 (reading version 1)."""
-        if self._refused:
-            return
-        text = f'"{line}' if self._open else line
-        cells, goes_on = self._parse(text), False
-        if cells is None:
-            cells, goes_on = self._parse(f'{text}"'), True
-        if cells is None:
-            self._refused = True
-            return
-        if self._open:
-            self._row[-1] += cells.pop(0)
-        self._row += cells
-        self._open = goes_on
-        if goes_on or not self._row:
-            return
-        self._has_records |= self._width > 0
-        if not self._width:
-            self._width = len(self._row)
-            self._refused = len(set(self._row)) < self._width or "" in self._row
-        self._refused = self._refused or len(self._row) != self._width
-        self._compare(self._rows, self._row)
-        self._row = []
-
-    def _parse(self, text: str) -> list[str] | None:
-        try:
-            return next(iter(csv.reader([text], delimiter=self._separator, strict=True)), list[str]())
-        except csv.Error:
-            return None

@@ -106,7 +106,7 @@ def _read_container(
     """Pass a file to the reader for its format, importing that reader on first use."""
     if options.reading != 1 and form in _IN_COLUMNS and (above := read_partition(name)):
         options = replace(options, above=tuple(above.items()))
-        notes.add(f"its partition folders add these columns to its rows: {', '.join(above)}", name, read_otherwise=True)
+        notes.add(f"its partition folders add these columns to its rows: {', '.join(above)}", name)
     compression = find_compression(name, reading.head, options.reading)
     if options.reading == 1:
         compression = format_detection.find_compression_v1(name)

@@ -1,6 +1,6 @@
 """Decide which files of a dataset hold records, and in which format (specs/protocol/datasets.md, D3 and D18).
 
-With ``--reading 1``, formats are chosen as release 0.1.0 chose them (D16).
+With ``--reading 1``, formats are chosen by file names alone (D16).
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ if TYPE_CHECKING:
 _BY_SUFFIX_V1: Mapping[str, RecordFormat] = {
     suffix: form
     for suffix, form in BY_SUFFIX.items()
-    if form != "arrow"  # added in a later release
+    if form != "arrow"  # read from version 2 on
 }
 _SUFFIXES_V1 = {suffix for suffixes in SUFFIXES.values() for suffix in suffixes}
 Forms: TypeAlias = dict[str, RecordFormat | None]
@@ -91,7 +91,7 @@ def plan_v1(sources: Sequence[SourceFile], form: RecordFormat, *, described: boo
     if form in {"arrow", "warc"}:
         refuse(
             "DATA-13",
-            f"release 0.1.0 read no {'Arrow' if form == 'arrow' else 'WARC'} files",
+            f"reading version 1 reads no {'Arrow' if form == 'arrow' else 'WARC'} files",
             "leave --reading out",
         )
     found: ReadPlan
@@ -127,21 +127,14 @@ def find_compression_v1(name: str) -> str:
     return compression if compression == ".gz" or name.lower().endswith(".zst") else ""
 
 
-def lacks_unpacker_v1(name: str) -> bool:
+def _lacks_unpacker_v1(name: str) -> bool:
     """Return whether ``--reading 1`` cannot decompress a file and therefore reads its raw bytes."""
     return name.lower().endswith(".zip") or find_compression_v1(name) != split_compression(name)[1]
 
 
-def is_refused_by_v1(name: str, form: RecordFormat | None) -> bool:
-    """Return whether ``--reading 1`` refuses this compressed file; formats ``files`` and ``lines`` take raw bytes."""
-    if form == "parquet":
-        return lacks_unpacker_v1(name) or find_compression_v1(name) != ""
-    return form not in {None, "files", "lines"} and lacks_unpacker_v1(name)
-
-
 def _find_suffix_v1(name: str) -> str:
     suffix = find_suffix(name)
-    return suffix if suffix in _SUFFIXES_V1 and not lacks_unpacker_v1(name) else ""
+    return suffix if suffix in _SUFFIXES_V1 and not _lacks_unpacker_v1(name) else ""
 
 
 def plan(
@@ -165,7 +158,6 @@ def plan(
             packed = " nor of those in archives" if any(_is_zip(source.name) for source in sources) else ""
             suffixes = " or ".join(SUFFIXES[options.format])
             refuse("DATA-13", f"none of the {len(planned)} files{packed} ends in {suffixes}")
-        _compare(sources, options, planned, notes, is_described=is_described)
     _check_options(planned, options)
     return planned
 
@@ -326,9 +318,7 @@ class _Planner:
                 )
             else:
                 forms[name] = form
-                self._notes.add(
-                    f"read as {form}, by its content; --reading 2 reproduces the records root of release 0.2.0", name
-                )
+                self._notes.add(f"read as {form}, by its content", name)
 
     def _detect_all(self, sources: Sequence[SourceFile], *, skip_auxiliary: bool = False) -> Forms:
         """Detect formats by content. After one file without records, other files with its suffix are skipped."""
@@ -391,25 +381,6 @@ class _Planner:
         if "files" in forms or (not forms and self._options.format == "auto"):
             return "unzipped"
         return next(iter(forms), None)
-
-
-def _compare(
-    sources: Sequence[SourceFile], options: ReadOptions, planned: ReadPlan, notes: ReaderNotes, *, is_described: bool
-) -> None:
-    """Add a note if the older rules of ``--reading 1`` would refuse these files or read them differently (D16)."""
-    are_files = len(planned) == len(sources) and {form for _, form in planned} == {"files"}
-    if are_files and options.format in {"auto", "files"} and not may_hold_rows(sources):
-        return  # no difference
-    try:
-        before = plan_v1(sources, options.format, described=is_described)
-    except OperatingError:
-        notes.new = True
-        return
-    now: Forms = {source.name: form for source, form in planned}
-    notes.new = any(is_refused_by_v1(source.name, form) for source, form in before if form != "files")
-    notes.read_otherwise |= any(
-        form != now.get(source.name) or (form == "lines" and lacks_unpacker_v1(source.name)) for source, form in before
-    )
 
 
 def _check_options(planned: ReadPlan, options: ReadOptions) -> None:

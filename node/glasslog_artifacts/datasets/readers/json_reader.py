@@ -48,7 +48,7 @@ def read_json(name: str, stream: ByteStream, options: ReadOptions, notes: Reader
         OperatingError: DATA-14 to DATA-17 and DATA-27, with the line number.
     """
     reader = _JsonReader(options.field, options.above, strict=options.reading == 1)
-    stream, converted = read_utf8(name, stream, options, notes)
+    stream = read_utf8(name, stream, options, notes)
     if options.reading == 1:
         return split_lines(name, stream, reader)
     by_line = find_suffix(name, options.reading) in _BY_LINE
@@ -65,8 +65,7 @@ def read_json(name: str, stream: ByteStream, options: ReadOptions, notes: Reader
                 name,
             )
     elif first.startswith((b"[", b"{")) and (more or one_line or not by_line):
-        taken_before = _is_json(first) and not converted and options.field is None
-        records = _Values(name, stream, notes, taken_before=taken_before).read(reader.make)
+        records = _Values(name, stream, notes).read(reader.make)
         return (ParsedChunk(name, batch) for batch in in_lists(records))
     return split_lines(name, stream, reader, notes)
 
@@ -133,9 +132,8 @@ def _is_json(data: bytes) -> bool:
 class _Values:
     """A streaming reader of concatenated JSON values, or of the elements of one top-level array."""
 
-    def __init__(self, name: str, stream: ByteStream, notes: ReaderNotes, *, taken_before: bool) -> None:
+    def __init__(self, name: str, stream: ByteStream, notes: ReaderNotes) -> None:
         self._name, self._chunks, self._notes = name, stream.chunks(), notes
-        self._taken_before = taken_before  # reading version 1 read the file as one record
         self._decoder = codecs.getincrementaldecoder("utf-8")()
         self._text, self._at = "", 0
         self._line, self._counted = 1, 0  # the line number at position ``_counted``
@@ -151,7 +149,6 @@ class _Values:
 
     def _values(self) -> Iterator[tuple[Json, int]]:
         if self._peek() == "[":
-            self._notes.read_otherwise |= self._taken_before
             self._at += 1
             while (character := self._peek()) != "]":
                 if not character:
@@ -265,7 +262,7 @@ def _read_beginning(source: SourceFile, opener: Opener, version: int) -> str:
     try:
         with opener(source) as reading:
             stream = expand(source.name, find_compression(source.name, reading.head, version), reading)
-            text, _ = read_utf8(source.name, stream, ReadOptions(), ReaderNotes())
+            text = read_utf8(source.name, stream, ReadOptions(), ReaderNotes())
             return text.peek(TEXT_HEAD_BYTES).decode(errors="replace")
     except (OSError, OperatingError):
         return ""  # the reader will report the error

@@ -136,10 +136,10 @@ def read_text_lines(name: str, stream: ByteStream, options: ReadOptions, notes: 
     Raises:
         OperatingError: DATA-16 a line longer than 16 MiB; DATA-17 the text does not decode in its declared encoding.
     """
-    stream, _ = read_utf8(name, stream, options, notes, raw=True)
+    stream = read_utf8(name, stream, options, notes, raw=True)
     head = stream.peek(TEXT_HEAD_BYTES)
     if options.reading > 1 and b"\n" not in head and b"\r" in head:
-        notes.add("its lines end with CR, as on old Macs", name, read_otherwise=True)
+        notes.add("its lines end with CR, as on old Macs", name)
         return split_lines(name, stream, _TextReader(options.texts, b"\r"))
     return split_lines(name, stream, _TextReader(options.texts))
 

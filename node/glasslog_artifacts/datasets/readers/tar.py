@@ -248,7 +248,7 @@ def _list_members(name: str, stream: ByteStream, options: ReadOptions, notes: Re
     for member, size in reader.members():
         # Reading version 1 takes tool leftovers as records too (D16).
         if options.reading > 1 and is_leftover(member):
-            notes.add(_LEFT, name, read_otherwise=True)
+            notes.add(_LEFT, name)
         else:
             notes.contents |= classify_file(member, stream.peek(min(size, HEAD_BYTES)), size)
             yield _read_member(reader, member, size, options)
@@ -262,7 +262,7 @@ def _list_samples(
     parts, sample_bytes = dict[str, bytes | Record](), 0
     for member, size in reader.members():
         if options.reading > 1 and (is_leftover(member) or _is_passed_over(member)):
-            notes.add(_LEFT, name, read_otherwise=True)
+            notes.add(_LEFT, name)
             continue
         if _ROWS.search(member):
             notes.add(_HAS_ROWS, name)

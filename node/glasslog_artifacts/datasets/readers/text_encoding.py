@@ -41,11 +41,11 @@ _AROUND = b" \t\r\n,;\"'<>()"  # word separators that are never part of a multi-
 
 def read_utf8(
     name: str, stream: ByteStream, options: ReadOptions, notes: ReaderNotes, *, raw: bool = False
-) -> tuple[ByteStream, bool]:
-    """Return a file's text as UTF-8 without a byte order mark, and whether it was converted.
+) -> ByteStream:
+    """Return a file's text as UTF-8 without a byte order mark.
 
     Invalid UTF-8 is left for the line reader to report. ``options.encoding`` applies to text without a byte order mark.
-    ``raw`` is true for formats in which reading version 1 accepted any bytes.
+    ``raw`` is true if the lines may be any bytes, so that a text is not refused for resembling another encoding.
 
     Raises:
         OperatingError: DATA-17 if the text seems to have another encoding and none was given, or later, while it is
@@ -55,16 +55,16 @@ def read_utf8(
     bom, encoding = next((entry for entry in MARKS if head.startswith(entry[0])), (b"", ""))
     if options.reading == 1:
         stream.read(len(bom) if encoding == "utf-8" else 0)
-        return stream, False
+        return stream
     encoding = encoding or _detect_encoding(name, head, options.encoding, raw=raw)
     stream.read(len(bom))
     if encoding == "utf-8":
-        return stream, False
+        return stream
     if not bom and encoding != options.encoding:
-        notes.add(f"read as {encoding}, detected without a byte order mark", name, read_otherwise=raw)
+        notes.add(f"read as {encoding}, detected without a byte order mark", name)
     elif raw:
-        notes.add(f"its lines are text, read as {encoding}", name, read_otherwise=True)
-    return ByteStream(_transcode(name, stream, encoding, notes)), True
+        notes.add(f"its lines are text, read as {encoding}", name)
+    return ByteStream(_transcode(name, stream, encoding, notes))
 
 
 def _detect_encoding(name: str, head: bytes, requested: str | None, *, raw: bool) -> str:
@@ -122,7 +122,7 @@ def _transcode(name: str, stream: ByteStream, encoding: str, notes: ReaderNotes)
         if text:
             yield text.encode("utf-8", "surrogatepass")
     if could_be_utf8 and not plain:
-        notes.add(f"read as {encoding}, as requested, though it is valid UTF-8", name, read_otherwise=True)
+        notes.add(f"read as {encoding}, as requested, though it is valid UTF-8", name)
 
 
 def _count_lines(text: str) -> int:

@@ -60,7 +60,7 @@ class DigestCache:
 
 
 def _name_record(key: FileKey, reading: int) -> str:
-    """Return a record's name. Versions 1 and 2 have the same readers, and share the names that 0.4.0 used."""
+    """Return a record's name. Versions 1 and 2 have the same readers, and so share their records."""
     name = f"{key.device:x}-{key.inode:x}"
     return name if reading <= DEFAULT_READING else f"{name}-{reading:x}"
 

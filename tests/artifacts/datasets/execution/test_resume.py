@@ -181,7 +181,7 @@ def test_leftovers_that_others_could_write_are_not_taken(runs: Runs) -> None:
     runs.stop(350)
     runs.left.chmod(0o777)
     assert (runs.finish(), runs.keyed) == (expected, total)
-    runs.left.write_bytes(b"of an earlier release")
+    runs.left.write_bytes(b"a file in place of the folder")
     assert runs.finish() == expected
 
 

@@ -265,6 +265,6 @@ def test_what_the_loader_of_webdataset_passes_over_is_no_sample(tmp_path: Path) 
     more = measure(tmp_path / "a.tar", pack(*passed[:5], *samples, *passed[5:]))
     assert (plain.records, plain.records_root) == (3, more.records_root)
     assert plain.notes == ()
-    assert "--reading 1" in more.notes[-1]
+    assert "that WebDataset skips: they are not records" in more.notes[-1]
     assert measure(tmp_path / "a.tar", pack(*passed, *samples), reading=1).records > 3
     assert measure(tmp_path / "a.tar", pack(*passed, *samples), format="members").records == 10

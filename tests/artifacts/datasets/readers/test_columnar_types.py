@@ -142,10 +142,10 @@ def test_times_of_int96_are_right_also_where_nanoseconds_do_not_reach(tmp_path: 
         (old, notes), (new, _) = read(tmp_path / "a.parquet"), read(tmp_path / "b.parquet")
         strip = [one.meaning for one in new]
         assert json.dumps([one.meaning for one in old]) == json.dumps(strip).replace("+00:00", "")
-        assert notes.read_otherwise
+        assert any("read to the microsecond" in note for note in notes.lines())
         if near is not None:
             library.write_table(arrow.table({"t": near}), tmp_path / "a.parquet", use_deprecated_int96_timestamps=True)
-            assert not read(tmp_path / "a.parquet")[1].read_otherwise
+            assert not read(tmp_path / "a.parquet")[1].lines()
 
 
 def measure(path: Path, **options: Any) -> DatasetMeasurement:

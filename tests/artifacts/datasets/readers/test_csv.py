@@ -144,25 +144,6 @@ def test_columns_without_names_of_their_own_get_one() -> None:
     assert rows("1,hello\n2,world\n", header=False) == [{"1": "1", "2": "hello"}, {"1": "2", "2": "world"}]
 
 
-@pytest.mark.parametrize(
-    ("data", "otherwise"),
-    [
-        ("id,text\n1,a\n", False),
-        ("id;text\n1;a\n", True),
-        ("id;text\n", False),  # no records by either
-        ("   \nid,text\n1,a\n", False),  # rules 1 took the first line for the names
-        ("id;text\n1;a\n2;b, c\n", False),  # rules 1 refused its third line
-        ("id;text\n1;a\n".encode("utf-16"), False),
-        ('id;text\n1;"a\n2;b"\n3;"x; y"\n', True),
-        ("id,text\n1,a\n,\n", True),
-        ("id,text,\n1,a,\n,,\n", False),
-    ],
-)
-def test_who_attested_before_hears_of_another_root(data: str | bytes, *, otherwise: bool) -> None:
-    """Specification D16."""
-    assert read(data)[1].read_otherwise is otherwise
-
-
 FIELDS = st.sampled_from(
     ["a", "b c", "x, y", "x; y", 'say "hi"', '"left', "", "1", "2.5", "0,5", "line\nend", "a|b", "né"]
 )

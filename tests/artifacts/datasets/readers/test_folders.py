@@ -63,10 +63,6 @@ def counted(measured: DatasetMeasurement) -> dict[str, int | None]:
     return {file.name: file.records for file in measured.files}
 
 
-def says_otherwise(measured: DatasetMeasurement) -> bool:
-    return any("--reading 1" in note for note in measured.notes)
-
-
 @pytest.mark.parametrize(
     "name",
     [
@@ -130,7 +126,6 @@ def test_picture_folder_has_pictures_for_records(tmp_path: Path) -> None:
     assert plain.records == left.records == 3
     assert plain.records_root == left.records_root
     assert counted(left) == dict.fromkeys(pictures, 1) | {"README.md": None}
-    assert (says_otherwise(plain), says_otherwise(left)) == (False, True)
     assert any("'.DS_Store' and 1 more: left there by a tool" in note for note in left.notes)
     assert measure(tmp_path / "b", reading=1).records == 6
     assert measure(tmp_path / "b", format="files").records == 4
@@ -210,11 +205,9 @@ def test_partitions_of_hive_are_members_of_their_rows(tmp_path: Path, name: str,
     lines = "".join(json.dumps({**row, "year": "2024", "at": "a/b"}) + "\n" for row in rows)
     measured = measure(folder)
     assert measured.records_root == measure(fill(tmp_path / "b", {"a.jsonl": lines})).records_root
-    assert says_otherwise(measured)
     assert measure(folder, reading=1).records_root == measure(fill(tmp_path / "c", {name: content})).records_root
     fill(folder, {"_SUCCESS": "", f".{name}.crc": "x"})
     assert measure(folder).records_root == measured.records_root
-    assert not says_otherwise(measure(folder)), "the first release refused a folder with these"
 
 
 def test_links_that_programs_left_are_in_nobodys_way(tmp_path: Path) -> None:

@@ -91,7 +91,10 @@ def test_line_that_is_no_json_is_shown(tmp_path: Path) -> None:
 
 def test_lines_are_text_in_every_encoding_that_has_a_mark(tmp_path: Path) -> None:
     root = measure(tmp_path / "a" / "a.txt", "one\ntwo é\n", format="lines").records_root
-    for name, data in (("b", "one\r\ntwo é\r\n".encode("utf-16")), ("c", "one\rtwo é\r".encode())):
+    for name, data, note in (
+        ("b", "one\r\ntwo é\r\n".encode("utf-16"), "its lines are text, read as utf-16"),
+        ("c", "one\rtwo é\r".encode(), "its lines end with CR"),
+    ):
         measured = measure(tmp_path / name / "a.txt", data, format="lines")
         assert measured.records_root == root
-        assert "--reading 1" in measured.notes[-1]
+        assert note in measured.notes[-1]

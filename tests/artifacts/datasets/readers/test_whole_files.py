@@ -16,7 +16,6 @@ from glasslog_artifacts.datasets.dataset_digests import measure_dataset
 from glasslog_artifacts.datasets.execution import scheduler
 from glasslog_artifacts.datasets.options import ReaderNotes, ReadOptions
 from glasslog_artifacts.datasets.readers import format_detection, magic_bytes, tar, whole_files
-from glasslog_artifacts.datasets.readers import format_detection as first_release
 from glasslog_artifacts.datasets.readers.content_kinds import classify_file
 from glasslog_artifacts.datasets.readers.magic_bytes import is_text
 from glasslog_artifacts.datasets.readers.source_files import ByteStream, list_sources
@@ -172,7 +171,7 @@ def test_names_that_say_nothing_are_planned_as_if_each_was_asked(
             return str(error)
 
     quick = plan(1), plan(2)
-    monkeypatch.setattr(first_release, "may_hold_rows", lambda _: True)
+    monkeypatch.setattr(format_detection, "may_hold_rows", lambda _: True)
     assert (plan(1), plan(2)) == quick
 
 
