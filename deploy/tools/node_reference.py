@@ -88,7 +88,7 @@ _STATUS = NodeStatus(
     1,
     0,
     peers=(
-        PeerStatus("", "validator", "", connected=True, height=1, round_trip_ms=1, last_error=None, clock_ms=0, link=1),
+        PeerStatus("", "validator", "", connected=True, height=1, round_trip_ms=1, last_error=None, clock_ms=0, link=3),
     ),
     evidence=(Accusation("", "", 1),),
     voting=True,

@@ -49,7 +49,6 @@ from glasslog.consensus.effects import (
 )
 from glasslog.consensus.equivocation_evidence import FORK_CAVEAT, Fault, decode_evidence
 from glasslog.consensus.messages import (
-    LINK_VERSION,
     Announcement,
     ApprovedChange,
     BlockBody,
@@ -399,8 +398,8 @@ class Runtime:
             received: list[Event] = []
             for event in take_waiting(first, self.transport.events):
                 match event:
-                    case MessageReceived(peer, data, link):
-                        received += self._receive(peer, data, link)
+                    case MessageReceived(peer, data):
+                        received += self._receive(peer, data)
                     case GossipReceived(peer, data):
                         received += self._receive(peer, data, is_gossip=True)
                     case _:
@@ -431,16 +430,14 @@ class Runtime:
         if len(self.replica.duplicate_reporters) > known:  # the peer repeats its report every few seconds
             self._log.error("TWIN-01 a peer refused this node: another process runs with its keys", peer=peer)
 
-    def _receive(
-        self, peer: str, data: bytes, link: int = LINK_VERSION, *, is_gossip: bool = False
-    ) -> list[PeerMessage]:
+    def _receive(self, peer: str, data: bytes, *, is_gossip: bool = False) -> list[PeerMessage]:
         """Rate-limit and decode a peer's message. All decoding errors are handled here."""
         limiter = self._gossip_limiter if is_gossip else self._rate_limiter
         if not limiter.take(peer, data, trio.current_time()):
             self.metrics.dropped.labels(peer=peer).inc()
             return []
         try:
-            message: Message = decode_message(data, link)
+            message: Message = decode_message(data)
             if peer == self.name:
                 raise DecodeError("WIRE-07", "a peer sent a message under this node's own name")
             if is_gossip and not isinstance(message, Announcement):

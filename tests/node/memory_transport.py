@@ -65,7 +65,6 @@ class _Link:
     """A connection between two running transports while it lasts; both know it by the same object."""
 
     inboxes: dict[str, _Inbox]
-    version: int
     reason: str | None = None
     ended: trio.Event = field(default_factory=trio.Event)
     carriers: int = 2
@@ -89,9 +88,9 @@ class MemoryHub:
         self._links: dict[frozenset[str], _Link] = {}
         self._cut: set[frozenset[str]] = set()
 
-    def transport(self, name: str, *, events_max: int = EVENTS_MAX, newest: int = LINK_VERSION) -> MemoryTransport:
-        """A transport for this member, to be run by the caller. ``newest``: the last version of the link it knows."""
-        return MemoryTransport(self, name, events_max=events_max, newest=newest)
+    def transport(self, name: str, *, events_max: int = EVENTS_MAX) -> MemoryTransport:
+        """A transport for this member, to be run by the caller."""
+        return MemoryTransport(self, name, events_max=events_max)
 
     def cut(self, one: str, other: str) -> None:
         """Cut the link between two members until mended: what is under way is lost."""
@@ -136,8 +135,7 @@ class MemoryHub:
         names = sorted(self._running)
         for pair in (frozenset((a, b)) for a in names for b in names if a < b):
             if pair not in self._links and pair not in self._cut:
-                version = min(self._running[name].newest for name in pair)
-                link = self._links[pair] = _Link({name: _Inbox() for name in sorted(pair)}, version)
+                link = self._links[pair] = _Link({name: _Inbox() for name in sorted(pair)})
                 for name in sorted(pair):
                     self._running[name].attach(link)
 
@@ -150,9 +148,8 @@ class MemoryHub:
 class MemoryTransport(Transport):
     """``Transport`` over a ``MemoryHub``."""
 
-    def __init__(self, hub: MemoryHub, name: str, *, events_max: int = EVENTS_MAX, newest: int = LINK_VERSION) -> None:
+    def __init__(self, hub: MemoryHub, name: str, *, events_max: int = EVENTS_MAX) -> None:
         self.name = name
-        self.newest = newest
         self._hub = hub
         self._send_event, self._events = trio.open_memory_channel[TransportEvent](events_max)
         self._attached: deque[_Link] = deque()
@@ -213,7 +210,7 @@ class MemoryTransport(Transport):
         while True:
             data = await link.inboxes[self.name].pop()
             counts[1] += len(data)
-            await self._send_event.send(MessageReceived(peer, data, link.version))
+            await self._send_event.send(MessageReceived(peer, data))
 
     async def _receive_gossip(self) -> None:
         while True:
@@ -254,9 +251,9 @@ class MemoryTransport(Transport):
         self._gossip.push(trio.current_time() + self._hub.delay, data, Lane.CONTROL)
 
     @property
-    def links(self) -> Mapping[str, int]:
+    def links(self) -> set[str]:
         """See ``Transport.links``."""
-        return {name: link.version for name, link in self._links.items()}
+        return set(self._links)
 
     def peers(self) -> Mapping[str, PeerState]:
         """See ``Transport.peers``: those met so far."""
@@ -272,5 +269,5 @@ class MemoryTransport(Transport):
             received_bytes=received,
             round_trip_ms=2000 * self._hub.delay if link else None,
             last_error=self._last_errors.get(name),
-            link=link.version if link else None,
+            link=LINK_VERSION if link else None,
         )

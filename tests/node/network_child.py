@@ -9,8 +9,9 @@ from typing import Any
 
 import trio
 
+from glasslog_node.network import libp2p_imports
 from glasslog_node.network.libp2p import Libp2pTransport
-from glasslog_node.network.link import LINK_PROTOCOLS, Timeouts
+from glasslog_node.network.link import Timeouts
 from glasslog_node.network.transport import (
     Endpoint,
     GossipReceived,
@@ -70,9 +71,10 @@ async def report(transport: Libp2pTransport) -> None:
 
 
 async def main(config: dict[str, Any]) -> None:
-    for protocol, version in list(LINK_PROTOCOLS.items()):
-        if version > config["newest_link"]:
-            del LINK_PROTOCOLS[protocol]  # as software that does not know it
+    libp2p_imports.install()
+    from glasslog_node.network import libp2p_host
+
+    vars(libp2p_host)["LINK_PROTOCOL"] = config["link_protocol"]
     members = {
         name: PeerAddress(bytes.fromhex(key), None if port is None else Endpoint("127.0.0.1", port))
         for name, (key, port) in config["members"].items()

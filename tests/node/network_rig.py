@@ -18,10 +18,9 @@ from typing import Any, Self, TypeVar
 import trio
 from nacl.signing import SigningKey
 
-from glasslog.consensus.messages import LINK_VERSION
 from glasslog_node.network import libp2p_imports
 from glasslog_node.network.libp2p import Libp2pTransport
-from glasslog_node.network.link import Timeouts
+from glasslog_node.network.link import LINK_PROTOCOL, Timeouts
 from glasslog_node.network.transport import Endpoint, PeerAddress, PeerLost, Transport, TransportEvent
 from support.ports import free_ports
 from support.waiting import FOREVER, PATIENCE
@@ -89,7 +88,7 @@ class Town:
         genesis: bytes = GENESIS,
         waits: Timeouts = QUICK,
         unknown: tuple[str, ...] = (),
-        newest_link: int = LINK_VERSION,
+        link_protocol: str = LINK_PROTOCOL,
     ) -> Child:
         config = {
             "name": name,
@@ -100,7 +99,7 @@ class Town:
                 for each, port in self.ports.items()
             },
             "genesis": genesis.hex(),
-            "newest_link": newest_link,
+            "link_protocol": link_protocol,
             "waits": asdict(waits),
         }
         return Child(config)

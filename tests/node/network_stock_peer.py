@@ -53,11 +53,15 @@ async def main(name: str, seed: str, port: str, peer_key: str, genesis: str, top
         trio.open_nursery() as nursery,
     ):
         await host.connect(PeerInfo(peer, [multiaddr.Multiaddr(f"/ip4/127.0.0.1/tcp/{port}")]))
-        stream = await host.new_stream(peer, [TProtocol("/glasslog/link/1")])
-        await stream.write(Hello(bytes.fromhex(genesis), name, bytes(16), link=1).encode())
+        stream = await host.new_stream(peer, [TProtocol("/glasslog/link/3")])
+        await stream.write(Hello(bytes.fromhex(genesis), name, bytes(16)).encode())
         head = await stream.read(59)
         size = struct.unpack("!B", head[58:59])[0]
         print(json.dumps({"event": "hello", "from": (await stream.read(size)).decode()}), flush=True)
+        software_size = (await stream.read(5))[-1]  # after the two rules versions
+        await stream.read(software_size)
+        await stream.write(b"\0")  # the verdict that accepts the link
+        assert await stream.read(1) == b"\0"
         subscription = await pubsub.subscribe(topic)
 
         async def gossip() -> None:

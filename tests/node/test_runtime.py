@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, Iterable
 from concurrent.futures import Future
 from contextlib import ExitStack, asynccontextmanager
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -194,7 +193,7 @@ async def test_garbage_is_counted_against_its_sender_and_survived(testnet: testn
             for node in nodes.values():
                 while not {"WIRE-02", "VOTE-02", "HAVE-01"} <= faults(node) or len(faults(node)) < 4:
                     await trio.sleep(0.01)
-            rogue.send(names, encode_message(Status(1, 1, 0, 7, 9, 0)))
+            rogue.send(names, encode_message(Status(1, 1, 0, 7, 9, 0, clock=0)))
             for node in nodes.values():  # a right message after the wrong ones is still taken in
                 while rogue.name not in node.replica.peers.statuses:
                     await trio.sleep(0.01)
@@ -228,11 +227,11 @@ class RecordingTransport:
 
     def __init__(self) -> None:
         self.sent: list[tuple[tuple[str, ...], object]] = []
-        self.links = {"a": 2, "b": 2, "lab": 2}
+        self.links = {"a", "b", "lab"}
         self._queued: list[tuple[tuple[str, ...], object]] = []
 
     def queue(self, peers: Iterable[str], data: bytes, lane: Lane = Lane.CONTROL) -> None:
-        self._queued.append((tuple(peers), decode_message(data, self.links[next(iter(peers))])))
+        self._queued.append((tuple(peers), decode_message(data)))
 
     def flush(self) -> None:
         self.sent += self._queued
@@ -286,17 +285,17 @@ async def test_nothing_leaves_before_what_was_persisted_earlier_is_durable() -> 
         nursery.cancel_scope.cancel()
 
 
-async def test_each_member_gets_the_form_of_its_link_and_nothing_that_it_has_no_form_for() -> None:
+async def test_messages_are_queued_only_for_connected_members() -> None:
     store, transport = HeldStore(), RecordingTransport()
-    transport.links = {"a": 1, "b": 2}  # lab is not connected
+    transport.links = {"a", "b"}  # lab is not connected
     outbox = new_outbox(store, transport, RecordingShell())
     status, chain = Status(1, 2, 3, 4, 5, 6, 7), ChainRequest(1, 2, bytes(32))
     async with trio.open_nursery() as nursery:
         nursery.start_soon(outbox.run)
-        outbox.put([Broadcast(Audience.MEMBERS, status), Broadcast(Audience.MEMBERS, chain), Send("a", chain)])
+        outbox.put([Broadcast(Audience.MEMBERS, status), Send("lab", chain), Send("a", chain)])
         await trio.testing.wait_all_tasks_blocked()
         nursery.cancel_scope.cancel()
-    assert transport.sent == [(("b",), status), (("a",), replace(status, clock=None)), (("b",), chain)]
+    assert transport.sent == [(("a", "b"), status), (("a",), chain)]
 
 
 async def test_where_an_author_goes_on_is_durable_with_the_end_of_its_recovery() -> None:

@@ -63,11 +63,11 @@ from support.wire_values import (
     hashes,
     headers,
     leaves,
+    messages,
     mutations,
     names,
     proposals,
     rules_of,
-    said,
     uints,
 )
 
@@ -102,15 +102,13 @@ signed = st.one_of(
 )
 
 
-ROOTS = {3: "message", 2: "message-2", 1: "message-1"}  # by version of the link
 LEAVES = {4: "leaf-2", 3: "leaf-2", 2: "leaf-2", 1: "leaf-1"}  # by version of the rules
 
 
 @settings(max_examples=few(60))
-@given(said)
-def test_every_message_is_in_the_grammar_of_its_link(what: tuple[m.Message, int]) -> None:
-    message, link = what
-    assert _accepts(wire.encode_message(message, link), ROOTS[link])
+@given(messages)
+def test_every_message_is_in_the_grammar(message: m.Message) -> None:
+    assert _accepts(wire.encode_message(message), "message")
 
 
 @settings(max_examples=few(60), suppress_health_check=[HealthCheck.too_slow])
@@ -160,9 +158,9 @@ def _agree(data: bytes, root: str, decode: Callable[[bytes], object]) -> None:
 
 
 @settings(max_examples=few(100))
-@given(said.flatmap(lambda what: mutations(wire.encode_message(*what))), st.sampled_from(m.LINK_VERSIONS))
-def test_grammar_and_decoder_agree_on_changed_messages(data: bytes, link: int) -> None:
-    _agree(data, ROOTS[link], partial(wire.decode_message, link=link))
+@given(messages.map(wire.encode_message).flatmap(mutations))
+def test_grammar_and_decoder_agree_on_changed_messages(data: bytes) -> None:
+    _agree(data, "message", wire.decode_message)
 
 
 def _judge_leaf(data: bytes, rules: Rules) -> None:
@@ -249,18 +247,12 @@ _APPROVED = m.ApprovedChange(_TERMS, (Approval("v", None, S),), (b"a",))
 _READY = m.Readiness(H, "v", 1, 2, S)
 _CHANGE_PROPOSAL = replace(_PROPOSAL, change=_CHANGE)
 _MESSAGES += [_APPROVED, _READY, m.SignedProposal(_CHANGE_PROPOSAL, S, m.ChangeSupport(_APPROVED, (_READY,)))]
-_decode_link_1 = partial(wire.decode_message, link=1)
 _judge_by_1, _judge_by_2 = (partial(_judge_leaf, rules=rules) for rules in KNOWN[:2])
 _EVIDENCE = Evidence(Fault.AUTHOR_FORK, 1, "lab", b"a", b"b").encode()
 READ: list[tuple[bytes, Callable[[bytes], object]]] = [
     *((encode_leaf(leaf), _judge_by_1) for leaf in _LEAVES + _LEAVES_1),
     *((encode_leaf(leaf), _judge_by_2) for leaf in _LEAVES_2),
     *((wire.encode_message(message), wire.decode_message) for message in _MESSAGES),
-    *(
-        (wire.encode_message(message, 1), _decode_link_1)
-        for message in _MESSAGES
-        if type(message) in wire._LINK_1_FIELDS
-    ),
     (_EVIDENCE, decode_evidence),
     (_PROPOSAL.encode(), wire.decode_proposal),
     (wire.encode_certificate(_CERTIFICATE), wire.decode_certificate),

@@ -244,7 +244,7 @@ messages: st.SearchStrategy[m.Message] = st.one_of(
         uints,
         uints,
         uints,
-        st.one_of(st.none(), uints),
+        uints,
         st.sampled_from(m.Participation),
     ),
     st.builds(m.RecoveryRequest, nonces, st.one_of(st.none(), names), uints, uints),
@@ -271,31 +271,6 @@ messages: st.SearchStrategy[m.Message] = st.one_of(
     st.builds(m.NextMembers, uints, st.lists(st.binary(max_size=40), max_size=2).map(tuple)),
     st.builds(m.CheckpointMessage, st.binary(max_size=40)),
     st.builds(m.Announcement, st.lists(header_leaves, max_size=2).map(tuple)),
-)
-
-
-def as_link_1_has_it(message: m.Message) -> m.Message:
-    """The message without what version 1 of the link has no field for."""
-    match message:
-        case m.Cosignature():
-            return replace(message, epoch=1)
-        case m.Status():
-            return replace(message, clock=None, participation=m.Participation.VOTES)
-        case m.RecoveryRequest():
-            return replace(message, epoch=1, goal=0)
-        case m.RecoveryReply():
-            return replace(message, epoch=1, own=None)
-    return message
-
-
-_ONLY_LINK_2 = m.ChainRequest | m.Chain | m.EndingRun | m.NextMembers | m.NoteRequest | m.ApprovedChange | m.Readiness
-_ONLY_LINK_3 = m.StoredTransitions | m.TransitionRequest | m.TransitionCheckpoint
-link_2_messages = messages.filter(lambda message: not isinstance(message, _ONLY_LINK_3))
-link_1_messages = link_2_messages.filter(
-    lambda message: not isinstance(message, _ONLY_LINK_2) and getattr(message, "support", None) is None
-).map(as_link_1_has_it)
-said = st.one_of(  # a message and the version of the link that it is said over
-    st.tuples(messages, st.just(3)), st.tuples(link_2_messages, st.just(2)), st.tuples(link_1_messages, st.just(1))
 )
 
 

@@ -10,6 +10,7 @@ import random
 import secrets
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field, replace
 from functools import partial
 from hashlib import sha256
@@ -17,11 +18,13 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from glasslog.consensus.messages import LINK_VERSION
 from glasslog.errors import AdmissionError, ProtocolError
 from glasslog_host.install_command_hints import NAME, read_version
 from glasslog_node.network import libp2p_imports
 from glasslog_node.network.link import (
     DEFAULT_TIMEOUTS,
+    LINK_PROTOCOL,
     LINK_WINDOW,
     RUN_BYTES,
     TWIN,
@@ -117,7 +120,7 @@ class _Peer:
             received_bytes=self.received_bytes + (yamux.received_bytes if yamux else 0),
             round_trip_ms=session.link.round_trip_ms if session else None,
             last_error=self.last_error,
-            link=hello.link if hello else None,
+            link=LINK_VERSION if hello else None,
             software=hello.software or None if hello else None,
             rules=hello.rules if hello else None,
             twin_refused_at=self.twin_refused_at,
@@ -159,7 +162,7 @@ class Libp2pTransport(Transport):
         self._keep_retired = keep_retired
         software = f"{NAME} {read_version()}"
         self._hello = Hello(genesis_hash, name, secrets.token_bytes(RUN_BYTES), software=software)
-        self._links: dict[str, int] = {}
+        self._links: set[str] = set()
         self._send_event, self._events = trio.open_memory_channel[TransportEvent](events_max)
         self._peers = {member: _Peer(member, address, ()) for member, address in members.items() if member != name}
         self._by_id: dict[ID, _Peer] = {}
@@ -256,7 +259,7 @@ class Libp2pTransport(Transport):
             self._gossip.announce(data)
 
     @property
-    def links(self) -> Mapping[str, int]:
+    def links(self) -> AbstractSet[str]:
         """See ``Transport.links``."""
         return self._links
 
@@ -308,11 +311,11 @@ class Libp2pTransport(Transport):
         await peer.new_links.spend(1)
         try:
             with trio.fail_after(self._waits.hello):
-                stream, version = await connection.link_stream()
+                stream = await connection.link_stream()
                 await stream.widen(LINK_WINDOW)
-                hello = await exchange_hello(stream, replace(self._hello, link=version), peer=peer.member.name)
+                hello = await exchange_hello(stream, self._hello, peer=peer.member.name)
         except trio.TooSlowError:
-            self._note(peer, "connected, but opened no link in time")
+            self._note(peer, f"connected, but opened no link in time: check that it speaks {LINK_PROTOCOL}")
             return
         except (RefusedError, StreamEnded, ProtocolError) as error:
             self._note(peer, str(error))
@@ -347,7 +350,7 @@ class Libp2pTransport(Transport):
             return
         peer.session, peer.last_hello = session, session.hello
         try:
-            if session.hello.link == 1 or await self._is_link_accepted(peer, session):
+            if await self._is_link_accepted(peer, session):
                 await self._run_link(peer, session)
         finally:
             session.connection.yamux.close("closed by us")
@@ -377,14 +380,14 @@ class Libp2pTransport(Transport):
         peer.last_error = None
         peer.member.established += 1
         session.carries = True
-        self._links[peer.name] = session.hello.link
+        self._links.add(peer.name)
         try:
             await self._host.establish(session.connection)
             await self._send_event.send(PeerConnected(peer.name))
             reason = await session.link.run()
         finally:
             session.carries = False
-            del self._links[peer.name]
+            self._links.remove(peer.name)
         session.connection.yamux.close(reason)
         self._note(peer, reason)
         await self._host.retract(session.connection)
@@ -405,8 +408,6 @@ class Libp2pTransport(Transport):
         before, peer.twin_refused_at = peer.twin_refused_at, time.time()
         if before is None or peer.twin_refused_at - before > TWIN_PAUSE:
             log.warning("%s refused a second process with the keys of %s", TWIN, peer.name)
-        if session.hello.link == 1:
-            return  # link version 1 cannot send a reason
         with trio.move_on_after(self._waits.hello):
             try:
                 await exchange_verdicts(session.stream, TWIN, peer=peer.name)

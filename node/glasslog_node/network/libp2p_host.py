@@ -12,7 +12,6 @@ import logging
 from collections import Counter, OrderedDict
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
-from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
 import trio
@@ -27,7 +26,7 @@ from libp2p.protocol_muxer.multiselect_communicator import MultiselectCommunicat
 
 from glasslog_host.errors import OperatingError
 from glasslog_node.network.dialling import UnreachableError, connect_first, resolve_name
-from glasslog_node.network.link import LINK_PROTOCOLS
+from glasslog_node.network.link import LINK_PROTOCOL
 from glasslog_node.network.listeners import BACKLOG, bind_tcp
 from glasslog_node.network.noise import Handshaker, NoiseWire, NotAdmittedError, RefusedError, identity
 from glasslog_node.network.yamux import StreamEnded, YamuxConnection, YamuxStream
@@ -59,7 +58,7 @@ class MemberConnection:
         self._nursery: trio.Nursery | None = None
         self._link_offered = False
         self.has_failed_stream = False  # only the first failure is logged, since the peer can repeat it
-        self._offer_link, self._offered_link = trio.open_memory_channel[tuple[YamuxStream, int]](1)
+        self._offer_link, self._offered_link = trio.open_memory_channel[YamuxStream](1)
 
     async def run(self, serve: Callable[[MemberConnection], Awaitable[None]]) -> None:
         """Serve the connection until it is over."""
@@ -75,16 +74,16 @@ class MemberConnection:
         except Exception:  # a bug triggered by this peer closes its connection, not the process
             log.exception("the connection with %s failed", self.address)
 
-    async def link_stream(self) -> tuple[YamuxStream, int]:
-        """Return the link's stream, which the dialling side opens, and its version. The caller sets a deadline.
+    async def link_stream(self) -> YamuxStream:
+        """Return the link's stream, which the dialling side opens. The caller sets a deadline.
 
         Raises:
             StreamEnded: the connection is closed.
             RefusedError: the peer does not support the link protocol.
         """
         if self.dialled:
-            stream, protocol = await self.negotiate([*LINK_PROTOCOLS])
-            return stream, LINK_PROTOCOLS[protocol]
+            stream, _ = await self.negotiate([LINK_PROTOCOL])
+            return stream
         return await self._offered_link.receive()
 
     async def negotiate(self, protocols: Sequence[str]) -> tuple[YamuxStream, str]:
@@ -105,12 +104,12 @@ class MemberConnection:
             raise RefusedError(f"does not speak {protocols[0]}") from error
         return stream, str(chosen)
 
-    def offer_link(self, stream: YamuxStream, version: int) -> bool:
+    def offer_link(self, stream: YamuxStream) -> bool:
         """Accept a link stream that the peer opened; return False if it is a duplicate or we dialled."""
         if self.dialled or self._link_offered:
             return False
         self._link_offered = True
-        self._offer_link.send_nowait((stream, version))
+        self._offer_link.send_nowait(stream)
         return True
 
     def _accept(self, stream: YamuxStream) -> None:
@@ -197,8 +196,7 @@ class MemberHost:
         self._multiselect = Multiselect()
         self._established: dict[ID, MemberConnection] = {}
         self._notifees: list[Any] = []
-        for protocol, version in LINK_PROTOCOLS.items():
-            self.set_stream_handler(protocol, partial(self._on_link_stream, version))
+        self.set_stream_handler(LINK_PROTOCOL, self._on_link_stream)
 
     # --- connections ------------------------------------------------------------------------------
 
@@ -339,7 +337,7 @@ class MemberHost:
             with trio.fail_after(self._waits.handshake):
                 communicator = MultiselectCommunicator(cast("Any", adapted))
                 protocol, handler = await self._multiselect.negotiate(communicator)
-                if protocol not in LINK_PROTOCOLS:
+                if protocol != LINK_PROTOCOL:
                     await connection.established.wait()
             if handler is None:
                 raise RefusedError("no handler")  # noqa: TRY301 - ends like every other refusal
@@ -354,8 +352,8 @@ class MemberHost:
             connection.has_failed_stream = True
             await adapted.reset()
 
-    async def _on_link_stream(self, version: int, stream: LibraryStream) -> None:
-        if not stream.muxed_conn.offer_link(stream.plain, version):
+    async def _on_link_stream(self, stream: LibraryStream) -> None:
+        if not stream.muxed_conn.offer_link(stream.plain):
             await stream.reset()
 
     # --- the interface that Pubsub expects ------------------------------------------------------

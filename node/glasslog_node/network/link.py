@@ -7,7 +7,7 @@ has at most one bulk piece, so a vote never waits for more than that.
 Both sides first send a hello and check the other's, so both know why a link was rejected (specs/protocol/wire.md, W2):
 
     "glasslog" || version uint16 || genesis-hash 32 || run 16 || name length uint8 || name
-    then, in link version 2: lowest uint16 || highest uint16 || software length uint8 || software
+    || lowest uint16 || highest uint16 || software length uint8 || software
 
 ``run`` is random per process start. It distinguishes a restart from a simultaneous dial, and reveals a duplicate node.
 """
@@ -22,7 +22,7 @@ from math import inf
 
 import trio
 
-from glasslog.consensus.messages import LINK_VERSION, LINK_VERSIONS
+from glasslog.consensus.messages import LINK_VERSION
 from glasslog.errors import AdmissionError, DecodeError, ProtocolError
 from glasslog.limits import MESSAGE_BYTES_MAX, NAME_BYTES_MAX
 from glasslog.rule_versions import KNOWN
@@ -30,7 +30,7 @@ from glasslog_node.network.frames import FRAME_BYTES_MAX, FRAME_HEADER_BYTES, Fr
 from glasslog_node.network.transport import Lane, MessageReceived, TransportEvent
 from glasslog_node.network.yamux import FRAME_DATA_MAX, StreamEnded, YamuxStream
 
-LINK_PROTOCOLS = {f"/glasslog/link/{version}": version for version in LINK_VERSIONS}  # the preferred one first
+LINK_PROTOCOL = f"/glasslog/link/{LINK_VERSION}"
 TWIN = "TWIN-01"  # the rejection code if another process with the same keys already has a link
 _PING_PARTS = 4
 _SILENCE_PARTS = 10  # a ping may be sent one such fraction early
@@ -76,24 +76,18 @@ DEFAULT_TIMEOUTS = Timeouts()
 
 @dataclass(frozen=True, slots=True)
 class Hello:
-    """A link's first message: the sender's network, name, process run and software.
-
-    Link version 1 implies rules version 1 and has no software field.
-    """
+    """A link's first message: the sender's network, name, process run and software."""
 
     genesis_hash: bytes
     name: str
     run: bytes
-    link: int = LINK_VERSION
     rules: tuple[int, int] = RULE_VERSIONS
     software: str = ""
 
     def encode(self) -> bytes:
         """Encode the hello for the wire."""
         name = self.name.encode()
-        data = _HEAD.pack(_MAGIC, self.link, self.genesis_hash, self.run, len(name)) + name
-        if self.link == 1:
-            return data
+        data = _HEAD.pack(_MAGIC, LINK_VERSION, self.genesis_hash, self.run, len(name)) + name
         return data + _SOFTWARE.pack(*self.rules, len(self.software)) + self.software.encode("ascii")
 
     def check(self, *, genesis_hash: bytes, name: str) -> None:
@@ -110,33 +104,30 @@ class Hello:
             raise AdmissionError("LINK-04", f"a peer with the key of {name} gave the name {self.name!r}")
 
 
-def hello_size(data: bytes, link: int) -> int:
+def hello_size(data: bytes) -> int:
     """Return the size of the hello that starts with ``data``, or the number of bytes needed to determine it.
 
     Raises:
-        DecodeError: LINK-01 not a hello, LINK-02 not the negotiated version.
+        DecodeError: LINK-01 not a hello, LINK-02 another version.
     """
     if len(data) < _HEAD.size:
         return _HEAD.size
     magic, version, _, _, name_size = _HEAD.unpack_from(data)
     if magic != _MAGIC or not 0 < name_size <= NAME_BYTES_MAX:
         raise _no_hello()
-    if version != link:
-        raise DecodeError("LINK-02", f"received a hello of link version {version}, but version {link} was negotiated")
-    end = _HEAD.size + int(name_size)
-    if link == 1:
-        return end
-    end += _SOFTWARE.size
+    if version != LINK_VERSION:
+        raise DecodeError("LINK-02", f"received a hello of link version {version}, not {LINK_VERSION}")
+    end = _HEAD.size + int(name_size) + _SOFTWARE.size
     return end if len(data) < end else end + data[end - 1]
 
 
-def decode_hello(data: bytes, link: int) -> Hello:
-    """Decode a complete hello of the given link version.
+def decode_hello(data: bytes) -> Hello:
+    """Decode a complete hello.
 
     Raises:
         DecodeError: LINK-01 not a hello, LINK-02 another version.
     """
-    if hello_size(data, link) != len(data):
+    if hello_size(data) != len(data):
         raise _no_hello()
     _, _, genesis_hash, run, name_size = _HEAD.unpack_from(data)
     at = _HEAD.size + int(name_size)
@@ -144,13 +135,11 @@ def decode_hello(data: bytes, link: int) -> Hello:
         name = data[_HEAD.size : at].decode("ascii")
     except UnicodeDecodeError:
         raise _no_hello() from None
-    if link == 1:
-        return Hello(genesis_hash, name, run, link, rules=(1, 1))
     lowest, highest, _ = _SOFTWARE.unpack_from(data, at)
     software = data[at + _SOFTWARE.size :]
     if not 0 < lowest <= highest or any(byte not in _PRINTABLE for byte in software):
         raise _no_hello()
-    return Hello(genesis_hash, name, run, link, (lowest, highest), software.decode("ascii"))
+    return Hello(genesis_hash, name, run, (lowest, highest), software.decode("ascii"))
 
 
 def _no_hello() -> DecodeError:
@@ -170,7 +159,7 @@ async def exchange_hello(stream: YamuxStream, own: Hello, *, peer: str) -> Hello
         StreamEnded: the stream ended first.
     """
     await stream.send_all(own.encode())
-    hello = decode_hello(await _receive(stream, lambda data: hello_size(data, own.link)), own.link)
+    hello = decode_hello(await _receive(stream, hello_size))
     hello.check(genesis_hash=own.genesis_hash, name=peer)
     return hello
 
@@ -178,7 +167,7 @@ async def exchange_hello(stream: YamuxStream, own: Hello, *, peer: str) -> Hello
 async def exchange_verdicts(stream: YamuxStream, own: str = "", *, peer: str) -> None:
     """Send our verdict on the link and read the peer's. ``own`` is a rejection code, or empty to accept.
 
-    In link version 2 this follows the hellos, which reveal a duplicate link. The caller sets a deadline.
+    This follows the hellos, which reveal a duplicate link. The caller sets a deadline.
 
     Raises:
         AdmissionError: the peer rejects the link: TWIN-01, or LINK-05 for any other reason.
@@ -350,7 +339,7 @@ class Link:
         counted = self._frames.count
         try:
             for data in self._frames.feed(chunk):
-                self._pass_on(MessageReceived(self._hello.name, data, self._hello.link))
+                self._pass_on(MessageReceived(self._hello.name, data))
         except ProtocolError as error:
             self.fault = error.code
             self.end(f"violated the protocol: {error}")

@@ -1,7 +1,7 @@
 """Serve blocks and finalized heights from the store to peers that are catching up (wire.md, W5).
 
-Each peer has its own task, which sends no faster than the peer reads. Messages are encoded for the peer's link version
-and sent in the appropriate lane (W2).
+Each peer has its own task, which sends no faster than the peer reads. Each message is sent in the lane for its
+type (W3).
 """
 
 from __future__ import annotations
@@ -14,7 +14,6 @@ import trio
 
 from glasslog.consensus.effects import Serve
 from glasslog.consensus.messages import (
-    LINK_VERSIONS,
     BlockBody,
     BlockRequest,
     Chain,
@@ -26,7 +25,7 @@ from glasslog.consensus.messages import (
     RunRequest,
     TransitionCheckpoint,
 )
-from glasslog.consensus.wire import encode_message, has_form
+from glasslog.consensus.wire import encode_message
 from glasslog_node.network.token_bucket import TokenBucket
 from glasslog_node.network.transport import Lane, Transport
 from glasslog_store.archive_reader import ArchiveError
@@ -146,12 +145,11 @@ def _charge_reads(answer: Iterator[Message], budget: TokenBucket) -> Iterator[Me
 
 
 def send_message(transport: Transport, peers: Collection[str], message: Message) -> None:
-    """Queue a message for each of the peers that is connected with a link version that supports it."""
+    """Queue a message for each of the peers that is connected."""
     links = transport.links
-    for version in LINK_VERSIONS:
-        recipients = [peer for peer in peers if links.get(peer) == version]
-        if recipients and has_form(message, version):
-            transport.queue(recipients, encode_message(message, version), lane_of(message))
+    recipients = [peer for peer in peers if peer in links]
+    if recipients:
+        transport.queue(recipients, encode_message(message), lane_of(message))
 
 
 def lane_of(message: Message) -> Lane:

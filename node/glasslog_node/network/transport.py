@@ -11,13 +11,12 @@ any input.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 from enum import Enum, IntEnum, auto
 from typing import Protocol, TypeAlias
 
 import trio
-
-from glasslog.consensus.messages import LINK_VERSION
 
 PUBLIC_KEY_BYTES = 32
 NOT_ADMITTED = "ended the handshake after authentication: it may not know this node's network key"
@@ -101,11 +100,10 @@ class DuplicateReported:
 
 @dataclass(frozen=True, slots=True)
 class MessageReceived:
-    """A complete message from an authenticated member, encoded for link version ``link`` (W2)."""
+    """A complete message from an authenticated member."""
 
     peer: str
     data: bytes
-    link: int = LINK_VERSION
 
 
 @dataclass(frozen=True, slots=True)
@@ -177,8 +175,8 @@ class Transport(Protocol):
         ...
 
     @property
-    def links(self) -> Mapping[str, int]:
-        """The link version of each connected member, which determines how messages to it are encoded."""
+    def links(self) -> AbstractSet[str]:
+        """The names of the connected peers."""
         ...
 
     def peers(self) -> Mapping[str, PeerState]:

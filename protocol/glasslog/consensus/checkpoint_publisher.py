@@ -284,14 +284,8 @@ class CheckpointPublisher:
         self._publish_due()
 
     def heard(self, peer: str, status: Status) -> bool:
-        """Return whether a peer's status newly shows a larger checkpoint than the local one.
-
-        Peers with older software cannot request a checkpoint, so the local one is sent to them.
-        """
+        """Return whether a peer's status newly shows a larger checkpoint than the local one."""
         r = self._r
-        if status.clock is None:
-            self.answer(peer, status.published)
-            return False
         own, (known, _) = r.publication.published_size, self._reported.get(peer, (0, 0))
         if status.published <= own or own < known <= status.published:
             return False

@@ -18,8 +18,7 @@ PROPOSAL_DOMAIN = b"glasslog/proposal/v1\x00"
 READINESS_DOMAIN = "glasslog/readiness/v1"
 SIGNATURE_BYTES = 64
 NO_DIGEST = b""
-LINK_VERSIONS = (3, 2, 1)  # newest first
-LINK_VERSION = LINK_VERSIONS[0]
+LINK_VERSION = 3  # of the peer protocol (W2)
 
 
 class VoteKind(IntEnum):
@@ -255,7 +254,7 @@ class Participation(IntEnum):
 class Status:
     """A replica's progress, sent on connecting and every few seconds. Receivers treat it only as a hint.
 
-    ``clock`` is the sender's wall clock in milliseconds; it is None over link version 1, which lacks it (O2).
+    ``clock`` is the sender's wall clock in milliseconds (O2).
     """
 
     epoch: int
@@ -264,7 +263,7 @@ class Status:
     height: int
     size: int
     published: int
-    clock: int | None = None
+    clock: int
     participation: Participation = Participation.VOTES
 
 

@@ -26,11 +26,11 @@ class Clocks:
     """
 
     faults: int
-    _heard: dict[int, tuple[int | None, int]] = field(default_factory=dict[int, tuple[int | None, int]])
+    _heard: dict[int, tuple[int, int]] = field(default_factory=dict[int, tuple[int, int]])
 
-    def heard(self, index: int, wall: int | None, now: Now) -> None:
-        """Record a validator's wall clock; ``wall`` is None if its software does not report one."""
-        self._heard[index] = None if wall is None else wall - now.mono, now.mono
+    def heard(self, index: int, wall: int, now: Now) -> None:
+        """Record a validator's wall clock."""
+        self._heard[index] = wall - now.mono, now.mono
 
     def common(self, now: Now) -> int:
         """Return the network's common time in ms: the local wall clock, or the peers' median if more clocks agree."""
@@ -49,12 +49,11 @@ class Clocks:
     def is_backed(self, now: Now) -> bool:
         """Return whether more than f clocks agree with the common clock, so that at least one is honest (O7).
 
-        The local clock counts, and so do peers that report no clock, so that old software cannot block progress.
+        The local clock counts too.
         """
         common = self.common(now)
         beside = sum(_agree(clock, common) for clock in (now.wall, *self._walls(now).values()))
-        mute = sum(ahead is None and now.mono - at < STALE_MS for ahead, at in self._heard.values())
-        return beside + mute > self.faults
+        return beside > self.faults
 
     def offsets(self, now: Now) -> dict[int, int]:
         """Return how far each validator's clock is ahead of the network's common time (ms)."""
@@ -71,11 +70,7 @@ class Clocks:
         return 0 if abs(error) <= CLOCK_SKEW_MS_MAX else error
 
     def _walls(self, now: Now) -> dict[int, int]:
-        return {
-            index: ahead + now.mono
-            for index, (ahead, at) in self._heard.items()
-            if ahead is not None and now.mono - at < STALE_MS
-        }
+        return {index: ahead + now.mono for index, (ahead, at) in self._heard.items() if now.mono - at < STALE_MS}
 
 
 def _agree(clock: int, other: int) -> bool:

@@ -1,7 +1,7 @@
 """Fetch the missing checkpoints of epoch transition proofs, and serve the stored ones (specs/protocol/epochs.md, Y11).
 
 Members tell each other which checkpoints they store, and only those members are asked. So a checkpoint that exists
-nowhere, as after a repair, is never requested, and neither is a peer whose link version lacks these messages.
+nowhere, as after a repair, is never requested.
 """
 
 from __future__ import annotations

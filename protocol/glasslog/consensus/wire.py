@@ -3,9 +3,6 @@
 Every message is one deterministic-CBOR array whose first element is its type. ``decode_message`` is the exact inverse
 of ``encode_message``, and raises ``DecodeError`` for anything else. Signatures are *not* checked here: ``Replica.step``
 checks them against an epoch.
-
-Two members use the newest link version that both know (W2). Version 1 has fewer fields in four messages, and no chains;
-``has_form`` says what it can carry.
 """
 
 from __future__ import annotations
@@ -13,7 +10,6 @@ from __future__ import annotations
 from itertools import pairwise
 
 from glasslog.consensus.messages import (
-    LINK_VERSION,
     SIGNATURE_BYTES,
     Announcement,
     ApprovedChange,
@@ -94,44 +90,9 @@ def _readiness_fields(ready: Readiness) -> list[codec.Value]:
     return [ready.terms, ready.name, ready.height, ready.time, ready.signature]
 
 
-def has_form(message: Message, link: int) -> bool:
-    """Return whether this peer protocol version can carry the message.
-
-    Version 1 has no chain (backfill) messages, and supports only epoch 1. Version 3 adds transition proofs.
-    """
-    match message:
-        case StoredTransitions() | TransitionRequest() | TransitionCheckpoint():
-            return link > 2
-        case ChainRequest() | Chain() | EndingRun() | NextMembers() | NoteRequest() | ApprovedChange() | Readiness():
-            return link > 1
-        case SignedProposal():
-            return link > 1 or message.support is None
-        case Cosignature() | RecoveryRequest() | RecoveryReply():
-            return link > 1 or message.epoch == 1
-        case _:
-            return True
-
-
-# The fields that link version 1 carries, after the type, for the messages that have more in version 2.
-_LINK_1_FIELDS: dict[type[Message], slice] = {
-    Cosignature: slice(2, None),
-    Status: slice(1, 7),
-    RecoveryRequest: slice(2, 4),
-    RecoveryReply: slice(2, 7),
-}
-
-
-def encode_message(message: Message, link: int = LINK_VERSION) -> bytes:
-    """Return the message's canonical encoding in this version of the peer protocol.
-
-    Raises:
-        ValueError: That version cannot carry the message (``has_form``), which is a bug of the caller.
-    """
-    if not has_form(message, link):
-        raise ValueError(f"link version {link} cannot carry this {type(message).__name__}")
-    value = _message_value(message)
-    fields = _LINK_1_FIELDS.get(type(message)) if link == 1 else None
-    return codec.encode(value if fields is None else [value[0], *value[fields]])
+def encode_message(message: Message) -> bytes:
+    """Return the message's canonical encoding."""
+    return codec.encode(_message_value(message))
 
 
 def _message_value(message: Message) -> list[codec.Value]:  # noqa: C901, PLR0911, PLR0912 - one arm for each message type
@@ -212,19 +173,19 @@ def _message_value(message: Message) -> list[codec.Value]:  # noqa: C901, PLR091
             return [25, number, note]
 
 
-def decode_message(data: bytes, link: int = LINK_VERSION) -> Message:
-    """Decode a canonically encoded message of this link version.
+def decode_message(data: bytes) -> Message:
+    """Decode a canonically encoded message.
 
     Raises:
         DecodeError: over MESSAGE_BYTES_MAX, not canonical CBOR, or not one of the messages.
     """
     reader = ArrayReader.parse(data, "message", size_max=MESSAGE_BYTES_MAX)
-    message = _read_message(reader.uint("type"), reader, link)
+    message = _read_message(reader.uint("type"), reader)
     reader.end()
     return message
 
 
-def _read_message(type_: int, r: ArrayReader, link: int) -> Message:  # noqa: C901, PLR0911, PLR0912 - one arm for each message type
+def _read_message(type_: int, r: ArrayReader) -> Message:  # noqa: C901, PLR0911, PLR0912 - one arm for each message type
     match type_:
         case 1:
             return SignedProposal(read_proposal(r.array("proposal")), r.bytes("signature", exactly=SIGNATURE_BYTES))
@@ -245,9 +206,9 @@ def _read_message(type_: int, r: ArrayReader, link: int) -> Message:  # noqa: C9
         case 8:
             return RunRequest(r.uint("height"))
         case 9:
-            return _read_run(_read_proposals(r), r.array("certificate"), link)
+            return _read_run(_read_proposals(r), r.array("certificate"))
         case 10:
-            epoch = r.uint("epoch") if link > 1 else 1
+            epoch = r.uint("epoch")
             return Cosignature(
                 r.uint("size"),
                 r.bytes("root", exactly=32),
@@ -261,53 +222,45 @@ def _read_message(type_: int, r: ArrayReader, link: int) -> Message:  # noqa: C9
         case 11:
             epoch, view, finalized_view, height = r.uint("epoch"), r.uint("view"), r.uint("floor"), r.uint("height")
             size, published = r.uint("size"), r.uint("published")
-            clock = None if link == 1 or r.skip_null() else r.uint("clock")
-            participation = Participation.VOTES if link == 1 else _read_participation(r)
+            clock, participation = r.uint("clock"), _read_participation(r)
             return Status(epoch, view, finalized_view, height, size, published, clock, participation)
         case 12:
-            epoch = r.uint("epoch") if link > 1 else 1
+            epoch = r.uint("epoch")
             nonce, author = r.bytes("nonce", exactly=16), None if r.skip_null() else r.name("author")
-            return RecoveryRequest(nonce, author, epoch, r.uint("goal") if link > 1 else 0)
+            return RecoveryRequest(nonce, author, epoch, r.uint("goal"))
         case 13:
-            epoch, nonce = r.uint("epoch") if link > 1 else 1, r.bytes("nonce", exactly=16)
+            epoch, nonce = r.uint("epoch"), r.bytes("nonce", exactly=16)
             certificate = None if r.skip_null() else read_certificate(r.array("certificate"))
             final = None if r.skip_null() else read_certificate(r.array("final"))
             published = r.uint("published")
             tip = None if r.skip_null() else r.bytes("tip", most=HEADER_LEAF_BYTES_MAX)
-            own = None if link == 1 or r.skip_null() else _read_own(r.array("own"))
+            own = None if r.skip_null() else _read_own(r.array("own"))
             return RecoveryReply(nonce, certificate, final, published, tip, epoch, own)
         case 14:
             return CheckpointMessage(r.bytes("note", most=MESSAGE_BYTES_MAX))
         case 15:
             headers = r.array("headers", most=ANNOUNCED_MAX)
             return Announcement(tuple(headers.bytes("header", most=HEADER_LEAF_BYTES_MAX) for _ in range(headers.left)))
-        case _:
-            return _read_later_message(type_, r, link)
-
-
-def _read_later_message(type_: int, r: ArrayReader, link: int) -> Message:  # noqa: PLR0911 - one arm for each message type
-    """Read a message of a type that link version 1 lacks."""
-    match type_:
-        case 16 if link > 1:
+        case 16:
             return ChainRequest(r.uint("epoch"), r.uint("view"), r.bytes("digest", exactly=32))
-        case 17 if link > 1:
+        case 17:
             return Chain(_read_proposals(r))
-        case 18 if link > 1:
+        case 18:
             return NextMembers(r.uint("epoch"), _read_leaves(r))
-        case 19 if link > 1:
+        case 19:
             return NoteRequest(r.uint("size"))
-        case 20 if link > 1:
+        case 20:
             return _read_approved(r)
-        case 21 if link > 1:
+        case 21:
             return _read_readiness(r)
-        case 22 if link > 1:
+        case 22:
             proposal = read_proposal(r.array("proposal"), has_change=True)
             return SignedProposal(proposal, r.bytes("signature", exactly=SIGNATURE_BYTES), _read_support(r))
-        case 23 if link > 2:
+        case 23:
             return StoredTransitions(r.bytes("bits", most=LEAF_BYTES_MAX))
-        case 24 if link > 2:
+        case 24:
             return TransitionRequest(r.uint("number"))
-        case 25 if link > 2:
+        case 25:
             return TransitionCheckpoint(r.uint("number"), r.bytes("note", most=MESSAGE_BYTES_MAX))
         case _:
             raise DecodeError("WIRE-02", f"unknown message type {type_}")
@@ -352,9 +305,9 @@ def _read_proposals(r: ArrayReader) -> tuple[Proposal, ...]:
     return tuple(read_proposal(proposals.array("proposal")) for _ in range(proposals.left))
 
 
-def _read_run(proposals: tuple[Proposal, ...], proof: ArrayReader, link: int) -> FinalizedRun | EndingRun:
+def _read_run(proposals: tuple[Proposal, ...], proof: ArrayReader) -> FinalizedRun | EndingRun:
     """Read consecutive heights and their finality proof: a decision (two or five fields) or a certificate (six)."""
-    if link > 1 and proof.left in (2, 5):
+    if proof.left in (2, 5):
         return EndingRun(proposals, read_decision(proof))
     return FinalizedRun(proposals, read_certificate(proof))
 

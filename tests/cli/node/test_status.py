@@ -8,16 +8,16 @@ from glasslog_node.operations.status import NodeStatus, PeerStatus, State, statu
 
 def test_each_member_is_shown_with_its_software_and_the_versions_that_it_speaks() -> None:
     peers = (
-        PeerStatus("a", "validator", "DE", True, 7, 1.0, None, link=2, software="glasslog 0.2", rules=(1, 2)),
-        PeerStatus("b", "validator", "FR", True, 7, 1.0, None, link=1, rules=(1, 1)),
+        PeerStatus("a", "validator", "DE", True, 7, 1.0, None, link=3, software="glasslog 0.7", rules=(1, 3)),
+        PeerStatus("b", "validator", "FR", True, 7, 1.0, None, link=3, rules=(1, 1)),
         PeerStatus("c", "validator", "JP", False, None, None, "refused"),
     )
     status = NodeStatus("d", "validator", "BR", "net", "o", State.IDLE, 1, 9, 7, 20, bytes(32), 20, 0, peers)
     lines = describe_status(status_value(status))
     assert "epoch 1, rules version 1, view 9" in lines[1]
     assert lines[-3:] == [
-        "  a (validator, DE): connected, height 7, glasslog 0.2, link v2, rules v1-2",
-        "  b (validator, FR): connected, height 7, link v1, rules v1",
+        "  a (validator, DE): connected, height 7, glasslog 0.7, link v3, rules v1-3",
+        "  b (validator, FR): connected, height 7, link v3, rules v1",
         "  c (validator, JP): absent (refused)",
     ]
 

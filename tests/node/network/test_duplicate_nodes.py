@@ -1,4 +1,4 @@
-"""Members of older software, and two processes that use one member's keys, over real connections."""
+"""Members without a common link protocol, and two processes that use one member's keys, over real connections."""
 
 from __future__ import annotations
 
@@ -23,25 +23,15 @@ def second_process(town: Town, name: str) -> Libp2pTransport:
     return Libp2pTransport(name, seed_of(name), Endpoint("127.0.0.1", 0), members, genesis_hash=GENESIS, waits=QUICK)
 
 
-async def echo(transport: Libp2pTransport, peer: str) -> MessageReceived:
-    transport.send([peer], b"echo")
-    return await next_event(transport, MessageReceived, peer=peer)
-
-
-@pytest.mark.parametrize("dials", ["old", "new"])
-def test_members_that_know_only_link_1_link_in_it_whoever_dials(dials: str) -> None:
+@pytest.mark.parametrize("dials", ["a", "b"])
+def test_member_with_another_link_protocol_is_refused_with_a_reason(dials: str) -> None:
     async def test() -> None:
-        town = Town("a", "old")
-        a = town.transport("a", unknown=("old",) if dials == "old" else ())
-        with town.child("old", unknown=("a",) if dials == "new" else (), newest_link=1) as old:
+        town = Town("a", "b")
+        a = town.transport("a", unknown=("b",) if dials == "b" else (), waits=replace(QUICK, hello=1.0))
+        with town.child("b", unknown=("a",) if dials == "a" else (), link_protocol="/glasslog/link/2"):
             async with running(a):
-                await next_event(a, PeerConnected, peer="old")
-                await old.wait_for(event="connected", peer="a")
-                assert (await echo(a, "old")).link == 1
-                assert a.links == {"old": 1}
-                state = a.peers()["old"]
-                assert (state.link, state.software, state.rules) == (1, None, (1, 1))
-                assert state.last_error is None
+                await until(lambda: "/glasslog/link/3" in (a.peers()["b"].last_error or ""), "a reason for b")
+                assert not a.links
 
     run(test)
 
@@ -60,7 +50,7 @@ def test_second_process_is_refused_and_told_while_the_first_one_answers() -> Non
                     for _ in range(2):  # it is told again at each attempt
                         await next_event(second, DuplicateReported, peer="a")
                     told = second.peers()["a"]
-                    assert (told.connected, second.links) == (False, {})
+                    assert (told.connected, second.links) == (False, set())
                     assert "TWIN-01 a has a link with another process" in (told.last_error or "")
                     state = a.peers()["b"]
                     assert (state.connected, state.last_error) == (True, None)
@@ -108,23 +98,5 @@ def test_member_that_lost_its_power_comes_back_within_seconds() -> None:
                     await next_event(a, PeerConnected, peer="b")
                     await next_event(again, PeerConnected, peer="a")
                     assert a.peers()["b"].twin_refused_at is None
-
-    run(test)
-
-
-def test_second_process_of_older_software_does_not_displace_the_first() -> None:
-    async def test() -> None:
-        town = Town("a", "b")
-        a, first = town.transport("a", unknown=("b",)), second_process(town, "b")
-        async with running(a, first):
-            await next_event(a, PeerConnected, peer="b")
-            await next_event(first, PeerConnected, peer="a")
-            with town.child("b", newest_link=1) as second:
-                lost = await second.wait_for(event="lost", peer="a")
-                # TCP says the latter where something of the second was still on its way.
-                assert lost["reason"] in {"closed by the peer", "connection broken"}
-                await until(lambda: a.peers()["b"].twin_refused_at is not None, "the refusal is noted")
-                first.send(["a"], b"still here")
-                assert (await next_event(a, MessageReceived)).data == b"still here"
 
     run(test)

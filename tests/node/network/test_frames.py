@@ -8,7 +8,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from glasslog.consensus.messages import LINK_VERSIONS
 from glasslog.errors import AdmissionError, DecodeError
 from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog_node.network.frames import FRAME_BYTES_MAX, FrameReader, frame_header, join_payloads, split_payloads
@@ -115,28 +114,25 @@ _speakers = (
 )
 _rules = st.tuples(st.integers(1, 65_535), st.integers(1, 65_535)).map(lambda both: (min(both), max(both)))
 _software = st.text(st.characters(min_codepoint=0x20, max_codepoint=0x7E), max_size=255)
-hellos = st.one_of(
-    st.builds(Hello, *_speakers, st.just(2), _rules, _software),
-    st.builds(Hello, *_speakers, st.just(1), st.just((1, 1))),
-)
+hellos = st.builds(Hello, *_speakers, _rules, _software)
 
 
 @given(hellos)
 def test_hello_decodes_to_what_was_encoded(hello: Hello) -> None:
     data = hello.encode()
-    assert decode_hello(data, hello.link) == hello
+    assert decode_hello(data) == hello
     read = 0
     while read < len(data):  # as it is read: never more than there is, and always some more
-        size = hello_size(data[:read], hello.link)
+        size = hello_size(data[:read])
         assert read < size <= len(data)
         read = size
-    assert hello_size(data, hello.link) == len(data)
+    assert hello_size(data) == len(data)
 
 
-@given(st.binary(max_size=200), st.sampled_from(LINK_VERSIONS))
-def test_decode_hello_refuses_anything_else(data: bytes, link: int) -> None:
+@given(st.binary(max_size=200))
+def test_decode_hello_refuses_anything_else(data: bytes) -> None:
     with pytest.raises(DecodeError, match="LINK-01"):
-        decode_hello(data, link)
+        decode_hello(data)
 
 
 @given(hellos, st.integers(0, 400))
@@ -144,7 +140,7 @@ def test_decode_hello_refuses_wrong_length(hello: Hello, cut: int) -> None:
     data = hello.encode()
     for wrong in (data[: min(cut, len(data) - 1)], data + b"x"):
         with pytest.raises(DecodeError, match="LINK-01"):
-            decode_hello(wrong, hello.link)
+            decode_hello(wrong)
 
 
 @pytest.mark.parametrize(
@@ -157,16 +153,16 @@ def test_decode_hello_refuses_wrong_length(hello: Hello, cut: int) -> None:
 )
 def test_decode_hello_refuses_no_rules_and_what_a_terminal_would_obey(hello: Hello) -> None:
     with pytest.raises(DecodeError, match="LINK-01"):
-        decode_hello(hello.encode(), hello.link)
+        decode_hello(hello.encode())
 
 
-def test_hello_of_a_released_member_is_read() -> None:
-    """Bytes that software of link version 1 sends, field by field; a link of version 2 does not take them."""
-    data = b"glasslog" + b"\0\1" + b"g" * 32 + b"r" * 16 + b"\5" + b"lab-a"
-    assert decode_hello(data, 1) == Hello(b"g" * 32, "lab-a", b"r" * 16, 1, (1, 1), "")
-    assert Hello(b"g" * 32, "lab-a", b"r" * 16, 1).encode() == data
-    with pytest.raises(DecodeError, match="LINK-02"):
-        decode_hello(data, 2)
+def test_hello_has_the_specified_bytes_and_no_other_version_is_read() -> None:
+    hello = Hello(b"g" * 32, "lab-a", b"r" * 16, (1, 3), "glasslog")
+    after_version = b"g" * 32 + b"r" * 16 + b"\5lab-a" + b"\0\1\0\3" + b"\x08glasslog"
+    assert hello.encode() == b"glasslog\0\3" + after_version
+    for version in (b"\0\1", b"\0\2", b"\0\4"):
+        with pytest.raises(DecodeError, match="LINK-02"):
+            decode_hello(b"glasslog" + version + after_version)
 
 
 def test_hello_check_says_what_differs() -> None:

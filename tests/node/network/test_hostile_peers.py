@@ -75,7 +75,7 @@ async def scene() -> AsyncIterator[Scene]:
 
 async def joined(connection: MemberConnection, victim: str = "victim") -> Any:
     """Become an established member as the protocol has it."""
-    stream, _ = await connection.link_stream()
+    stream = await connection.link_stream()
     await exchange_hello(stream, Hello(GENESIS, "mallory", os.urandom(RUN_BYTES)), peer=victim)
     await exchange_verdicts(stream, peer=victim)
     return stream
@@ -102,7 +102,7 @@ def on_link(data: bytes) -> Attack:
 
 def instead_of_hello(data: bytes) -> Attack:
     async def act(connection: MemberConnection) -> None:
-        stream, _ = await connection.link_stream()
+        stream = await connection.link_stream()
         await stream.send_all(data)
         await connection.yamux.ended.wait()
 
@@ -155,7 +155,7 @@ ENDING_ATTACKS: dict[str, Callable[[], Attack]] = {
     "no hello": lambda: instead_of_hello(NOISE),
     "hello of another network": lambda: instead_of_hello(Hello(bytes(32), "mallory", bytes(RUN_BYTES)).encode()),
     "hello of another version than agreed": lambda: instead_of_hello(
-        Hello(GENESIS, "mallory", bytes(RUN_BYTES), link=1).encode()
+        Hello(GENESIS, "mallory", bytes(RUN_BYTES)).encode().replace(b"glasslog\0\3", b"glasslog\0\2")
     ),
     "hello under another name": lambda: instead_of_hello(Hello(GENESIS, "honest", bytes(RUN_BYTES)).encode()),
 }
@@ -222,7 +222,7 @@ async def odd_negotiation(connection: MemberConnection) -> None:
         stream = await connection.yamux.open_stream()
         await stream.send_all(data)
         await stream.finish()
-    second, _ = await connection.negotiate(["/glasslog/link/1"])
+    second, _ = await connection.negotiate(["/glasslog/link/3"])
     with pytest.raises(StreamEnded, match="reset by the peer"):
         await second.receive_some()
     assert connection.yamux.reason is None

@@ -1,5 +1,6 @@
 """An unverified, expired or replaced network key never speaks as a member (Y13, RC2)."""
 
+import time
 from contextlib import asynccontextmanager
 from dataclasses import replace
 
@@ -58,7 +59,9 @@ class Scene:
     async def identify(self, runtime, peer, height):
         """Return the name under which the replica hears a peer."""
         await next_event(peer, PeerConnected)
-        peer.send([self.node.name], encode_message(status := Status(2, 1, 1, height, 1, 1)))
+        peer.send(
+            [self.node.name], encode_message(status := Status(2, 1, 1, height, 1, 1, clock=time.time_ns() // 1_000_000))
+        )
         heard = runtime.replica.peers.statuses
         await until(lambda: status in heard.values(), "the status arrives")
         return next(name for name in heard if heard[name] == status)

@@ -23,7 +23,7 @@ from node.memory_transport import MemoryHub
 from node.network.test_hostile_peers import announcement, joined, rpc
 from node.network_rig import QUICK, Town, next_event, public_key_of, run, running, seed_of, until
 
-STATUS = Status(1, 1, 0, 7, 9, 0)
+STATUS = Status(1, 1, 0, 7, 9, 0, clock=0)
 BODY = BlockBody(bytes(300), bytes(1 << 20))
 LAB = "lab-1.example"
 

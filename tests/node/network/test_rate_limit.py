@@ -35,7 +35,7 @@ MEMBERS = 40
 QUORUM = 27
 HEIGHTS_A_SECOND = 8
 VOTE = Vote(1, 9, VoteKind.FINALIZE, bytes(32), 39, bytes(64))
-STATUS = Status(1, 9, 8, 8, 1 << 20, 1 << 20)
+STATUS = Status(1, 9, 8, 8, 1 << 20, 1 << 20, clock=1 << 40)
 ADVANCE = tuple(Ref(f"lab-{number:02}.example", 1 << 20, bytes(32)) for number in range(MEMBERS))
 PROPOSAL = SignedProposal(Proposal(1, 9, 9, 8, bytes(32), 1 << 40, ADVANCE, 1 << 20, bytes(32)), bytes(64))
 CERTIFICATE = Certificate(1, 9, VoteKind.FINALIZE, bytes(32), tuple(range(QUORUM)), (bytes(64),) * QUORUM)

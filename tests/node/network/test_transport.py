@@ -111,10 +111,8 @@ def test_control_overtakes_bulk(kind: Kind) -> None:
 def test_links_name_who_is_connected_and_in_which_version(kind: Kind) -> None:
     async def test() -> None:
         async with connected(kind, "a", "b") as (a, b):
-            assert (a.links, b.links) == ({"b": 3}, {"a": 3})
+            assert (a.links, b.links) == ({"b"}, {"a"})
             assert a.peers()["b"].link == 3
-            a.send(["b"], b"x")
-            assert (await next_event(b, MessageReceived)).link == 3
 
     run(test)
 

@@ -62,7 +62,7 @@ def hear(runtime: Runtime, testnet: testnets.Testnet, count: int, height: int, *
     others = [node.name for node in testnet.validators if node.name != runtime.name][:count]
     for place, name in enumerate(others):
         standing = Participation.LOST if place in lost else Participation.VOTES
-        runtime.replica.peers.heard(name, Status(1, 1, 0, height, 6, 0, None, standing))
+        runtime.replica.peers.heard(name, Status(1, 1, 0, height, 6, 0, runtime.replica.now.wall, standing))
 
 
 @pytest.mark.extended
@@ -252,10 +252,10 @@ async def test_a_member_that_runs_other_software_is_not_to_be_started(
         view._began_at -= views._STARTING_SECONDS
         (cause,) = view.status().causes
         assert cause.next_step == "start them"
-        refused = PeerState(False, 0, 0, 0, None, "does not speak /glasslog/link/2", twin_refused_at=time.time())
+        refused = PeerState(False, 0, 0, 0, None, "does not speak /glasslog/link/3", twin_refused_at=time.time())
         monkeypatch.setattr(nodes[name].transport, "peers", lambda: {other: refused})
         cause, twin = view.status().causes
-        assert cause.fact.endswith(f"; {other} does not speak /glasslog/link/2")
+        assert cause.fact.endswith(f"; {other} does not speak /glasslog/link/3")
         assert cause.next_step == "run the same release with the same genesis on every node"
         assert (twin.code, twin.blocks) == ("TWIN-01", False)
         assert other in twin.fact
@@ -270,7 +270,7 @@ async def test_who_has_caught_up_is_not_ready_before_it_has_a_checkpoint_to_read
         size, view = await publish(runtime, 1), HealthMonitor(runtime)
         height = runtime.replica.branches.state.height
         for node in testnet.validators:
-            runtime.replica.peers.heard(node.name, Status(1, 1, 0, height, size, size))
+            runtime.replica.peers.heard(node.name, Status(1, 1, 0, height, size, size, runtime.replica.now.wall))
         assert view.status().unready is None
         runtime.replica.publication.published = None
         assert codes(view.status()) == ["LAG-01"]

@@ -76,7 +76,7 @@ async def test_validator_comes_back_from_another_ones_copy(testnet: testnets.Tes
         linked = status | {"peers": [peer | {"connected": True} for peer in status["peers"]]}
         assert describe_recovery(linked)[-1].startswith("Next: wait. ")
         for other in testnet.validators[2:]:
-            lost = Status(1, 1, 0, 0, 6, 0, None, Participation.LOST)
+            lost = Status(1, 1, 0, 0, 6, 0, nodes[victim.name].replica.now.wall, Participation.LOST)
             nodes[victim.name].replica.peers.heard(other.name, lost)
         assert f"QUORUM-03 {victim.name}, {testnet.validators[2].name}, " in say(view)
         for other in testnet.validators[2:]:

@@ -46,7 +46,7 @@ def behind() -> Bench:
     """A replica that knows the last height's certificate, and nothing of what leads up to it."""
     bench = Bench()
     for peer in ("v1", "v2", "v3"):
-        bench.hear(peer, Status(1, 11, 10, 10, HEIGHTS[-1].size, 0))
+        bench.hear(peer, Status(1, 11, 10, 10, HEIGHTS[-1].size, 0, clock=bench.now.wall))
     bench.hear("v1", last_certificate())
     return bench
 

@@ -23,7 +23,7 @@ from glasslog.consensus.messages import (
 from glasslog.consensus.peer_state import PeerTracker
 from glasslog.errors import AdmissionError
 from glasslog.rule_versions import EpochRules, Rules
-from support.replica_harness import GENESIS_HASH, ONE, TWO, Bench, body, certify, decide, own_kinds
+from support.replica_harness import GENESIS_HASH, ONE, TWO, WALL, Bench, body, certify, decide, own_kinds
 from system.simulation.suite import make_block
 
 TIMING = Timing()
@@ -64,7 +64,7 @@ def test_empty_run_or_one_that_ends_before_its_certificate_is_refused() -> None:
 
 
 def status(height: int) -> Status:
-    return Status(1, height, height, height, 6 + height, 0)
+    return Status(1, height, height, height, 6 + height, 0, clock=WALL)
 
 
 def asked_for_runs(effects):

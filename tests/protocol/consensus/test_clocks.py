@@ -135,10 +135,10 @@ def test_who_hears_nobody_cosigns_nothing_however_long_that_lasts() -> None:
     assert [effect for effect in effects if isinstance(effect, Cosign)] == []
 
 
-def test_old_software_that_says_nothing_of_its_clock_stops_nobody() -> None:
+def test_own_clock_is_backed_only_by_a_peer_that_agrees() -> None:
     clocks, now = Clocks(1), Now(0, TRUE)
     assert not clocks.is_backed(now)
-    clocks.heard(1, None, now)
+    clocks.heard(1, TRUE, now)
     assert clocks.is_backed(now)
     assert clocks.common(now) == TRUE
     clocks.heard(1, TRUE + HOUR, now)

@@ -173,12 +173,11 @@ def test_blocks_of_one_step_get_one_have() -> None:
 # --- notes ------------------------------------------------------------------------------------------
 
 
-def test_note_goes_to_who_asks_and_to_software_that_cannot_ask() -> None:
+def test_checkpoint_goes_only_to_who_asks() -> None:
     bench = published(Bench())
     size, behind = bench.replica.publication.published_size, Status(1, 2, 1, 1, 0, 0, clock=WALL)
     assert receivers(bench.hear("lab", behind, NoteRequest(size)), CheckpointMessage) == []
     assert receivers(bench.hear("lab", NoteRequest(size - 1)), CheckpointMessage) == ["lab"]
-    assert receivers(bench.hear("lab", replace(behind, clock=None)), CheckpointMessage) == ["lab"]
 
 
 def test_missed_note_is_asked_of_one_peer_and_then_of_another() -> None:

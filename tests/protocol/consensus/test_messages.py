@@ -19,40 +19,30 @@ from glasslog.limits import (
     RUN_HEIGHTS_MAX,
     VALIDATORS_MAX,
 )
-from support.wire_values import as_link_1_has_it, certificates, messages, mutations, proposals, said
+from support.wire_values import certificates, messages, mutations, proposals
 
 BIG = (1 << 64) - 1
 H = bytes(32)
 S = bytes(64)
 
 
-@given(said)
-def test_decode_message_returns_what_was_encoded(what: tuple[m.Message, int]) -> None:
-    message, link = what
-    data = wire.encode_message(message, link)
-    again = wire.decode_message(data, link)
+@given(messages)
+def test_decode_message_returns_what_was_encoded(message: m.Message) -> None:
+    data = wire.encode_message(message)
+    again = wire.decode_message(data)
     assert again == message
     assert type(again) is type(message)
-    assert wire.encode_message(again, link) == data
+    assert wire.encode_message(again) == data
 
 
 @pytest.mark.extended
-@given(said.flatmap(lambda what: mutations(wire.encode_message(*what))), st.sampled_from(m.LINK_VERSIONS))
-def test_every_accepted_message_encodes_to_itself(data: bytes, link: int) -> None:
+@given(messages.map(wire.encode_message).flatmap(mutations))
+def test_every_accepted_message_encodes_to_itself(data: bytes) -> None:
     try:
-        message = wire.decode_message(data, link)
+        message = wire.decode_message(data)
     except DecodeError:
         return
-    assert wire.encode_message(message, link) == data
-
-
-@given(messages)
-def test_link_1_gets_all_of_a_message_that_it_has_fields_for_or_nothing(message: m.Message) -> None:
-    if wire.has_form(message, 1):
-        assert wire.decode_message(wire.encode_message(message, 1), 1) == as_link_1_has_it(message)
-    else:
-        with pytest.raises(ValueError, match="cannot carry"):
-            wire.encode_message(message, 1)
+    assert wire.encode_message(message) == data
 
 
 _AT_ONE_VIEW = m.Certificate(1, 2, m.VoteKind.NULLIFY, b"", (0,), (S,))
@@ -60,43 +50,31 @@ _ITS_VALUE: codec.Value = [1, 2, 2, b"", [0], [S]]
 
 
 @pytest.mark.parametrize(
-    ("message", "form_1", "form_2"),
+    ("message", "form"),
     [
         (
             m.Cosignature(1, H, 2, S, S, bytes(2420), 3),
-            [10, 1, H, 2, S, S, bytes(2420), 3],
             [10, 1, 1, H, 2, S, S, bytes(2420), 3],
         ),
         (
             m.Status(1, 2, 3, 4, 5, 6, 7, m.Participation.DRAINS),
-            [11, 1, 2, 3, 4, 5, 6],
             [11, 1, 2, 3, 4, 5, 6, 7, 1],
         ),
-        (m.RecoveryRequest(H[:16], "lab", 1, 9), [12, H[:16], "lab"], [12, 1, H[:16], "lab", 9]),
+        (m.RecoveryRequest(H[:16], "lab", 1, 9), [12, 1, H[:16], "lab", 9]),
         (
             m.RecoveryReply(H[:16], _AT_ONE_VIEW, None, 5, b"tip", 1, m.Vote(1, 2, m.VoteKind.NULLIFY, b"", 3, S)),
-            [13, H[:16], _ITS_VALUE, None, 5, b"tip"],
             [13, 1, H[:16], _ITS_VALUE, None, 5, b"tip", [2, 1, 2, 2, b"", 3, S]],
         ),
     ],
     ids=["cosignature", "status", "recovery request", "recovery reply"],
 )
-def test_the_forms_that_differ_between_links(message: m.Message, form_1: codec.Value, form_2: codec.Value) -> None:
-    """And each version takes its own form alone."""
-    for link, form, other in ((1, form_1, 2), (2, form_2, 1)):
-        assert wire.encode_message(message, link) == codec.encode(form)
-        with pytest.raises(DecodeError, match="WIRE-01"):
-            wire.decode_message(codec.encode(form), other)
+def test_messages_have_the_specified_fields(message: m.Message, form: codec.Value) -> None:
+    assert wire.encode_message(message) == codec.encode(form)
 
 
-def test_a_later_epoch_has_no_form_in_link_1_where_it_would_read_as_the_first() -> None:
-    later: list[m.Message] = [
-        m.Cosignature(1, H, 2, S, S, bytes(2420), 3, epoch=2),
-        m.RecoveryRequest(H[:16], None, epoch=2),
-        m.RecoveryReply(H[:16], None, None, 0, None, epoch=2),
-    ]
-    assert [wire.has_form(message, 1) for message in later] == [False] * 3
-    assert all(wire.has_form(message, 2) for message in later)
+def test_status_without_a_clock_is_refused() -> None:
+    with pytest.raises(DecodeError, match="clock"):
+        wire.decode_message(codec.encode([11, 1, 2, 3, 4, 5, 6, None, 0]))
 
 
 _garbage: st.SearchStrategy[codec.Value] = st.recursive(

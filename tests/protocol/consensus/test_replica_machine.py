@@ -341,7 +341,7 @@ class ReplicaMachine(RuleBasedStateMachine):
     def question_arrives(self, peer: str, view: int, height: int, pick: int) -> None:
         view = self.near(view)
         questions: list[Message] = [
-            Status(1, view, max(view - 1, 0), height, 6 + height, 0),
+            Status(1, view, max(view - 1, 0), height, 6 + height, 0, clock=WALL + self.clock),
             RunRequest(height),
             CertificateRequest(1, (view, view + 1)),
             RecoveryRequest(bytes(16), None if pick % 2 else peer),

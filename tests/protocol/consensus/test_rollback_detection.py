@@ -9,11 +9,11 @@ import pytest
 from glasslog.consensus.effects import Effect, PeerDown, PeerMisbehaved, PeerUp, Persist, RollbackDetected, StateLost
 from glasslog.consensus.messages import RecoveryRequest, Status, Vote, VoteKind
 from glasslog.consensus.replica import Replica
-from support.replica_harness import ONE, TIMING, Bench, body, certify, own_kinds, sent, vote
+from support.replica_harness import ONE, TIMING, WALL, Bench, body, certify, own_kinds, sent, vote
 from system.simulation.node import copy_durable
 
 N, Z, F = VoteKind.NOTARIZE, VoteKind.NULLIFY, VoteKind.FINALIZE
-STATUS = Status(1, 0, 0, 0, 0, 0)
+STATUS = Status(1, 0, 0, 0, 0, 0, clock=WALL)
 DIGEST = b"d" * 32
 
 

@@ -8,8 +8,6 @@ from glasslog.consensus.durable_state import Epoch
 from glasslog.consensus.effects import PeerMisbehaved, PeerUp, Send
 from glasslog.consensus.messages import Status, StoredTransitions, TransitionCheckpoint, TransitionRequest
 from glasslog.consensus.transition_sync import REPEAT_MS
-from glasslog.consensus.wire import decode_message, encode_message, has_form
-from glasslog.errors import DecodeError
 from support.replica_harness import NETWORK, PRESENT, Bench, records, sent
 from system.simulation.suite import CheapNotes
 
@@ -97,14 +95,6 @@ def test_wrong_checkpoint_is_rejected(fault):
     effects = in_epoch_4("v0").hear("v1", TransitionCheckpoint(1, WRONG[fault]))
     assert records(effects) == []
     assert [effect.peer for effect in effects if isinstance(effect, PeerMisbehaved)] == ["v1"]
-
-
-@pytest.mark.parametrize("link", [1, 2])
-def test_older_links_carry_none_of_the_messages(link):
-    for message in MESSAGES:
-        assert not has_form(message, link)
-        with pytest.raises(DecodeError, match="WIRE-02"):
-            decode_message(encode_message(message), link)
 
 
 def test_cosignatures_of_other_roots_at_the_start_of_the_epoch_do_not_accumulate():

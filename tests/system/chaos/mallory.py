@@ -169,7 +169,7 @@ class Mallory:
         from glasslog_node.network.yamux import StreamEnded
 
         async def act(connection: MemberConnection) -> None:
-            stream, _ = await connection.link_stream()
+            stream = await connection.link_stream()
             await exchange_hello(stream, Hello(self.genesis_hash, self.name, os.urandom(RUN_BYTES)), peer=victim.name)
             await exchange_verdicts(stream, peer=victim.name)
             try:

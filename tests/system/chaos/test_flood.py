@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import replace
@@ -49,7 +50,7 @@ def questions(_number: int, author: str) -> list[Message]:
 
 
 def statuses(number: int, _author: str) -> list[Message]:
-    return [Status(1, 1, 1, number % 20, number % 20, 0)] * 4
+    return [Status(1, 1, 1, number % 20, number % 20, 0, clock=time.time_ns() // 1_000_000)] * 4
 
 
 def forged_votes(number: int, _author: str) -> list[Message]:

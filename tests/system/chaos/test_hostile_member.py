@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import time
 from collections import Counter
 from functools import partial
 from pathlib import Path
@@ -90,7 +91,7 @@ async def flood(mallory: Mallory, author: str) -> None:
             mallory.say(RunRequest(height))
             mallory.say(BlockRequest(author, 1, 64, bytes(32)))
             mallory.say(CertificateRequest(1, tuple(range(1, 129))))
-            mallory.say(Status(1, 1, 1, height, height, 0))
+            mallory.say(Status(1, 1, 1, height, height, 0, clock=time.time_ns() // 1_000_000))
         await mallory.said()
 
 
@@ -111,7 +112,7 @@ def test_lying_babbling_flooding_member_harms_nobody_and_is_named(tmp_path: Path
                     for block in replayed_blocks(fleet):
                         mallory.say(block, Lane.BULK)
                     await wait_for_growth(fleet, nodes)
-                    boast = Status(1, 1, 1, 1 << 62, 1 << 62, 0)
+                    boast = Status(1, 1, 1, 1 << 62, 1 << 62, 0, clock=time.time_ns() // 1_000_000)
                     for node in nodes:
                         await until("the boast is heard", partial(has_heard, fleet, node, mallory, boast))
                         assert (await status_of(fleet, node))["state"] in {"finalizing", "idle", "waiting"}

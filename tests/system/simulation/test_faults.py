@@ -168,7 +168,7 @@ def test_stopped_node_takes_nothing_in_until_it_goes_on_and_then_everything_in_o
     run_until(cluster, 50)
     node.backlog = []
     for height in (3, 1, 2):
-        cluster.send("v1", "v0", Status(1, 1, 0, height, 7, 0))
+        cluster.send("v1", "v0", Status(1, 1, 0, height, 7, 0, clock=node.replica.now.wall))
         run_until(cluster, cluster.now + 20)
     assert [line for line in transcript.lines if "<- v1: status" in line] == []
     cluster.weather.resume(node, node.life)

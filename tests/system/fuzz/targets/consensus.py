@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from functools import cache, partial
+from functools import cache
 from random import Random
 
 from glasslog.consensus import messages as m
@@ -25,14 +25,10 @@ from system.simulation.suite import CheapNotes, signer, verify
 WALL = 10_000_000
 
 
-def run_message(data: bytes, link: int = m.LINK_VERSION) -> None:
-    message = wire.decode_message(data, link)
+def run_message(data: bytes) -> None:
+    message = wire.decode_message(data)
     with accepted():
-        assert wire.encode_message(message, link) == data, "accepted, and encoded otherwise"
-
-
-def _link_1_seeds() -> list[bytes]:
-    return [wire.encode_message(message, 1) for message in specimens.messages() if wire.has_form(message, 1)]
+        assert wire.encode_message(message) == data, "accepted, and encoded otherwise"
 
 
 def run_certificate(data: bytes) -> None:
@@ -174,7 +170,6 @@ def _note_seeds() -> list[bytes]:
 
 TARGETS = (
     Target("message", run_message, specimens.message_bytes, mutators=(mutate_cbor,), weight=2),
-    Target("message-link-1", partial(run_message, link=1), _link_1_seeds, mutators=(mutate_cbor,)),
     Target("certificate", run_certificate, _certificate_seeds, mutators=(mutate_cbor,)),
     Target("proposal", run_proposal, _proposal_seeds, mutators=(mutate_cbor,)),
     Target(

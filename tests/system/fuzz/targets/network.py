@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Coroutine, Iterator
-from dataclasses import replace
 from functools import cache
 from typing import Any, TypeVar, cast
 
@@ -91,9 +90,8 @@ def _frames(*messages: bytes) -> bytes:
 
 
 def run_hello(data: bytes) -> None:
-    link = {b"\x00\x01": 1, b"\x00\x02": 2}.get(data[8:10], 3)
-    assert hello_size(data, link) >= 59
-    hello = decode_hello(data, link)
+    assert hello_size(data) >= 59
+    hello = decode_hello(data)
     assert hello.encode() == data, "accepted, and written otherwise"
 
 
@@ -347,7 +345,7 @@ TARGETS = (
         size_max=1_024,
         weight=3,
     ),
-    Target("hello", run_hello, lambda: [replace(OWN, link=link).encode() for link in (1, 2, 3)], size_max=128),
+    Target("hello", run_hello, lambda: [OWN.encode()], size_max=128),
     Target("verdict", run_verdict, lambda: [b"\x05\x00rest", b"\x05\x00"], size_max=64),
     Target(
         "hello-exchange",

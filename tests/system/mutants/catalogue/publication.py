@@ -82,7 +82,7 @@ MUTANTS = (
     Mutant(
         "cosigns by its own clock where nobody is heard",
         "O7",
-        (Edit(PEER_STATE, "return beside + mute > self.faults", "return True"),),
+        (Edit(PEER_STATE, "return beside > self.faults", "return True"),),
         ("failed",),
         test="tests/protocol/consensus/test_clocks.py::test_who_hears_nobody_cosigns_nothing_however_long_that_lasts",
         needs="a start beside nobody with a clock that is fast, and later no validator to spare: one seed in thousands",

@@ -31,7 +31,7 @@ class Dating(Equivocating):
 
     def recipients(self, message: Message, peers: Sequence[str]) -> Iterable[str]:
         match message:
-            case Status(clock=int(clock)):
+            case Status(clock=clock):
                 self._way = self.cluster.random.choice((-1, 1))
                 lie = self.cluster.random.choice((TOLERATED - 1_000, TOLERATED, 2 * TOLERATED, MONTH))
                 self.did("dating: lies about its clock")

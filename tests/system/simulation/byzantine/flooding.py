@@ -73,7 +73,7 @@ class Flooding(Byzantine):
             CertificateRequest(1, tuple(range(max(0, view - 64), view + 64))),
             RunRequest(1),
             RecoveryRequest(made_up.hash[:16], None),
-            Status(1, VIEW_MAX, VIEW_MAX, VIEW_MAX, VIEW_MAX, VIEW_MAX),
+            Status(1, VIEW_MAX, VIEW_MAX, VIEW_MAX, VIEW_MAX, VIEW_MAX, clock=self.node.replica.now.wall),
         ]
 
     def _block(self) -> list[Message]:
