@@ -47,7 +47,6 @@ pytest_plugins = [
     "support.printed_advice",
     "support.shared_network",
     "support.tiers",
-    "support.changed_tests",
     "support.scheduling",
     "support.extended_parts",
     "support.forked_processes",

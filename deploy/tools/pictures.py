@@ -28,7 +28,6 @@ def draw_diagrams() -> dict[Path, str]:
     return {
         IMAGES / "architecture.svg": diagrams.draw_architecture(),
         IMAGES / "attestation-path.svg": diagrams.draw_attestation_path(),
-        IMAGES / "core-and-parts.svg": diagrams.draw_core_and_parts(),
         IMAGES / "watermark-timeline.svg": diagrams.draw_watermark_timeline(),
     }
 

@@ -1,11 +1,9 @@
-"""`pin` of a safetensors folder loads no optional part but those for fingerprints and model cards."""
+"""`pin` of a safetensors folder loads the code for fingerprints and model cards, and none for runs or datasets."""
 
 import json
 import os
 import subprocess
 import sys
-
-from parts import CORE, find_part
 
 from support.fingerprint_models import make_model, save
 from support.single_operator import init_log
@@ -18,8 +16,20 @@ status = run(["pin", "model", "--source", "https://models.example/model", "--jso
 print(json.dumps([name for name in sys.modules if name.startswith("glasslog")]))
 sys.exit(status)
 """
-# Python runs a package's `__init__.py` for any module in it, and the core has modules in this one.
-SHARED_PACKAGES = {"glasslog.sealing"}
+UNUSED_PACKAGES = (
+    "glasslog.custody",
+    "glasslog.detection.overlap",
+    "glasslog.detection.watermark",
+    "glasslog.records",
+    "glasslog.report",
+    "glasslog_artifacts.datasets",
+    "glasslog_explorer",
+    "glasslog_kernel",
+    "glasslog_lab.derivation",
+    "glasslog_lab.recorder",
+    "glasslog_lab.sealing",
+    "glasslog_trials",
+)
 
 
 def test_pin_loads_nothing_of_runs_or_datasets(tmp_path):
@@ -37,7 +47,7 @@ def test_pin_loads_nothing_of_runs_or_datasets(tmp_path):
         check=False,
     )
     assert done.returncode == 0, done.stderr
-    loaded = set(json.loads(done.stdout.splitlines()[-1])) - SHARED_PACKAGES
-    parts = {name: find_part(name) for name in loaded}
-    assert [name for name, part in parts.items() if part not in (CORE, "fingerprints", "formats")] == []
-    assert {"fingerprints", "formats"} <= set(parts.values()), "the pin took no fingerprint, or read no card"
+    loaded = json.loads(done.stdout.splitlines()[-1])
+    assert [package for package in UNUSED_PACKAGES if package in loaded] == []
+    assert "glasslog_lab.detection.fingerprint" in loaded, "the pin took no fingerprint"
+    assert "glasslog_lab.formats" in loaded, "the pin read no card"

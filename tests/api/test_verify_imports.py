@@ -9,7 +9,6 @@ from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
-from parts import CORE, find_part
 
 import glasslog
 from glasslog.bundle.builder import make_dated_bundle
@@ -52,11 +51,6 @@ def published(tmp_path, monkeypatch):
     (model / "glasslog.proof").write_bytes(ModelProof(statement_id(statements[-1]), bundles).encode())
 
 
-def is_package(module):
-    """Return whether a module is only a package's `__init__.py`, which importing anything inside it loads."""
-    return find_spec(module).submodule_search_locations is not None
-
-
 def test_total_of_the_offline_modules_is_within_its_limit():
     """The list of names alone would let the trusted base grow without bound, as long as no module is added."""
     trees = [ast.parse(Path(find_spec(name).origin).read_bytes()) for name in ALLOWED["offline"]]
@@ -73,7 +67,6 @@ def test_verifying_a_safetensors_model_imports_only_the_listed_modules(log):
     ours = {name for name in imported if name.startswith("glasslog")}
     packages = {name.partition(".")[0] for name in imported - ours} - sys.stdlib_module_names
     assert ours == {*ALLOWED["offline"], *(ALLOWED["with_log"] if log else ())}
-    assert {find_part(name) for name in ours if not is_package(name)} == {CORE}
     assert {name for name in packages if not name.startswith("_")} <= set(ALLOWED["packages"])
 
 

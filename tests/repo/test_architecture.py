@@ -1,6 +1,6 @@
 """The layers hold: protocol/ is pure, low layers never import high ones, node and lab never meet.
 
-The contracts themselves stand in pyproject.toml, under ``tool.importlinter``. A contract that names a module
+The contracts themselves are in deploy/tools/import-contracts.toml. A contract that names a module
 which does not exist fails too.
 """
 
@@ -9,7 +9,6 @@ from __future__ import annotations
 import ast
 import pkgutil
 import re
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -20,9 +19,14 @@ import pytest
 from glasslog import consensus
 from glasslog_node.network import libp2p_imports
 from support.paths import ROOT
-from surface.modules import MODULES, NAMES
 
 PROTOCOL = ROOT / "protocol" / "glasslog"
+LINTER = [
+    Path(sys.executable).with_name("lint-imports"),
+    "--no-cache",
+    "--config",
+    ROOT / "deploy/tools/import-contracts.toml",
+]
 
 # Everything the pure part may use. Nothing here reads a clock, draws a random number, or touches a file or socket.
 PURE = {
@@ -67,8 +71,7 @@ def find_impurities(source: str) -> list[str]:
 
 
 def test_layers_hold() -> None:
-    linter = Path(sys.executable).with_name("lint-imports")
-    done = subprocess.run([linter, "--no-cache"], cwd=ROOT, capture_output=True, text=True, check=False)
+    done = subprocess.run(LINTER, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
 
 
@@ -99,13 +102,6 @@ def test_no_modules_import_each_other() -> None:
     del sources["glasslog"]  # the lazy table of the Python API
     assert find_circles(sources) == []
     assert find_circles({"a": "import p.b", "p.b": "def f():\n    from a import x"}) == [{"a", "p.b"}]
-
-
-def test_a_module_without_an_underscore_is_promised() -> None:
-    mixed = [name for name in read_sources() if name.startswith(("glasslog_lab.", "glasslog_reader."))]
-    packages = {"glasslog_lab.coins", "glasslog_lab.watermark"}
-    others = {"glasslog_lab.errors", "glasslog_lab.recorder.injected.sitecustomize"}  # a released alias; Python's name
-    assert {name for name in mixed if "._" not in name} - {*MODULES, *NAMES} == packages | others
 
 
 def test_protocol_imports_nothing_impure() -> None:
@@ -150,8 +146,8 @@ def test_impurity_is_found(planted: str) -> None:
         ("glasslog_lab", "glasslog_node"),
         ("glasslog_artifacts", "glasslog_lab"),
         ("glasslog_artifacts.hub", "glasslog_artifacts.files"),
-        ("glasslog_artifacts.weights", "lmdb"),
-        ("glasslog_api.verify.verifier", "glasslog_lab.client"),
+        ("glasslog_reader", "glasslog_lab"),
+        ("glasslog_reader", "glasslog_api"),
         ("glasslog_store", "glasslog_lab"),
         ("glasslog_store", "glasslog_node.api"),
         ("glasslog_reader", "glasslog_node"),
@@ -164,15 +160,11 @@ def test_planted_import_breaks_a_contract(tmp_path: Path, importer: str, importe
             copy = tmp_path / path.relative_to(ROOT)
             copy.parent.mkdir(parents=True, exist_ok=True)
             copy.touch()
-    # The skeleton has none of the imports that the boundary of the core excepts, and that contract comes last.
-    contracts = (ROOT / "pyproject.toml").read_text().partition('[[tool.importlinter.contracts]]\nid = "core-boundary"')
-    (tmp_path / "pyproject.toml").write_text(contracts[0])
-    shutil.copytree(ROOT / "deploy", tmp_path / "deploy")
     top = "protocol" if importer.partition(".")[0] == "glasslog" else "node"
     place = tmp_path / top / importer.replace(".", "/")
     (place / "__init__.py" if place.is_dir() else place.with_suffix(".py")).write_text(f"import {imported}\n")
     done = subprocess.run(
-        [Path(sys.executable).with_name("lint-imports"), "--no-cache"],
+        LINTER,
         cwd=tmp_path,
         env={"PYTHONPATH": f"{tmp_path}/protocol:{tmp_path}/node"},
         capture_output=True,

@@ -127,31 +127,3 @@ def draw_watermark_timeline() -> str:
         "suspect's measurement is logged before the secret is revealed"
     )
     return document(title, 880, end + 24, parts)
-
-
-def draw_core_and_parts() -> str:
-    """Draw the core, the points where the optional parts attach to it, and the parts behind each point."""
-    points = [
-        ("Tables of commands", "and of Python names", ("every part, and only here:", "watermarks, trials")),
-        ("any_proof.py", "kinds of proof file", ("runs, datasets,", "sealing, reports")),
-        ("One module for each", "in glasslog_api", ("runs, datasets,", "fingerprints, formats")),
-        ("explorer_site", "of a node and of a mirror", ("explorer",)),
-    ]
-    shapes = [
-        tag("rect", x=14, y=14, width=852, height=168, rx=8, fill=PANEL),
-        text(440, 44, "The core", size=17, fill=BLUE, bold=True),
-        text(440, 68, "the ledger, the log, verify, pin, publish, withdraw, audit and monitor", fill=SOFT),
-        tag("rect", x=14, y=222, width=852, height=124, rx=8, fill=PANEL),
-        text(440, 332, "The optional parts", size=17, fill=ORANGE, bold=True),
-    ]
-    for number, (point, purpose, names) in enumerate(points):
-        x = 125 + 210 * number
-        shapes += [
-            box((x, 132), 196, 60, BLUE, point, purpose),
-            arrow((x, 162), (x, 240)),
-            box((x, 270), 196, 60, ORANGE),
-        ]
-        first_line = 284 - 9 * len(names)
-        shapes += [text(x, first_line + 18 * row, name) for row, name in enumerate(names)]
-    title = "The core of glasslog imports its optional parts at four kinds of attachment point"
-    return document(title, 880, 360, shapes)
