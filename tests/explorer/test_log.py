@@ -79,10 +79,8 @@ def signposts(world: World) -> dict[str, list[int]]:
 
 def test_any_epochs_policy_leads_to_the_newest(world: VariedLog, copy: Copy) -> None:
     assert world.note is not None
-    moved = {f"v1/handovers/{ends}": given.encode() for ends, given in world.hand_overs.items()}
-    of_a_node = {"handover/1": None, "handover/2": None, **moved}
     policies = [policy.format().decode() for policy in world.policies.values()]
-    cases = [{**copy, "policy": policy} for policy in policies] + [changed(copy, of_a_node, policy=policies[0])]
+    cases = [{**copy, "policy": policy} for policy in policies]
     bft = world.policy.bft()
     expected = {
         "size": world.state.size,

@@ -74,8 +74,8 @@ class _LocalState:
 
     @property
     def approved(self) -> list[Mapping[str, Any]]:
-        """The approved reconfigurations that wait for consensus. A node of an earlier release has none."""
-        return list(self.ending.get("approved", []))
+        """The approved reconfigurations that wait for consensus."""
+        return list(self.ending["approved"])
 
     def has_finished(self, *, after_repair: bool) -> bool:
         """Return whether the node has applied every decided reconfiguration, and no longer needs old keys."""

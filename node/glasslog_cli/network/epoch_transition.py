@@ -213,7 +213,7 @@ def _wait_for_epoch(node: NodeClient, change: ChangeFile, config: Path) -> int:
             continue
         if (epoch := int(state["epoch"])) > change.present.epoch:
             return epoch
-        waiting = next((each for each in state.get("approved", []) if each["fingerprint"] == fingerprint), None)
+        waiting = next((each for each in state["approved"] if each["fingerprint"] == fingerprint), None)
         if waiting is not None and waiting != reported and time.monotonic() > begun + _QUIET:
             reported = waiting
             print_error(f"The change {describe_wait(waiting)}. Interrupting this command does not cancel it")

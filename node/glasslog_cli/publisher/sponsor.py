@@ -217,8 +217,6 @@ def _post_and_wait(node: NodeClient, config: Path, change: dict[str, Any]) -> di
     except ClientError as error:
         if error.code == "RELAY-01":
             refuse(error.code, error.fact, f"set `relay = true` under [http] in {config}, and restart the node")
-        if error.code == "HTTP-01" and "compromised_from" in error.fact:
-            refuse(error.code, "the running node is too old to mark a name", "upgrade the node, and restart it")
         raise
     submission = answer["submission"]
     if submission is None:
@@ -239,7 +237,7 @@ def _show(action: str, answer: dict[str, Any], *more: str, json: bool) -> None:
         f"status        {answer['status']}",
         f"daily quota   {answer['entries_per_day']:,} entries, {answer['bytes_per_day']:,} bytes",
     ]
-    if (start := answer.get("compromised_from")) is not None:  # an older node has no such field
+    if (start := answer["compromised_from"]) is not None:
         lines.append(f"compromised   from log index {start}")
     print_result(answer, [*lines, *more], json=json)
 

@@ -98,14 +98,12 @@ export class Epochs {
     return labels;
   }
 
-  /** Fetch the transition proof that ends an epoch, from a mirror's path or a node's (P10). */
+  /** Fetch the transition proof that ends an epoch (P10). */
   handOver(ends: number): Promise<(EpochTransition & { file: string }) | null> {
     return this.#transitions.get(ends, async () => {
-      for (const file of [`handover/${ends}`, `v1/handovers/${ends}`]) {
-        const data = await this.#tree.source.read(file, HANDOVER_BYTES_MAX);
-        if (data !== null) return { ...about(file, () => readTransition(data)), file };
-      }
-      return null;
+      const file = `handover/${ends}`;
+      const data = await this.#tree.source.read(file, HANDOVER_BYTES_MAX);
+      return data === null ? null : { ...about(file, () => readTransition(data)), file };
     });
   }
 

@@ -315,10 +315,8 @@ paths:
       summary: Get the first checkpoint of a day
       parameters: [{name: day, in: path, required: true, description: "A day in UTC, as `YYYY-MM-DD`.", schema: {type: string, format: date}}, *if_none_match]
       responses: *checkpoint
-  /v1/changes/{epoch}: {get: {<<: *ended, operationId: getChange, summary: "Get the reconfiguration that ended an epoch, with its approvals"}}
-  /change/{epoch}: {get: {<<: *ended, operationId: getMirrorChange, summary: "Get that reconfiguration at a mirror's path"}}
-  /v1/handovers/{epoch}: {get: {<<: *ended, operationId: getTransitionProof, summary: Get the transition proof to the next epoch}}
-  /handover/{epoch}: {get: {<<: *ended, operationId: getMirrorTransitionProof, summary: "Get that proof at a mirror's path"}}
+  /change/{epoch}: {get: {<<: *ended, operationId: getMirrorChange, summary: "Get the reconfiguration that ended an epoch, with its approvals"}}
+  /handover/{epoch}: {get: {<<: *ended, operationId: getMirrorTransitionProof, summary: Get the transition proof to the next epoch}}
   /: {get: {<<: *page, operationId: getExplorer, summary: Get the explorer}}
   /index.html: {get: {<<: *page, operationId: getExplorerFile, summary: "Get the explorer at a mirror's path"}}
   /policy:

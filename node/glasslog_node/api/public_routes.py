@@ -163,8 +163,6 @@ def _epoch_routes(reader: PublishedLog) -> list[Route]:
         return file_response(request, found, CHANGING, "application/cbor")
 
     return [
-        Route("/v1/changes/{epoch}", change),
-        Route("/v1/handovers/{epoch}", hand_over),
         Route("/change/{epoch}", change),  # the paths in a mirror (specs/protocol/mirror.md, P10)
         Route("/handover/{epoch}", hand_over),
     ]

@@ -68,7 +68,7 @@ class VerifiedCopy(TlogSource):
         return require_entries(found, entries_path(index, width), self.trusted.tile(0, index))
 
     def approved(self, epoch: int) -> bytes | None:
-        """Return an approved reconfiguration as served, which older nodes do at another path."""
+        """Return an approved reconfiguration as served."""
         return self._source.approved(epoch)
 
     def hand_over(self, epoch: int) -> bytes | None:

@@ -9,8 +9,6 @@ from time import monotonic
 
 from glasslog.codes import find_next_step
 from glasslog.crypto.tiles import TILE_WIDTH
-from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX
-from glasslog.limits import MESSAGE_BYTES_MAX
 from glasslog.trust.policy import Policy
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.page_settings import PAGE_BYTES_MAX, find_network
@@ -103,14 +101,6 @@ class LogAddress(TlogSource):
             self.prefetch(name_bundle(self.size, at) if is_bundle else name_tile(self.size, 0, at) for at in numbers)
             if len(self._streaks) > TILE_WIDTH:
                 del self._streaks[next(iter(self._streaks))]
-
-    def approved(self, epoch: int) -> bytes | None:
-        """Return an approved reconfiguration, from a mirror's file or a node's API."""
-        return super().approved(epoch) or self.read(f"v1/changes/{epoch}", size_max=MESSAGE_BYTES_MAX)
-
-    def hand_over(self, epoch: int) -> bytes | None:
-        """Return an epoch transition proof, from a mirror's file or a node's API."""
-        return super().hand_over(epoch) or self.read(f"v1/handovers/{epoch}", size_max=HANDOVER_BYTES_MAX)
 
     def read(self, path: str, *, size_max: int) -> bytes | None:
         """Fetch a file; None if the server does not have it.

@@ -37,7 +37,7 @@ def make_state(net: Network, *, connected: bool = True) -> State:
     usual = {"role": "validator", "connected": connected, "height": 0, "standing": "votes", "last_error": None}
     peers = [{"name": node.name, "jurisdiction": node.jurisdiction, **usual} for node in others]
     status = {"name": own.name, "height": 0, "peers": peers, "why": []}
-    ending = {"standing": "votes", "closing": None, "change": None}
+    ending = {"standing": "votes", "closing": None, "change": None, "approved": []}
     return State(status, ending, Epoch(net.genesis.membership), frozenset(), size=0, handover={})
 
 

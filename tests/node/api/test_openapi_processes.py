@@ -225,7 +225,7 @@ def test_every_operation_succeeds_as_described(api: Api, tmp_path: Path) -> None
     relayed = relay(api)
     with chdir(tmp_path):
         end_epoch(api)
-    wait_until(lambda: api.call("GET /v1/handovers/{epoch}", "public", values).is_success)
+    wait_until(lambda: api.call("GET /handover/{epoch}", "public", values).is_success)
     wait_until(lambda: api.call("GET /ready", "probe").is_success)
     for label, operation in list_operations(WHOLE).items():
         values["path"] = "head" if "index" in label else "entries%2F000.p%2F4"

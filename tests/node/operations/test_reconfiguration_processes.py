@@ -117,8 +117,8 @@ def test_fifth_validator_joins_and_nothing_submitted_is_lost(
             with working_in(folder):
                 assert run(as_typed(APPLY)) == 0
         wait_until(lambda: is_published(made.labs[0], entry))
-        wait_until(lambda: ask(made.labs[0], "/v1/handovers/1").status_code == 200)
-        (tmp_path / "handover").write_bytes(ask(made.labs[0], "/v1/handovers/1").content)
+        wait_until(lambda: ask(made.labs[0], "/handover/1").status_code == 200)
+        (tmp_path / "handover").write_bytes(ask(made.labs[0], "/handover/1").content)
         client = LightClient.open(tmp_path / "seen", policy=made.policy_path)  # that of the four
         log = f"http://{made.labs[0].config.http.bind}"
         client.update(log, hand_overs=[tmp_path / "handover"])
