@@ -324,9 +324,9 @@ def test_files_survive_mail_and_editors_and_others_are_told_apart(world: World) 
         return [*(one.encode() for one in changed), *(text.encode(one) for one in ("utf-8-sig", "utf-16", "utf-16-be"))]
 
     assert {parse_question(one) for one in travel(question)} == {parse_question(question.encode())}
-    arrived = [*travel(answer.decode()), answer + question.encode()]
+    arrived = [*travel(answer.decode()), answer + question.encode(), seal(answer.replace(b"/v2", b"/v1"))]
     assert set(check_by_both(*((dataset, one, POEM) for one in arrived))) == {"in.normal"}
-    others = [question.encode(), answer[:-9], answer + world.answer("csv", POEM), answer.replace(b"/v1", b"/v3")]
+    others = [question.encode(), answer[:-9], answer + world.answer("csv", POEM), answer.replace(b"/v2", b"/v3")]
     assert check_by_both(*((dataset, one, POEM) for one in others)) == [
         "bad.question",
         "bad.damaged",

@@ -104,7 +104,7 @@ def test_whole_round(datasets: dict[str, Attested]) -> None:
     for verdict in verdicts:
         assert ("does not rule out your text" in verdict["headline"]) >= (verdict["verdict"] == "not-in")
     assert any("only samples were checked" in line for line in verdicts[[row[1] for row in ROUNDS].index(BOOK)]["more"])
-    assert ["text-question/v1" in file for file in questions[-3:]] == [False, True, True], "0.2.0 can answer version 1"
+    assert all("text-question/v2" in file for file in questions)
 
 
 def test_the_command_writes_the_question_of_the_page(datasets: dict[str, Attested], tmp_path: Path) -> None:

@@ -45,7 +45,7 @@ export function writeQuestion(digests: Iterable<LevelDigest>, datasets: readonly
   const items = [...roots, ...digests].sort().map((item) => `[${item.replace(" ", "] ")}`);
   const ngrams = items.filter((item) => item.startsWith("[ngram")).length;
   if (ngrams > NGRAM_DIGESTS_MAX) throw new TextRefusal(say("site.text.bad.datasets", { count: 4 }));
-  const lines = [`glasslog/text-question/v${ngrams ? 2 : 1}`, ...items];
+  const lines = ["glasslog/text-question/v2", ...items];
   const check = toHex(sha256(utf8(lines.join("").replaceAll(" ", ""))));
   const name = `question-${check.slice(0, 8)}.txt`;
   const command = `glasslog dataset prove --question ${name}`;

@@ -1,7 +1,7 @@
 """Write and read report bundles: zip files with all the inputs needed to reproduce a report (G2, G4, G10).
 
 The files are uncompressed, have a fixed date, and come in this order: ``manifest.json``, ``policy``, ``reply``,
-``cosignatures``, the published log in C2SP tlog-tiles layout, its transition proofs if the policy needs them, the
+``cosignatures``, the published log in C2SP tlog-tiles layout, its transition proofs, the
 compared parts of other copies under ``against/N/``, and ``report.json``.
 Any other form is refused before reading, which rules out zip bombs and hidden or duplicate files.
 """
@@ -253,10 +253,8 @@ def write_bundle(
                 if tile is not None:
                     _put(out, tile_path(level, index, width), tile)
             level += 1
-        followed = log.follow(order)
-        if followed.notices:  # earlier releases refuse these files, so they are stored only if they were followed
-            _write_transitions(out, source)
-        _write_others(out, followed.policy, log, others)
+        _write_transitions(out, source)
+        _write_others(out, log.follow(order).policy, log, others)
 
 
 def _write_transitions(out: zipfile.ZipFile, source: Upstream) -> None:

@@ -22,7 +22,6 @@ Asked: TypeAlias = tuple[Level, bytes]
 _Items: TypeAlias = list[tuple[str, bytes]]
 
 _LEVELS: Mapping[str, Level] = {"exact": "exact", "normal": "normal", "ngram": "ngram"}
-_VERSION_2_WORDS = {"ngram", "ngrams"}
 _PASSED_OVER = bytes([*range(ord("!")), ord(">"), *range(0x7F, 0x100)])
 _LABEL = re.compile(r"glasslog/text-(question|answer)/v([0-9]+)")
 _ITEM = re.compile(r"([a-z]+)\]([0-9a-f]*)")
@@ -95,8 +94,7 @@ def encode_answer(answer: TextAnswer) -> bytes:
 
 
 def _write_items(kind: str, items: _Items, preamble: str) -> bytes:
-    """Write the lowest version that has these items, so that earlier releases read what they can."""
-    lines = [f"glasslog/text-{kind}/v{1 if _VERSION_2_WORDS.isdisjoint(word for word, _ in items) else 2}"]
+    lines = [f"glasslog/text-{kind}/v2"]
     for word, value in items:
         digits = value.hex()
         lines.append(f"[{word}] {digits[:_DIGITS]}".rstrip())

@@ -135,7 +135,7 @@ def test_report_embeds_the_given_policy_and_the_proofs_that_lead_from_it(log, mo
     updated = update(log)
     monkeypatch.setattr("glasslog_reader.light.trust_root.time", lambda: 1 << 40)
     assert run_cli("log", "report", "--replay", top / "report.zip", "--json").json["identical"]
-    assert "handover/1" not in write_report(log.site, log.site, updated)[1]
+    assert "handover/1" in write_report(log.site, log.site, updated)[1]
 
 
 def test_attestations_are_read_from_the_log_with_the_first_policy(log):

@@ -51,8 +51,6 @@ class ServingKey:
 
     def _write(self, path: Path, *, replace: bool, **other: str) -> None:
         value = {**asdict(self), "key": self.key.hex(), "coins": self.coins.hex(), **other}
-        if self.publisher is None:
-            del value["publisher"]  # earlier releases refuse unknown fields
         data = json.dumps({_FORMAT_FIELD: 1, **value}, indent=2).encode() + b"\n"
         write_private(path, data, replace=replace)
 

@@ -235,10 +235,7 @@ class KeySetup:
         return self._state.places[name]
 
     def _keep(self, state: _State) -> None:
-        fields = asdict(state)
-        if not state.notes:
-            del fields["notes"]  # earlier releases refuse unknown fields
-        write_private(self._path, json.dumps(fields, indent=1).encode(), replace=True)
+        write_private(self._path, json.dumps(asdict(state), indent=1).encode(), replace=True)
         self._state = state
 
 
