@@ -107,7 +107,7 @@ def test_every_reader_names_the_withdrawn_release_of_a_cited_grandparent(scene):
     (objection,) = verified.objections
     assert (objection["code"], objection["level"], objection["indices"]) == ("source-withdrawn", "warning", [index])
     assert codes(verified.warnings) == codes(scene.refuse("small", THIRD_LAB, strict=True).reasons)
-    assert "Backdoored." in verified.notes[0], "0.3.0 reported a withdrawn source among the notes"
+    assert "Backdoored." in verified.warnings[0].fact
 
     text = scene.run("verify", "small", "--publisher", THIRD_LAB)
     assert (text.returncode, text.stdout.splitlines()[1].split()[0]) == (0, "WARNING")

@@ -158,7 +158,8 @@ def _answer(
     reach = None if about is None else find_indexed_scope(about, files, roots.total, normal=normal_root is not None)
     fields = about.normal_fields if about is not None and normal_root is not None else None
     textless = about is not None and about.shapes.lack_text(fields or ())
-    textless |= reach is not None and not reach.contents.isdisjoint({"binary", "tokens"})  # for older verifiers
+    # An attestation may list no content kinds, and then its verifier can only guess them from file names (D29).
+    textless |= reach is not None and not reach.contents.isdisjoint({"binary", "tokens"})
     data = encode_answer(TextAnswer(roots.records, normal_root, textless, proofs, ngram_root))
     output = output or Path(f"answer-{sha256(data).hexdigest()[:8]}.txt")
     write_output(output, data)

@@ -32,7 +32,7 @@ def archive(
     """Move old entries to a folder on cheaper storage. Stop the node first.
 
     The node and audits then read these entries from DIR. Run the command again to move more, or with another DIR to
-    move the archive. Older releases cannot open the store afterwards.
+    move the archive.
     """
     from glasslog_store.archive_writer import archive_store
 

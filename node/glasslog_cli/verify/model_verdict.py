@@ -70,8 +70,7 @@ def describe_success(model: VerifiedModel, *, verbose: bool) -> Iterator[str]:
         yield _row("trust", describe_operator(model.independence["validators"][0]["name"]) if is_short else caution)
     if model.revocation_checked is not None:
         yield _row("key", REVOCATION_CHECKED if model.revocation_checked else REVOCATION_UNCHECKED)
-    notes = [note for note in model.notes if not any(warning.fact in note for warning in model.warnings)]
-    yield from (_row("note", note) for note in notes)
+    yield from (_row("note", note) for note in model.notes)
     yield _describe_policy(model, verbose=verbose)
     yield _LIMITS_OF_RELEASE if model.pin is None else _LIMITS_OF_PIN
 

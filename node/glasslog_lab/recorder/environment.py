@@ -1,7 +1,7 @@
 """Describe a run's software environment and weights for its start record (C2, C8, C9).
 
 Only listed facts that affect numerical results are read: versions, devices, threads, determinism. Host names, users and
-other variables never are. The weights are described under extra keys, which older software ignores.
+other variables never are. The weights are described under extra keys.
 """
 
 from __future__ import annotations

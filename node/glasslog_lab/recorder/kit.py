@@ -27,7 +27,7 @@ from glasslog_lab.recorder.checkpoint_files import MANIFEST_BYTES_MAX, FileDiges
 from glasslog_lab.recorder.environment import KIT
 
 FORMAT, FORMAT_V1 = "glasslog/kit/v2", "glasslog/kit/v1"
-_LABEL = b"glasslog/kit/v1\0"  # of both formats, so that an earlier release reports the format and not the digest
+_LABEL = b"glasslog/kit/v1\0"  # of both formats; journals have committed to digests with this label
 _SEVERAL_LABEL = b"glasslog/kits/v1\0"
 FILE_BYTES_MAX = 512 << 10
 FILES_BYTES_MAX = 4 << 20

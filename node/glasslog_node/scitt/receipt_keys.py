@@ -27,7 +27,7 @@ _KINDS: dict[Purpose, Callable[[bytes], ReceiptSigner]] = {
 
 
 def read_signers(folder: Path, owner: str) -> tuple[ReceiptSigner, ...]:
-    """Return a signer for each receipt key in the folder, the active one first. Older nodes have none.
+    """Return a signer for each receipt key in the folder, the active one first. There may be none.
 
     Raises:
         OperatingError: KEY-nn, a key file is unusable.

@@ -1,11 +1,11 @@
 """``glasslog.proof``: the bundles of a release and its whole lineage, in one file (verification.md, VF3).
 
 Nothing in the file is trusted. The bundles are verified against the reader's trust policy, and each attachment counts
-only if a verified attestation has its digest. Release 0.3.0 therefore ignores one further attachment, the *supplement*,
-which has the epoch transition proofs and the witnesses' cosignatures.
+only if a verified attestation has its digest. One further attachment, the *supplement*, has the epoch transition proofs
+and the witnesses' cosignatures.
 
-Version 2 differs only in that its bundles are packed. It is written only for long lineages, because releases before
-0.7.0 and other verifiers may not read it.
+Version 2 differs only in that its bundles are packed. It is written only for long lineages, because a conforming
+verifier need not read it.
 """
 
 from __future__ import annotations

@@ -22,7 +22,7 @@ from glasslog.limits import HEADER_LEAF_BYTES_MAX, LEAF_BYTES_MAX
 from glasslog.rule_versions import FIRST, NEWEST, Rules
 
 GENESIS_VERSION = 1
-WAIVED_GENESIS_VERSION = 2  # releases up to 0.3.0 cannot judge such a log, and report a version that they do not know
+WAIVED_GENESIS_VERSION = 2  # of a log whose members waive the consortium's rules (L17)
 ED25519_BYTES = 32
 MLDSA44_BYTES = 1312
 QUOTA_MAX = (1 << 32) - 1

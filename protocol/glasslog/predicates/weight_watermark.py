@@ -1,6 +1,6 @@
 """Predicates for the weight watermark: the plan, each copy's announcement, its delivery and its receipt (WW7).
 
-They are types of their own, because release 0.2.0 would report a new value in a text watermark's types as malformed.
+They are types of their own, because a text watermark's types allow no other method.
 """
 
 from __future__ import annotations

@@ -80,9 +80,8 @@ def describe_accepted(
 
 def _list_notes(accepted: Candidate) -> Iterator[str]:
     for objection in accepted.objections:
-        # Competing claims have a field of their own. Programs written for 0.3.0 look for a withdrawn source here.
-        is_note = objection.level is Level.NOTE and objection.code is not Code.COMPETING_CLAIM
-        if is_note or objection.code is Code.SOURCE_WITHDRAWN:
+        # Competing claims have a field of their own.
+        if objection.level is Level.NOTE and objection.code is not Code.COMPETING_CLAIM:
             yield objection.sentence
     own = (entry for entry in accepted.evidence.lineage if entry.author == accepted.attested.author)
     if indices := sorted(entry.index for entry in own if entry.disowned_at is not None):

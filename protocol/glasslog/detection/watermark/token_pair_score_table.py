@@ -20,7 +20,7 @@ from typing import Any, cast
 from glasslog.errors import DecodeError
 
 TABLE_HEAD = b"glasslog coins table v1\n"
-# A table that depends on the owner's probabilities. Earlier releases cannot check those, and must not test it (B23).
+# A table that depends on the owner's probabilities. A reader that cannot check those must not test it (B23).
 TABLE_HEAD_V2 = b"glasslog coins table v2\n"
 TABLE_HEADS = (TABLE_HEAD, TABLE_HEAD_V2)  # of equal length
 TABLE_BYTES_MAX = 1 << 30
