@@ -15,8 +15,8 @@ from contextlib import suppress
 from glasslog.crypto.cose import SIGNED_START, parse_signed_statement
 from glasslog.encoding.codec import read_item
 from glasslog.encoding.statement import decode_statement, encode_statement, from_json
-from glasslog.errors import DecodeError, ProtocolError
-from glasslog.rule_versions import Rules
+from glasslog.errors import DecodeError, OlderRulesError, ProtocolError
+from glasslog.rule_versions import NEWEST, Rules
 from glasslog.sealing.commitments import SEALED_ITEM, decode_item
 from glasslog_host.errors import RequestError
 from glasslog_host.shell_commands import format_command
@@ -48,10 +48,13 @@ class StatementRefusedError(RequestError):
     """An invalid attestation at ``position`` (from 0), for which the whole batch is rejected."""
 
     def __init__(self, position: int, cause: ProtocolError, *, status: int = 422) -> None:
+        step = "correct it and send the whole batch again"
+        if isinstance(cause, OlderRulesError):
+            step = f"{cause.next_step}. Then send the whole batch again"
         super().__init__(
             cause.code,
             f"attestation {position}: {cause.fact}",
-            "correct it and send the whole batch again",
+            step,
             status=status,
             members={"statement": position},
         )
@@ -86,7 +89,7 @@ def _is_json(data: bytes) -> bool:
     return True
 
 
-def list_items(body: bytes, media_type: str, rules: Rules) -> list[bytes]:
+def list_items(body: bytes, media_type: str, rules: Rules = NEWEST) -> list[bytes]:
     """Return all of a body's items, validated under the log's ``rules``. ``check_count`` applies a batch's limits."""
     if media_type == COSE:
         check_signed(body)

@@ -29,7 +29,7 @@ from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.errors import ProtocolError
 from glasslog.gate.rejections_and_waivers import LISTED_MAX, Fault, GateError, Waive, format_waivers, read_waivers
 from glasslog.gate.submission_check import GATE
-from glasslog.rule_versions import FIRST, Rules
+from glasslog.rule_versions import NEWEST, Rules
 from glasslog.text.plurals import count_of
 from glasslog_host.contexts import resolve_publisher
 from glasslog_host.errors import OperatingError, as_operating
@@ -171,26 +171,26 @@ class Client:
             raise OperatingError(error.code, error.fact, "correct it; nothing was sent") from error
 
     def encode(self, statements: Sequence[Statement]) -> list[bytes]:
-        """Return ``statements`` as canonical CBOR under the log's protocol rules, or the first version without a node.
+        """Return ``statements`` as canonical CBOR.
 
         Raises:
-            ProtocolError: STMT-nn if those rules cannot encode a statement.
+            ProtocolError: STMT-nn if a statement is invalid under the newest protocol rules.
         """
-        try:
-            return [encode_statement(statement) for statement in statements]
-        except ProtocolError:
-            rules = self.find_rules()
-            if rules == FIRST:
-                raise
-            return [encode_statement(statement, rules) for statement in statements]
+        return [encode_statement(statement) for statement in statements]
 
     def find_rules(self) -> Rules:
-        """Return the log's current protocol rules, or the first version if no node responds.
+        """Return the log's current protocol rules, or the newest version if no node responds.
 
         Raises:
             AdmissionError: RULES-01 if the rules are newer than this release.
         """
-        return FIRST if self._node is None else Rules.of(self._node.fetch_rules_version())
+        if self._node is None:
+            return NEWEST
+        try:
+            status = self._node.request_json(self._node.STATUS_PATH)
+        except ClientError:
+            return NEWEST
+        return Rules.of(status["rules"])
 
     def submit_encoded(
         self,
@@ -383,8 +383,6 @@ class Client:
         self.spool.restore_waived(waivers)
         earlier = self.spool.unpublished()
         problems = self.spool.take_in()
-        if problems and (rules := self.find_rules()) != FIRST:
-            problems = self.spool.take_in(rules)
         problems += self._review_refusals(self.spool)
         receipts = list[Receipt]()
         spool = self.spool

@@ -34,7 +34,7 @@ from glasslog.encoding.statement import decode_statement
 from glasslog.errors import DecodeError, ProtocolError
 from glasslog.gate.rejections_and_waivers import Fault, read_waivers
 from glasslog.gate.submission_check import GATE
-from glasslog.rule_versions import FIRST, SECOND, Rules
+from glasslog.rule_versions import NEWEST, Rules
 from glasslog.sealing.commitments import SEALED_ITEM
 from glasslog_host.entry_preview import AS_IS_ENDING
 from glasslog_host.errors import OperatingError
@@ -135,7 +135,7 @@ class Spool:
             raise OperatingError("SPOOL-02", fact, "name the folder given to --spool") from error
         return [name for _, name in sorted(found)]
 
-    def take_in(self, rules: Rules = FIRST) -> list[OperatingError]:
+    def take_in(self, rules: Rules = NEWEST) -> list[OperatingError]:
         """Import attestation files that are not named by their digest, and what was appended to imported ones.
 
         Args:
@@ -248,7 +248,7 @@ def pack(items: Sequence[bytes]) -> Iterator[Waiting]:
         yield _packed(items[start:])
 
 
-def read_submissions(path: Path, rules: Rules = FIRST) -> list[Waiting]:
+def read_submissions(path: Path, rules: Rules = NEWEST) -> list[Waiting]:
     """Read a file of attestations, commitments or a signed statement.
 
     Args:
@@ -282,7 +282,7 @@ def is_ours(path: Path) -> bool:
     return SUBMISSION_NAME.fullmatch(path.name) is not None
 
 
-def cut_items(body: bytes, media_type: str, rules: Rules = SECOND) -> Iterator[bytes]:
+def cut_items(body: bytes, media_type: str, rules: Rules = NEWEST) -> Iterator[bytes]:
     """Split a submission into its encoded statements, commitments or signed statement.
 
     Args:
@@ -324,10 +324,10 @@ def _packed(items: Sequence[bytes]) -> Waiting:
     return Waiting(sha256(body).hexdigest(), body, MEDIA_TYPES[".cbor"], ids)
 
 
-def _cut(path: Path, body: bytes, rules: Rules = SECOND) -> list[bytes]:
+def _cut(path: Path, body: bytes) -> list[bytes]:
     items = list[bytes]()
     try:
-        items.extend(cut_items(body, MEDIA_TYPES[path.suffix.lower()], rules))
+        items.extend(cut_items(body, MEDIA_TYPES[path.suffix.lower()]))
     except DecodeError as error:
         where = "" if path.suffix == ".cose" else f"attestation {len(items)}: "
         raise describe_invalid(path, f"{where}{error.code} {error.fact}") from error

@@ -18,7 +18,6 @@ from glasslog.predicates.model import Model
 from glasslog.predicates.training import TrainingSegment
 from glasslog.publishers.registry import Credit
 from glasslog.publishers.statements import check_relayable, sponsor_of
-from glasslog.rule_versions import NEWEST
 from glasslog_reader.entry_claims import make_claims
 from glasslog_reader.searching.log_entry import Entry
 from glasslog_reader.searching.related_attestations import RelatedEntries, find_related
@@ -136,7 +135,7 @@ def make_pending_entries(statements: Sequence[Statement | bytes], author: str, l
             check_relayable(statement)
             carried: Statement = {**statement, "subject": []}
             statement = {**statement, "predicateType": ENVELOPE_TYPE, "predicate": carried}
-        leaf = number_entry(sponsor or author, index, encode_statement(statement, NEWEST))
+        leaf = number_entry(sponsor or author, index, encode_statement(statement))
         entry = Entry.parse(index, leaf, is_checked=True)  # encoding validates the statement
         assert entry is not None, "the statement was checked"
         credit = Credit(author, author, b"" if record is None else record.id, b"", index, 0, 0)

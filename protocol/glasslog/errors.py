@@ -60,6 +60,10 @@ class DecodeError(ProtocolError):
     """The input is malformed or not canonically encoded."""
 
 
+class OlderRulesError(DecodeError):
+    """The input is valid, but not under the older rules that the log still has."""
+
+
 class SignatureError(ProtocolError):
     """A signature is invalid, or was made by an unknown key."""
 

@@ -17,7 +17,6 @@ from glasslog.encoding.statement import Statement, encode_statement, to_json
 from glasslog.errors import ProtocolError
 from glasslog.gate.rejections_and_waivers import Waive, read_waivers
 from glasslog.predicates.field_types import STATEMENT
-from glasslog.rule_versions import NEWEST
 from glasslog_api.arguments import OnNote
 from glasslog_api.attest.attestation_lookup import LookupSources
 from glasslog_host.contexts import resolve_node
@@ -143,7 +142,7 @@ def _describe(problem: Problem, size: int | None, statements: Sequence[Statement
         cause += f", as of log size {size}"
     step = _REMEDIES.get(problem.rule, "correct the attestation")
     if node is not None and problem.pending:
-        wrong = sha256(encode_statement(statements[problem.pending[0]], NEWEST)).hexdigest()
+        wrong = sha256(encode_statement(statements[problem.pending[0]])).hexdigest()
         today = time.strftime("%Y-%m-%d", time.gmtime())
         subject = f"attestation={STATEMENT}:{wrong}"
         withdraw = format_command(
@@ -177,7 +176,7 @@ class Attestation:
     def id(self) -> str:
         """The attestation's id, in hexadecimal."""
         with as_operating():
-            return sha256(encode_statement(self.raw_statement, NEWEST)).hexdigest()
+            return sha256(encode_statement(self.raw_statement)).hexdigest()
 
     @property
     def state(self) -> str:

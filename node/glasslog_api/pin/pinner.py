@@ -23,7 +23,6 @@ from glasslog.predicates.base import statement_id
 from glasslog.predicates.field_types import STATEMENT, TENSORS, Commitment, Resource
 from glasslog.predicates.pin import Pin, SimilarModel
 from glasslog.predicates.withdrawal import UnreadableWithdrawal, Withdrawal
-from glasslog.rule_versions import NEWEST
 from glasslog.text.plurals import count_of
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.parts.model_cards import CARD_BYTES_MAX, CARD_NAME
@@ -379,7 +378,7 @@ class Pinner:
         relatives = self._find_relatives(pin)
         pin = replace(pin, similar=tuple(map(_as_similar, relatives[:SIMILAR_MAX])))
         statement, own = pin.to_statement(read.measured.version_2_root), self._session.own
-        GATE.check([encode_statement(statement, NEWEST)], options.waivers)
+        GATE.check([encode_statement(statement)], options.waivers)
         self._disclose(pin, disclosures)
         if options.dry_run:
             (entry,) = make_pending_entries([statement], own.author, own.lookup)

@@ -20,7 +20,6 @@ from glasslog.predicates.model import DEFAULT_READING
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.schema import LIST_ITEMS_MAX
 from glasslog.publishers.statements import INNER_BYTES_MAX
-from glasslog.rule_versions import NEWEST
 from glasslog_api.arguments import OnNote, OnProgress
 from glasslog_api.parts.model_cards import ADAPTER_CONFIGURATION, BASES_MAX, CARD_NAME, read_card, refer_to_bases
 from glasslog_api.publish.main_weights import SEVERAL_MODELS, choose_main, find_without_main
@@ -239,7 +238,7 @@ def fit_files(pin: Pin, on_note: OnNote, version_2_root: bytes | None = None) ->
     """Return a pin that fits into an attestation and a publisher's envelope, if need be with a manifest's digest."""
     try:
         if len(pin.files) <= LIST_ITEMS_MAX:
-            size = len(encode_statement(pin.to_statement(version_2_root), NEWEST))
+            size = len(encode_statement(pin.to_statement(version_2_root)))
             if size + _RESERVED_BYTES <= INNER_BYTES_MAX:
                 return pin
     except DecodeError as error:

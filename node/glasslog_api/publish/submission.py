@@ -22,7 +22,6 @@ from glasslog.predicates.field_types import HEAD
 from glasslog.predicates.model import Model
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingSegment
-from glasslog.rule_versions import NEWEST
 from glasslog.trust.policy import Policy
 from glasslog.weights.tensor_proofs import encode_list
 from glasslog_api.arguments import StrPath, translate_errors
@@ -93,7 +92,7 @@ class _CheckedSubmission(Waiting):
 
 def compare_with_log(statements: Sequence[Statement], own: OwnEntries) -> list[PlannedAttestation]:
     """Return each distinct attestation with its log entry, if it is already logged."""
-    encoded = {encode_statement(statement, NEWEST): statement for statement in statements}
+    encoded = {encode_statement(statement): statement for statement in statements}
     return find_in_log(
         [PlannedAttestation(each, sha256(data).digest(), None, (), encoded=data) for data, each in encoded.items()], own
     )

@@ -22,7 +22,6 @@ from glasslog.predicates.field_types import RECORDS, STATEMENT, Resource
 from glasslog.predicates.model import Model
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.withdrawal import NOT_FOR_CAUSE, Withdrawal, WithdrawalReason
-from glasslog.rule_versions import NEWEST
 from glasslog.text.durations import format_duration
 from glasslog.text.quoting import quote_name, quote_title
 from glasslog_api.arguments import StrPath, is_text, translate_errors
@@ -219,7 +218,7 @@ def withdraw(  # noqa: PLR0913  keyword arguments, one for each option of the co
         if not result.is_new:
             return _repeat(session, result, dry_run=dry_run)
         for each in (plan.statement, *(copy.statement for copy in plan.copies)):
-            GATE.check([encode_statement(each, NEWEST)], waivers)
+            GATE.check([encode_statement(each)], waivers)
         if dry_run:
             return replace(result, log_index=None)
         if confirm is not None and not confirm(result):

@@ -30,7 +30,6 @@ from glasslog_lab.submission.node_address import find_node, format_node_command
 if TYPE_CHECKING:
     from glasslog.encoding.statement import Statement
     from glasslog.gate.rejections_and_waivers import Waive
-    from glasslog.rule_versions import Rules
     from glasslog_api.attest.attestation_lookup import LookupSources
     from glasslog_lab.client import Receipt
 
@@ -139,6 +138,7 @@ def emit(
             the pre-submission check fails, whatever the destination; FILE-08 if a file or the spool cannot be written;
             SPOOL-nn, CLIENT-nn or the node's code if spooling or sending fails.
     """
+    from glasslog.encoding.statement import encode_statement
     from glasslog.errors import ProtocolError
     from glasslog_api.attest.submission import check_citations, list_warnings
     from glasslog_host.entry_preview import describe_item
@@ -147,7 +147,7 @@ def emit(
         raise OperatingError("EMIT-01", "there is nothing to attest")
     check_destination(to)
     try:
-        items = _encode(statements, to)
+        items = [encode_statement(statement) for statement in statements]
     except ProtocolError as error:
         raise OperatingError(error.code, error.fact, "correct the attestation's inputs") from error
     check_items(items, to)
@@ -155,7 +155,7 @@ def emit(
         from glasslog_api.attest.withdrawal_targets import check_targets
 
         check_targets(statements, to.node, _read_waivers(to), to.spool)
-    restated = _encode(check_citations(statements, to.node, print_error), to)
+    restated = [encode_statement(each) for each in check_citations(statements, to.node, print_error)]
     if to.show_public:
         _show([*items, *restated], to, beside or {})
         return
@@ -209,43 +209,6 @@ def _report_implicit_destination(receipts: Sequence[Receipt], to: Destination) -
         return
     to.from_environment.clear()
     print_error(f"note: {done}, because {variable} is set. To only write a file, unset it and use -o FILE")
-
-
-def find_rules(to: Destination) -> Rules:
-    """Ask the node which version of the protocol rules the log uses; without a node, return the first version.
-
-    Raises:
-        OperatingError: CLIENT-03 or CLIENT-06 for an unusable node; RULES-01 if the rules are newer than this release.
-    """
-    from glasslog.rule_versions import FIRST
-
-    if to.node is None:
-        return FIRST
-    from glasslog_lab.client import Client
-
-    try:
-        with Client(to.node, token_file=to.token_file, patience=0) as client, as_operating():
-            return client.find_rules()
-    except OperatingError:
-        if to.show_public:
-            return FIRST  # a preview works without a usable node
-        raise
-
-
-def _encode(statements: Sequence[Statement], to: Destination) -> list[bytes]:
-    """Encode statements for the log. The node is asked for its rules version only if version 1 rejects them.
-
-    Raises:
-        ProtocolError: STMT-nn if a statement cannot be encoded.
-    """
-    from glasslog.encoding.statement import encode_statement
-    from glasslog.errors import ProtocolError
-
-    try:
-        return [encode_statement(statement) for statement in statements]
-    except ProtocolError:
-        rules = find_rules(to)
-        return [encode_statement(statement, rules) for statement in statements]
 
 
 class PrintableResult(Protocol):

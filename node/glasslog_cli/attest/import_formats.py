@@ -12,7 +12,7 @@ import typer
 from glasslog.encoding.statement import Statement
 from glasslog.predicates.model import Model
 from glasslog_api.attest.attestation_lookup import read_statements
-from glasslog_cli.attest.destination import Destination, emit, find_rules, publish_option, with_destination
+from glasslog_cli.attest.destination import Destination, emit, publish_option, with_destination
 from glasslog_cli.options import location_option
 from glasslog_cli.output import print_error
 from glasslog_host.errors import OperatingError
@@ -82,7 +82,6 @@ def import_(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
         threshold=threshold,
         allow_extra=ignore_unsigned_files,
         run_id=run_id,
-        rules=find_rules(to),
     )
     measured = _read_model(model) if model is not None else None
     imported = import_path(path, options, as_format)

@@ -11,14 +11,13 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from glasslog.gate.rejections_and_waivers import format_query, read_waivers
-from glasslog.rule_versions import FIRST, NEWEST, Rules
 from glasslog.text.plurals import count_of
-from glasslog_cli.node.client import NodeClient, connect, connect_to_submit, locate
+from glasslog_cli.node.client import NodeClient, connect_to_submit, locate
 from glasslog_cli.options import AsIs, AuthorName, DryRun, JsonFlag, OptionalConfig, TokenOption, UrlOption, Waivers
 from glasslog_cli.output import print_error, print_json, print_line, print_result
-from glasslog_host.contexts import ADDRESS_PREFIXES, resolve_node, resolve_publisher
+from glasslog_host.contexts import resolve_publisher
 from glasslog_host.entry_preview import AS_IS_ENDING, describe_item, show_entry
-from glasslog_host.errors import OperatingError, RequestError, as_operating
+from glasslog_host.errors import RequestError, as_operating
 from glasslog_host.http.client_errors import ClientError, UnacknowledgedError
 from glasslog_host.shell_commands import format_command
 from glasslog_host.submission_reader import CBOR, check_count, detect_format, explain_envelope, list_items
@@ -58,7 +57,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     if Path(file).is_dir():
         _warn_of_subfolders(Path(file))
     if show_public:
-        _print_dry_run(_preview(file, config or url, waivers, as_is=as_is), author, json=json)
+        _print_dry_run(_preview(file, waivers, as_is=as_is), author, json=json)
         return
     if Path(file).is_dir():
         if key is not None:
@@ -128,7 +127,7 @@ def _advise_key(error: ClientError, key: str) -> None:
 def _pack(body: bytes, media_type: str, key: str | None, waivers: frozenset[str], *, as_is: bool) -> Waiting:
     from glasslog_lab.spool import Waiting
 
-    items = list_items(body, media_type, NEWEST)  # the sponsor applies the log's rules
+    items = list_items(body, media_type)  # the sponsor applies the log's rules
     check_count(len(items))
     media_type, body = CBOR if "json" in media_type else media_type, b"".join(items)
     ids = tuple(sha256(item).hexdigest() for item in items) if media_type == CBOR else ()
@@ -178,7 +177,7 @@ def _check_unless_known(
 ) -> None:
     """Run the pre-submission check, but let a submission pass that the node has already accepted."""
     try:
-        items = list_items(body, media_type, NEWEST)
+        items = list_items(body, media_type)
     except RequestError:
         return  # the node rejects malformed input, after it has checked the token
     try:
@@ -197,7 +196,7 @@ def _check_withdrawals(body: bytes, media_type: str, node: Path | str | None, wa
     from glasslog_api.attest.withdrawal_targets import check_targets
 
     try:
-        statements = [decode_statement(item, NEWEST) for item in list_items(body, media_type, NEWEST)]
+        statements = [decode_statement(item) for item in list_items(body, media_type)]
     except (RequestError, ProtocolError):
         return  # the pre-submission check or the node says what is malformed
     check_targets(statements, str(node), waivers, None)
@@ -210,15 +209,11 @@ def _is_known(node: NodeClient, key: str) -> bool:
         return False
 
 
-def _preview(file: str, node: Path | str | None, waivers: frozenset[str], *, as_is: bool) -> list[bytes]:
-    """Return the items that would be sent. The node is asked for its rules only if the first version refuses them."""
+def _preview(file: str, waivers: frozenset[str], *, as_is: bool) -> list[bytes]:
+    """Return the items that would be sent."""
     from glasslog_lab.spool import Spool
 
-    try:
-        files = _read_all(file, FIRST, waivers)
-    except OperatingError:
-        _read_all(file, NEWEST, waivers)  # no node is needed to refuse what no rules allow
-        files = _read_all(file, _fetch_rules(node), waivers)
+    files = _read_all(file, waivers)
     for path, items in files:
         if not as_is and not path.stem.endswith(AS_IS_ENDING):
             spool = Spool(Path(file) if Path(file).is_dir() else path.parent)
@@ -226,7 +221,7 @@ def _preview(file: str, node: Path | str | None, waivers: frozenset[str], *, as_
     return [item for _, items in files for item in items]
 
 
-def _read_all(file: str, rules: Rules, waivers: frozenset[str]) -> list[tuple[Path, list[bytes]]]:
+def _read_all(file: str, waivers: frozenset[str]) -> list[tuple[Path, list[bytes]]]:
     """Return the items of a file, or those that each file of a spool has yet to send."""
     from glasslog_lab.spool import Spool, is_ours
     from glasslog_lab.submission.spool_files import read_content
@@ -235,31 +230,20 @@ def _read_all(file: str, rules: Rules, waivers: frozenset[str]) -> list[tuple[Pa
 
     folder = Path(file)
     if file == "-" or not folder.is_dir():
-        items = list_items(*_read(file), rules)
+        items = list_items(*_read(file))
         check_count(len(items))
         return [(folder, items)]
     names, imports = Spool(folder).names(), Imports(folder)
     queued = [refusal.path for refusal in list_refusals(folder) if refusal.is_mistaken or refusal.is_waived(waivers)]
     queued += filter(is_ours, (folder / name for name in names))
-    files = [(path, read_content(path, rules).items) for path in queued if Spool(path.parent).read(path.name)]
+    files = [(path, read_content(path).items) for path in queued if Spool(path.parent).read(path.name)]
     for path in imports.list_pending(names):
-        content = read_content(path, rules, may_grow=True)
+        content = read_content(path, may_grow=True)
         if content.is_unfinished:
             print_error(f"warning: the last line of {path} is unfinished, and would not be sent")
         groups = imports.split_pending(path, content.items)
         files.append((path, [item for group in groups for item in group]))
     return files
-
-
-def _fetch_rules(node: Path | str | None) -> Rules:
-    """Return the rules of the named or the default node's log, or the first version if there is no node."""
-    if (setting := resolve_node(None if node is None else str(node))) is None:
-        return FIRST
-    config, url = (None, setting.value) if setting.value.startswith(ADDRESS_PREFIXES) else (setting.path, None)
-    is_sponsor = url is not None and resolve_publisher(url) is not None
-    with connect(config, url, None, starts=True) as client, as_operating():
-        version = client.request_json("/v1/relay" if is_sponsor else "/v1/status").get("rules")
-        return Rules.of(version) if isinstance(version, int) else FIRST
 
 
 def _print_dry_run(items: Sequence[bytes], author: str | None, *, json: bool) -> None:

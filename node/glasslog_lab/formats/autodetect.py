@@ -13,7 +13,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import NamedTuple
 
-from glasslog.rule_versions import FIRST, Rules
 from glasslog_artifacts.files.locations import Where
 from glasslog_artifacts.files.placeholder_files import recognise
 from glasslog_artifacts.weights.readers.random_access import MemoryWindow
@@ -194,14 +193,13 @@ def match_fields(fields: Mapping[str, Json]) -> FormatRule | None:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ImportOptions:
-    """Import settings: trusted signers, files to compare, the run to select and the target log's ``rules``."""
+    """Import settings: trusted signers, files to compare, and the run to select."""
 
     trust: TrustedSigners
     folder: Where | None = None
     threshold: int = 1
     allow_extra: bool = False
     run_id: str | None = None
-    rules: Rules = FIRST
 
 
 def import_path(path: Path, options: ImportOptions, name: str | None = None) -> Imported:
@@ -372,8 +370,8 @@ def _import_signed_model(data: bytes, where: str, options: ImportOptions) -> Imp
 
 FORMATS: Mapping[str, Callable[[bytes, str, ImportOptions], Imported]] = {
     "oms": _import_signed_model,
-    "sigstore": lambda data, where, options: import_sigstore(data, where, options.trust, options.folder, options.rules),
-    "dsse": lambda data, where, opts: import_envelope(data, where, opts.trust.keys, opts.threshold, opts.rules),
+    "sigstore": lambda data, where, options: import_sigstore(data, where, options.trust, options.folder),
+    "dsse": lambda data, where, opts: import_envelope(data, where, opts.trust.keys, opts.threshold),
     "intoto": lambda data, where, _: import_statement(data, where),
     "slsa": _import_slsa,
     "vsa": _import_summary,

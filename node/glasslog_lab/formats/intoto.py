@@ -16,7 +16,6 @@ from glasslog.errors import DecodeError
 from glasslog.predicates.base import Subject
 from glasslog.predicates.field_types import DigestSet, Resource
 from glasslog.predicates.training import TrainingRun, read_role
-from glasslog.rule_versions import FIRST, Rules
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.bom import GENERATOR, drop_empty, hex_digests
 from glasslog_lab.formats.dsse import (
@@ -50,15 +49,13 @@ _NOT_ENTERED = (
 _OLD = "the statement itself is not logged: it is in-toto version 0.1, and the log accepts version 1"
 
 
-def import_envelope(
-    data: bytes, where: str, keys: Sequence[VerifyingKey] = (), threshold: int = 1, rules: Rules = FIRST
-) -> Imported:
+def import_envelope(data: bytes, where: str, keys: Sequence[VerifyingKey] = (), threshold: int = 1) -> Imported:
     """Import a DSSE envelope, verified if keys are given, or raise OperatingError IMPORT-02 to IMPORT-09."""
     envelope = read_envelope(Cursor(where, load_json(data, where)))
     require_intoto(envelope)
     signing = verify_envelope(envelope, keys, threshold)
     evidence = Original.of(data, ENVELOPE_MEDIA_TYPE, where)
-    return import_payload(envelope.payload, read_payload(envelope), evidence, signing, rules)
+    return import_payload(envelope.payload, read_payload(envelope), evidence, signing)
 
 
 def import_statement(data: bytes, where: str) -> Imported:
@@ -68,9 +65,7 @@ def import_statement(data: bytes, where: str) -> Imported:
     return import_payload(data, Cursor(where, load_json(data, where)), evidence, unsigned)
 
 
-def import_payload(
-    payload: bytes, cursor: Cursor, evidence: Original, signing: Signing, rules: Rules = FIRST
-) -> Imported:
+def import_payload(payload: bytes, cursor: Cursor, evidence: Original, signing: Signing) -> Imported:
     """Import an in-toto statement, extracting run metadata from known predicate types.
 
     Raises:
@@ -80,7 +75,7 @@ def import_payload(
     run = _read_run(cursor)
     is_old = cursor.need("_type").value != STATEMENT_TYPE
     is_entered = signing.checked is Checked.SIGNED and not is_old
-    kept, notes = keep_loggable(payload, rules) if is_entered else ((), (_OLD if is_old else _NOT_ENTERED,))
+    kept, notes = keep_loggable(payload) if is_entered else ((), (_OLD if is_old else _NOT_ENTERED,))
     lost = Omissions()
     subjects = _read_subjects(cursor, lost)
     return Imported(
@@ -97,14 +92,14 @@ def import_payload(
     )
 
 
-def keep_loggable(payload: bytes, rules: Rules = FIRST) -> tuple[tuple[Statement, ...], tuple[str, ...]]:
+def keep_loggable(payload: bytes) -> tuple[tuple[Statement, ...], tuple[str, ...]]:
     """Return the statement if it can be logged unchanged, otherwise a note that gives the reason.
 
     A glasslog predicate speaks for the entry's author, so importing a third party's withdrawal must not publish it.
     """
     try:
         statement = from_json(payload)
-        encode_statement(statement, rules)
+        encode_statement(statement)
     except DecodeError as error:
         return (), (f"kept as evidence only: {error.code} {error.fact}",)
     kind = str(statement["predicateType"])

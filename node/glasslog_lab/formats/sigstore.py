@@ -18,7 +18,6 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ed25519
 
-from glasslog.rule_versions import FIRST, Rules
 from glasslog_artifacts.files.file_listing import Place, find_size
 from glasslog_artifacts.files.locations import Where
 from glasslog_host.files.file_io import read_small
@@ -111,12 +110,10 @@ def verify(material: Material, trust: TrustedSigners, where: str, verifies: Call
     return Signing(Checked.ENCLOSED, (key.fingerprint,), identities, _KEYLESS)
 
 
-def import_sigstore(
-    data: bytes, where: str, trust: TrustedSigners, files: Where | None = None, rules: Rules = FIRST
-) -> Imported:
+def import_sigstore(data: bytes, where: str, trust: TrustedSigners, files: Where | None = None) -> Imported:
     """Import a Sigstore bundle, or raise OperatingError IMPORT-nn.
 
-    ``files`` is the signed file or its folder, and ``rules`` is the rule version of the target log.
+    ``files`` is the signed file or its folder.
     """
     top, material = read_top(data, where)
     evidence = Original.of(data, BUNDLE_MEDIA_TYPE, where)
@@ -131,7 +128,7 @@ def import_sigstore(
         where,
         lambda key: any(key.verifies(signature, message) for signature in envelope.signatures),
     )
-    imported = import_payload(envelope.payload, read_payload(envelope), evidence, signing, rules)
+    imported = import_payload(envelope.payload, read_payload(envelope), evidence, signing)
     return replace(imported, format="sigstore")
 
 

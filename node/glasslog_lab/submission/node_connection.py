@@ -7,7 +7,6 @@ from contextlib import ExitStack, closing, contextmanager
 from typing import TYPE_CHECKING
 
 from glasslog.gate.rejections_and_waivers import format_query
-from glasslog.rule_versions import FIRST
 from glasslog_host.errors import OperatingError
 from glasslog_host.http.admin_socket import prefers_admin_socket, shorten_socket_path
 from glasslog_host.http.client_errors import QUEUE_FULL, ClientError
@@ -124,14 +123,6 @@ class NodeConnection(SubmissionClient):
             yield
         finally:
             self._full_queue_patience = None
-
-    def fetch_rules_version(self) -> int:
-        """Return the log's rules version. Nodes too old to report it use the first version."""
-        try:
-            version = self.request_json(self.STATUS_PATH).get("rules")
-        except ClientError:
-            return FIRST.version
-        return version if isinstance(version, int) else FIRST.version
 
     def fetch(self, path: str) -> bytes:
         """Return the raw response body."""

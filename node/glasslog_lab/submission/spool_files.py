@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, NamedTuple, cast
 
 from glasslog.errors import ProtocolError
-from glasslog.rule_versions import Rules
+from glasslog.rule_versions import NEWEST, Rules
 from glasslog_host.entry_preview import AS_IS_ENDING
 from glasslog_host.errors import OperatingError, RequestError
 from glasslog_host.files.file_io import describe_os_error, open_plain, sync_folder, write_durably
@@ -46,7 +46,7 @@ class Content(NamedTuple):
     is_unfinished: bool = False
 
 
-def read_content(path: Path, rules: Rules, *, may_grow: bool = False) -> Content:
+def read_content(path: Path, rules: Rules = NEWEST, *, may_grow: bool = False) -> Content:
     """Read a file of attestations; raise FileNotFoundError, SPOOL-02 or SPOOL-04.
 
     If a job may still be writing it, JSON Lines are read up to the last complete one.

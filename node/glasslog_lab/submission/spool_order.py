@@ -6,7 +6,6 @@ from collections.abc import Callable, Sequence
 
 from glasslog.errors import ProtocolError
 from glasslog.predicates.protective_entries import DependencyIndex, Protection
-from glasslog.rule_versions import BUDGETS_FROM
 from glasslog_host.errors import OperatingError
 from glasslog_host.http.client_errors import QUEUE_FULL, ClientError
 from glasslog_lab.spool import Spool, cut_items
@@ -19,7 +18,7 @@ def send_in_order(node: NodeConnection, spool: Spool, names: Sequence[str], send
         rest = _send_until_full(names, send)
     if not rest:
         return
-    protective = _select_protective(spool, rest) if node.fetch_rules_version() >= BUDGETS_FROM else []
+    protective = _select_protective(spool, rest)
     with node.waiting_for_room(is_patient=True):
         for name in protective:
             send(name)

@@ -9,7 +9,6 @@ from glasslog.encoding.statement import decode_statement
 from glasslog.errors import ProtocolError
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.withdrawal import Withdrawal
-from glasslog.rule_versions import NEWEST
 from glasslog_host.errors import RequestError
 from glasslog_store.spool import DailyUse
 
@@ -55,6 +54,6 @@ class DailyLimit:
 
 def _is_exempt(item: bytes) -> bool:
     try:
-        return decode_statement(item, NEWEST)["predicateType"] in _EXEMPT
+        return decode_statement(item)["predicateType"] in _EXEMPT
     except ProtocolError:  # a sealed item or a Signed Statement, which withdraws nothing
         return False

@@ -14,7 +14,7 @@ from glasslog.encoding.codec import encode_head
 from glasslog.gate.rejections_and_waivers import GateError
 from glasslog.gate.submission_check import GATE
 from glasslog.ledger.entry import number_entry
-from glasslog.rule_versions import FIRST, NEWEST, Rules
+from glasslog.rule_versions import NEWEST, Rules
 from glasslog_host.errors import RequestError
 from glasslog_host.native_extension import find_entry_screen
 from glasslog_host.submission_reader import (
@@ -124,7 +124,7 @@ def _are_valid(statements: Sequence[bytes]) -> bool:
     return not unaccepted
 
 
-def read_json_batch(body: bytes, rules: Rules = FIRST) -> Batch:
+def read_json_batch(body: bytes, rules: Rules = NEWEST) -> Batch:
     """Convert a JSON statement, or an array of them, to CBOR under the log's ``rules``.
 
     Raises:
@@ -134,7 +134,7 @@ def read_json_batch(body: bytes, rules: Rules = FIRST) -> Batch:
     return _converted(split_json(body), body, rules)
 
 
-def read_ndjson_batch(body: bytes, rules: Rules = FIRST) -> Batch:
+def read_ndjson_batch(body: bytes, rules: Rules = NEWEST) -> Batch:
     """Convert newline-delimited JSON, one statement per line, ignoring blank lines.
 
     Raises:
@@ -174,7 +174,7 @@ _SPLITTERS: Mapping[str, Callable[[bytes], Batch]] = {
 }
 
 
-def read_batch(body: bytes, media_type: str, rules: Rules = FIRST) -> Batch:
+def read_batch(body: bytes, media_type: str, rules: Rules = NEWEST) -> Batch:
     """Parse a body with the reader for its media type, and raise that reader's errors."""
     convert = _CONVERTERS.get(media_type)
     return _SPLITTERS[media_type](body) if convert is None else convert(body, rules)

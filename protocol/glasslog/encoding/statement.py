@@ -18,9 +18,9 @@ from typing import Any, TypeAlias, cast
 
 from glasslog.encoding import codec
 from glasslog.encoding.codec import Key, Map, Value
-from glasslog.errors import DecodeError
+from glasslog.errors import DecodeError, OlderRulesError
 from glasslog.limits import CBOR_DEPTH_MAX, STATEMENT_BYTES_MAX, SUBJECTS_MAX
-from glasslog.rule_versions import FIRST, NEWEST, Rules
+from glasslog.rule_versions import NEWEST, Rules
 
 Statement: TypeAlias = Map
 
@@ -34,7 +34,10 @@ JSON_BYTES_MAX = 8 * STATEMENT_BYTES_MAX
 _FIELDS = {"_type", "subject", "predicateType", "predicate"}
 _STRINGS = bytes, str
 _PLAIN = frozenset((str, int, bool))  # most values, which need no check outside a digest
-_LATER = "a network with version 2 of the rules accepts it"
+_ADOPT = (
+    "or ask the log's operators to adopt the newest rules, which accept it; they begin with "
+    "`glasslog network change propose -o rules.change`"
+)
 _HEX = re.compile(r"(?:[0-9a-f]{2})+")
 _URI = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*:[!-~]+")  # RFC 3986: a scheme, then no space and nothing beyond ASCII
 _SURROGATE = re.compile("[\ud800-\udfff]")
@@ -42,7 +45,7 @@ _INTEGER_DIGITS_MAX = 20  # of 2**64 - 1; longer ones need not be converted to b
 _FLOAT_DIGITS_MAX = 17  # enough to identify any double (RFC 8259 section 6)
 
 
-def encode_statement(statement: Statement, rules: Rules = FIRST) -> bytes:
+def encode_statement(statement: Statement, rules: Rules = NEWEST) -> bytes:
     """Return the canonical CBOR of a statement, for a log that has these rules.
 
     Raises:
@@ -95,7 +98,8 @@ def check_fields(value: Value, rules: Rules) -> Statement:
         raise DecodeError("STMT-08", f"_type is not {STATEMENT_TYPE}")
     unknown = value.keys() - _FIELDS
     if unknown and not rules.any_statement:
-        raise DecodeError("STMT-07", f"unknown field {min(map(repr, unknown))}: move it into the predicate ({_LATER})")
+        fact = f"unknown field {min(map(repr, unknown))}, which rules version {rules.version} refuses"
+        raise OlderRulesError("STMT-07", fact, f"move it into the predicate, {_ADOPT}")
     predicate_type = value.get("predicateType")
     if not isinstance(predicate_type, str) or not _URI.fullmatch(predicate_type):
         raise DecodeError("STMT-12", "predicateType is missing or not a URI such as https://slsa.dev/provenance/v1")
@@ -117,7 +121,8 @@ def _check_subjects(subjects: Value, rules: Rules) -> None:
         if not isinstance(name, str):
             raise DecodeError("STMT-10", f"subject[{index}].name is not text")
         if not name and not rules.any_statement:
-            raise DecodeError("STMT-10", f"subject[{index}].name is missing or empty ({_LATER})")
+            fact = f"subject[{index}].name is missing or empty, which rules version {rules.version} refuses"
+            raise OlderRulesError("STMT-10", fact, f"name the subject, {_ADOPT}")
         digest = subject.get("digest")
         if not isinstance(digest, dict) or not digest:
             raise DecodeError("STMT-11", f"subject[{index}].digest is missing or has no digest, such as sha256")

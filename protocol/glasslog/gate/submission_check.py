@@ -28,7 +28,6 @@ from glasslog.predicates.name_suggestions import find_near
 from glasslog.predicates.publishers import Envelope, KeySet
 from glasslog.predicates.registry import BY_TYPE
 from glasslog.predicates.schema import ListKind, RecordKind, TextKind, ValueKind, list_members, load_record
-from glasslog.rule_versions import FIRST
 
 _OUR_TYPE = re.compile(r"(?i)urn:glass?log:(?:predicates?:)?([^:]+)(?::.*)?")
 _BY_NAME = {uri.split(":")[-2]: uri for uri in BY_TYPE}
@@ -198,7 +197,7 @@ def _check_signed(item: bytes) -> Iterator[Fault]:
     for read in (from_json, decode_statement):
         with suppress(ProtocolError):
             statement = read(signed.payload)
-            check_statement(statement, FIRST)  # statements that only later rules accept are scanned for secrets only
+            check_statement(statement)
             yield from find_statement_faults(statement)
             return
     yield from _check_secrets(_read_payload(signed.payload), ("payload",))

@@ -12,7 +12,6 @@ from glasslog.encoding.statement import STATEMENT_TYPE, Statement, check_stateme
 from glasslog.errors import DecodeError
 from glasslog.predicates.field_types import DigestSet, Resource
 from glasslog.predicates.schema import dump_record, load_record, member, record
-from glasslog.rule_versions import NEWEST
 
 TYPE_PREFIX = "urn:glasslog:predicate:"
 
@@ -105,7 +104,7 @@ def statement_id(statement: Statement) -> bytes:
     Raises:
         DecodeError: STMT-nn, the statement is malformed.
     """
-    return sha256(encode_statement(statement, NEWEST)).digest()
+    return sha256(encode_statement(statement)).digest()
 
 
 def list_subjects(statement: Statement) -> Sequence[Subject]:

@@ -18,7 +18,6 @@ from glasslog.predicates.base import TYPE_PREFIX, Subject, read_subjects, statem
 from glasslog.predicates.field_types import PUBLISHER, SEALED, STATEMENT, Commitment
 from glasslog.predicates.publishers import Admission, DisownedKey, Envelope, KeySet, Sealed, is_publisher_name
 from glasslog.predicates.schema import dump_record, load_record
-from glasslog.rule_versions import NEWEST
 
 ENVELOPE_DOMAIN = "glasslog/relayed/v1"
 KEY_SET_DOMAIN = "glasslog/publisher-keys/v1"
@@ -151,13 +150,13 @@ def sign_envelope(
         "predicateType": ENVELOPE_TYPE,
         "predicate": dump_record(envelope),
     }
-    encode_statement(statement, NEWEST)  # the predicate is now one level deeper
+    encode_statement(statement)  # the predicate is now one level deeper
     return statement
 
 
 def check_relayable(inner: Statement) -> bytes:
     """Check that a publisher may attest a statement, and return its ID. Raises as ``sign_envelope``."""
-    data = encode_statement(inner, NEWEST)
+    data = encode_statement(inner)
     if extra := inner.keys() - _STANDARD_FIELDS:
         raise DecodeError("ENVELOPE-01", f"an envelope cannot carry the field {min(map(repr, extra))}")
     if len(data) > INNER_BYTES_MAX:

@@ -22,7 +22,6 @@ from glasslog.errors import ProtocolError
 from glasslog.gate.rejections_and_waivers import format_query
 from glasslog.publishers.registry import NameRecord
 from glasslog.publishers.statements import encode_key, sign_envelope
-from glasslog.rule_versions import NEWEST
 from glasslog.sealing.commitments import SEALED_ITEM
 from glasslog.sealing.publisher_commitments import attest_item
 from glasslog.text.plurals import count_of
@@ -386,9 +385,7 @@ class RelayConnection(RelayRequests):
         who = self.publisher
         try:
             return [
-                encode_statement(
-                    sign_envelope(who.genesis_hash, who.name, who.id, key, seq, decode_statement(item, NEWEST)), NEWEST
-                )
+                encode_statement(sign_envelope(who.genesis_hash, who.name, who.id, key, seq, decode_statement(item)))
                 for seq, item in enumerate(cut_items(batch.body, MEDIA_TYPES[".cbor"]), batch.seq)
                 if seq >= first
             ]
