@@ -32,7 +32,7 @@ from glasslog.errors import ProtocolError
 from glasslog.ledger.entry import Member
 from glasslog.reconfiguration.approvals import Approval, Decision, Stopped, approval_bytes
 from glasslog.reconfiguration.bootstrap import Card, check_card, founding_bytes, founding_change, list_founders
-from glasslog.rule_versions import FIRST, Rules
+from glasslog.rule_versions import FIRST, NEWEST, Rules
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.files.file_io import read_small
 from glasslog_host.files.genesis_file import GENESIS_FILE_BYTES_MAX, NetworkGenesis, parse_genesis
@@ -59,7 +59,7 @@ class Signature:
     name: str
     genesis_hash: bytes
     signature: bytes
-    rules: int = FIRST.version
+    rules: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -189,9 +189,12 @@ def _require_same_rules(signatures: Sequence[Signature]) -> int:
     choices = "; ".join(f"version {rules} by {', '.join(names[rules])}" for rules in sorted(names))
     fact = f"the founders signed for different rules ({choices}), and an approval of later rules cannot be revoked"
     step = f"all founders {OTHER_GENESIS}"
-    if names.keys() == {FIRST.version, max(names)}:
-        again = f"sign again with `--rules {max(names)}`"
-        step = f"if no node was set up with this genesis, have {', '.join(names[FIRST.version])} {again}; or {step}"
+    if names.keys() == {FIRST.version, NEWEST.version}:
+        late = ", ".join(names[FIRST.version])
+        step = (
+            f"if the network has run under version {FIRST.version}, use the founders' first signature files. "
+            f"If no node was set up with this genesis, have {late} sign again with the newest release. Otherwise {step}"
+        )
     return refuse("FOUND-13", fact, step)
 
 

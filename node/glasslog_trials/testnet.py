@@ -19,7 +19,6 @@ from glasslog.encoding.codec import is_name
 from glasslog.ledger.entry import Role
 from glasslog.limits import HEIGHT_BYTES_MAX, HEIGHT_ENTRIES_MAX, VALIDATORS_MIN
 from glasslog.reconfiguration.bootstrap import Card, list_founders
-from glasslog.rule_versions import FIRST
 from glasslog.scitt.receipt_keys import format_keyring
 from glasslog_api.publishers.creation import create_publisher
 from glasslog_host.errors import OperatingError
@@ -122,13 +121,13 @@ def new_testnet(  # noqa: PLR0913 - the options of a command
     base_port: int | None = None,
     explorer: bool = False,
     publishers: int = 0,
-    rules: int = FIRST.version,
+    lab_quota_bytes: int | None = None,
 ) -> Testnet:
     """Create a testnet in ``folder``, which must be empty or not exist.
 
     With ``explorer``, the nodes list each other as copies, and maintain and attest a search index. That costs time and
     adds log entries, so benchmarks leave it off. With ``publishers``, the first two validators relay, and the first is
-    their sponsor once it runs. The network begins with the rules version ``rules``.
+    their sponsor once it runs. Without ``lab_quota_bytes``, the labs share the bytes of one height.
 
     Raises:
         OperatingError: TESTNET-01 if a count is out of range; TESTNET-02 if the folder is not empty; TESTNET-03 if
@@ -150,10 +149,10 @@ def new_testnet(  # noqa: PLR0913 - the options of a command
         raise cannot_write(folder, error) from error
     ports = iter(find_free_ports(2 * (validators + labs) + (RELAYS if publishers else 0), base_port))
     plans = [_Plan(*who, next(ports), next(ports)) for who in _list_members(validators, labs)]
-    cards = {plan.name: _create_member(folder, plan, labs, time_ms) for plan in plans}
+    cards = {plan.name: _create_member(folder, plan, labs, lab_quota_bytes, time_ms) for plan in plans}
     genesis = make_genesis(network, [*cards.values()])
     signatures = [
-        sign_genesis(genesis, cards, _governance_folder(folder, founder.name), rules)
+        sign_genesis(genesis, cards, _governance_folder(folder, founder.name))
         for founder in list_founders(genesis.membership)
     ]
     for plan in plans:
@@ -223,13 +222,14 @@ def _list_members(validators: int, labs: int) -> Iterator[tuple[str, Role, str]]
         yield f"lab-{index + 1}.example", Role.AUTHOR, JURISDICTIONS[(validators + index) % len(JURISDICTIONS)]
 
 
-def _create_member(folder: Path, plan: _Plan, labs: int, time_ms: int) -> Card:
+def _create_member(folder: Path, plan: _Plan, labs: int, lab_quota_bytes: int | None, time_ms: int) -> Card:
     """Create a node's keys and member card. Labs share the per-height entry quota; validators get a small one."""
     peer, http = f"127.0.0.1:{plan.peer_port}", f"http://127.0.0.1:{plan.http_port}"
     who = MemberDetails(plan.name, plan.role, plan.jurisdiction, peer, http)
     if plan.role is Role.AUTHOR:
         sharing = max(labs, 1)
-        who = replace(who, quota_entries=HEIGHT_ENTRIES_MAX // sharing, quota_bytes=HEIGHT_BYTES_MAX // sharing)
+        quota_bytes = lab_quota_bytes or HEIGHT_BYTES_MAX // sharing
+        who = replace(who, quota_entries=HEIGHT_ENTRIES_MAX // sharing, quota_bytes=quota_bytes)
     card, _ = create_member(folder / plan.name, _governance_folder(folder, plan.name), who, time_ms)
     return card
 

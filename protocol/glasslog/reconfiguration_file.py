@@ -30,10 +30,8 @@ from glasslog.reconfiguration.approvals import Approval, ChangeTerms, read_appro
 from glasslog.reconfiguration.messages import Candidate, Change, check_order, read_candidate
 from glasslog.reconfiguration.validation import check_keys_rotated, decide_members
 
-FILE_DOMAIN = "glasslog/change-file/v1"
-_DOMAIN_2 = (
-    "glasslog/change-file/v2"  # only with an expiry or an adopted proposal, so that older releases read the rest
-)
+FILE_DOMAIN = "glasslog/change-file/v2"
+_DOMAIN_1 = "glasslog/change-file/v1"  # has neither an expiry nor an adopted proposal
 FILE_BYTES_MAX = 32 << 20
 _CLOSINGS_MAX = 2 * VALIDATORS_MAX  # a validator that lost its disk after closing may close again (Y10)
 _HEIGHTS_MAX = FILE_BYTES_MAX  # only the file's size limits them, because no rule limits unfinalized heights
@@ -233,11 +231,9 @@ class ChangeFile:
         adopted: codec.Value = (
             None if self.adopted is None else [self.adopted.proposal.to_value(), list(self.adopted.leaves)]
         )
-        added: list[codec.Value] = [] if self.expires is None and adopted is None else [self.expires, adopted]
-        domain = _DOMAIN_2 if added else FILE_DOMAIN
         return codec.encode(
             [
-                domain,
+                FILE_DOMAIN,
                 self.genesis,
                 self.present.epoch,
                 list(self.present.leaves()),
@@ -248,7 +244,8 @@ class ChangeFile:
                 [proposal.to_value() for proposal in self.run],
                 None if self.change is None else self.change.encode(),
                 [approval.to_value() for approval in self.approvals],
-                *added,
+                self.expires,
+                adopted,
             ]
         )
 
@@ -259,7 +256,7 @@ class ChangeFile:
         Raises:
             ProtocolError: CBOR-nn or WIRE-01; CHANGE-01 for unsorted lists; MEMBER-nn for an invalid membership.
         """
-        domain = _DOMAIN_2 if data.startswith(codec.encode(_DOMAIN_2), 1) else FILE_DOMAIN
+        domain = _DOMAIN_1 if data.startswith(codec.encode(_DOMAIN_1), 1) else FILE_DOMAIN
         r = ArrayReader.parse(data, "change file", size_max=FILE_BYTES_MAX, domain=domain)
         genesis, epoch = r.bytes("genesis", most=LEAF_BYTES_MAX), r.uint("epoch")
         leaves = _read_members(r)
@@ -271,13 +268,13 @@ class ChangeFile:
         run = _read_list(r, "run", _HEIGHTS_MAX, lambda p: read_proposal(p.array("proposal")))
         change = None if r.skip_null() else Change.decode(r.bytes("change", most=LEAF_BYTES_MAX))
         approvals = read_approvals(r)
-        expires = None if domain == FILE_DOMAIN or r.skip_null() else read_expiry(r)
-        adopted = None if domain == FILE_DOMAIN or r.skip_null() else _read_adopted(r.array("adopted proposal"))
+        expires = None if domain == _DOMAIN_1 or r.skip_null() else read_expiry(r)
+        adopted = None if domain == _DOMAIN_1 or r.skip_null() else _read_adopted(r.array("adopted proposal"))
         r.end()
-        is_online = expires is not None and not (closings or run or change or adopted)
-        is_adopting = expires is None and adopted is not None and change is not None
-        if domain == _DOMAIN_2 and not (is_online or is_adopting):
-            raise DecodeError("CHANGE-01", "the file must have either an expiry or a decided closing")
+        if expires is not None and (closings or run or change or adopted):
+            raise DecodeError("CHANGE-01", "the file has both an expiry and a closing")
+        if adopted is not None and change is None:
+            raise DecodeError("CHANGE-01", "the file adopts a proposal, but is not decided")
         check_order([candidate.member.name for candidate in candidates], "candidates")
         check_order(drop, "dropped members")
         check_order([closing.encode().hex() for closing in closings], "closing statements")

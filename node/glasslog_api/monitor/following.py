@@ -19,7 +19,7 @@ from glasslog.crypto.merkle import HASH_BYTES
 from glasslog.crypto.tiles import entries_path, join_entries, split_entries
 from glasslog.errors import ProtocolError
 from glasslog.ledger.entry import ENDING_START
-from glasslog.light.epoch_transitions import Head, warn_of_retired_keys
+from glasslog.light.epoch_transitions import Head, has_retired_keys, warn_of_retired_keys
 from glasslog.light.errors import LightError, RollbackError
 from glasslog.light.trusted_state import TrustedLog
 from glasslog_api.monitor.log_index import IndexWriter, LogIndex
@@ -144,7 +144,7 @@ class Follower(LightClient):
             return trusted, (trusted, self._check_shorter(trusted, behind))
         head = after.pin(source.checkpoint() or b"").head  # this copy's own signatures, which may be older
         assert head is not None, "pinning sets the checkpoint"
-        if len(after.epochs) > len(trusted.epochs):
+        if trusted.epochs and has_retired_keys(trusted.epochs[-1], after.epochs[-1]):
             self.caution = warn_of_retired_keys(trusted.head.time if trusted.head else 0, int(time.time()))
         if self.size < head.checkpoint.size:
             self._scan(_SignedLeaves(source, head))

@@ -160,6 +160,8 @@ class IndexWriter(Claims):
         """Index a reconfiguration, and the members that it admits."""
         epoch, at = describe_epoch(self.epoch_history[-1], epoch_info, None), epoch_info.begins - 1
         super().enter_epoch(epoch_info)
+        if epoch_info.is_founding:
+            return
         self._log_index.record(Event(at, EventKind.EPOCH, text=f"Epoch {epoch.epoch} begins: {epoch.describe()}."))
         for name in epoch.joined:
             self._log_index.record(Event(at, EventKind.MEMBER, name, name))

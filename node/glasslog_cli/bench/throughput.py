@@ -19,7 +19,7 @@ from glasslog_trials.bench.audit import AuditResult, measure_audits
 from glasslog_trials.bench.load_generator import Load, LoadResult, measure
 from glasslog_trials.bench.publishers import measure_publishers
 from glasslog_trials.bench.sustained_load import SustainedResult, measure_sustained
-from glasslog_trials.bench.synthetic_log import make_replica
+from glasslog_trials.bench.synthetic_log import QUOTA_BYTES, make_replica
 from glasslog_trials.testnet import new_testnet
 from glasslog_trials.testnet_runner import open_fleet
 
@@ -43,7 +43,10 @@ def load(
         bool, typer.Option("--sustained", help="Submit real attestations only as fast as all indexes keep up.")
     ] = False,
 ) -> None:
-    """Start a local network of real processes, put it under load, and measure throughput and latency."""
+    """Start a local network of real processes, put it under load, and measure throughput and latency.
+
+    The labs get the largest quota. A real member's byte budget limits it to much less: by default to 3 GB a day.
+    """
     if sustained and (rate is not None or (labs, size) != (1, _ENTRY_BYTES)):
         raise typer.BadParameter(
             "it has its own load, so leave out --rate, --size and --labs", param_hint="--sustained"
@@ -66,7 +69,9 @@ async def _run(
     folder: Path, validators: int, labs: int, load: Load, *, is_sustained: bool
 ) -> LoadResult | SustainedResult:
     now = time.time_ns() // 1_000_000
-    testnet = new_testnet(folder, validators=validators, labs=labs, time_ms=now, explorer=is_sustained)
+    testnet = new_testnet(
+        folder, validators=validators, labs=labs, time_ms=now, explorer=is_sustained, lab_quota_bytes=QUOTA_BYTES
+    )
     _print_progress(f"starting {validators} validators and {labs} labs in {folder}")
     async with open_fleet(testnet) as fleet:
         await fleet.wait_until_connected(START_SECONDS)

@@ -14,7 +14,6 @@ from typing import Annotated
 import trio
 import typer
 
-from glasslog.rule_versions import BUDGETS_FROM
 from glasslog_artifacts.files.locations import Location, is_url, mask_credentials, resolve
 from glasslog_cli.options import location_option
 from glasslog_cli.output import print_error, print_json, print_line
@@ -134,7 +133,7 @@ def _run_watermark_demo(validators: int, keep: Path | None, screen: Screen, tell
 
     async def play() -> WatermarkDemo:
         now = time.time_ns() // 1_000_000
-        testnet = new_testnet(folder / "network", validators=validators, labs=1, time_ms=now, rules=BUDGETS_FROM)
+        testnet = new_testnet(folder / "network", validators=validators, labs=1, time_ms=now)
         screen.tell(f"Starting {validators} institutes and a lab as processes on this machine, in {folder}.")
         async with open_fleet(testnet) as fleet:
             case = WatermarkDemo(fleet, folder, screen.tell)

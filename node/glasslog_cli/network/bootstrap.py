@@ -13,9 +13,9 @@ import typer
 from glasslog.ledger.entry import Role
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX
 from glasslog.reconfiguration.bootstrap import list_founders
-from glasslog.rule_versions import FIRST, NEWEST
 from glasslog.text.plurals import count_of
 from glasslog_cli.network.review_change import WaiverFlag, count_validators
+from glasslog_cli.network.rules_option import RulesOption, require_newest
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_json, print_line, print_lines, print_result
 from glasslog_host.errors import OperatingError, as_operating, refuse
@@ -60,12 +60,7 @@ _FILES = (
 _LOG = "To join a running network: the URL of one of its nodes or mirrors, a mirror's folder, or a backup."
 _POLICY = "With --log: the network's trust policy."
 _PEER = "With --log: the address of a member's node. Repeatable."
-_RULES = (
-    "The rules version with which the network begins. From version 3, members change without halting the log, and "
-    "version 4 gives each author a byte budget. All founders must give the same, before any node is set up, and "
-    "cannot revoke it."
-)
-_QUOTA_BYTES = "The most bytes that the member may submit per consensus height; from rules version 4, also per 30 s."
+_QUOTA_BYTES = "The most bytes that the member may submit per consensus height, and on average per 30 s."
 _RESTORED = "The keys come from a backup and were used before. The node then consults its peers before it votes."
 
 
@@ -158,24 +153,26 @@ def sign_as_founder(
     output: Annotated[
         Path | None, typer.Option("--output", "-o", help="The signature file to write. Default: NAME.signature.")
     ] = None,
-    rules: Annotated[int, typer.Option(min=FIRST.version, max=NEWEST.version, help=_RULES)] = FIRST.version,
+    rules: RulesOption = None,
     json: JsonFlag = False,
 ) -> None:
     """Sign a genesis as a founder, on the machine with your governance key.
 
-    The genesis must contain your own card unchanged.
+    The genesis must contain your own card unchanged. A signature cannot be revoked, so never sign again for a network
+    that has run: every member has a copy of your first signature.
     """
+    require_newest(rules)
     given, genesis = _read_genesis(files)
     with as_operating(), open_governance(governance) as place:
-        signed = sign_genesis(genesis, given.cards, place, rules)
+        signed = sign_genesis(genesis, given.cards, place)
     target = output or Path(f"{signed.name}.signature")
     write_output(target, print_signature(signed).encode("ascii"))
     if json:
-        print_json({"name": signed.name, "genesis": genesis.hash.hex(), "signature": str(target), "rules": rules})
+        print_json(
+            {"name": signed.name, "genesis": genesis.hash.hex(), "signature": str(target), "rules": signed.rules}
+        )
         return
     print_lines(describe_network(genesis))
-    if rules != FIRST.version:
-        print_line(f"The network begins with rules version {rules}, so every founder must sign with --rules {rules}")
     print_line(f"{target}: the signature of {signed.name} on the genesis {genesis.hash.hex()}")
     print_line("Next: send the signature to the other members, and get theirs")
 
@@ -303,7 +300,7 @@ def describe_network(genesis: NetworkGenesis) -> Iterator[str]:
     yield f"{genesis.genesis.network}: {count_validators(members)}, {strength}"
     yield from filter(None, [members.independence.caution])
     if members.is_waived:
-        yield "The members waive the consortium's rules, so releases up to 0.3.0 cannot read this log"
+        yield "The members waive the consortium's rules"
     places = Counter(member.jurisdiction for member in members.validators)
     yield f"jurisdictions: {', '.join(f'{place} {number}' for place, number in sorted(places.items()))}"
     founders = {founder.name for founder in list_founders(members)}

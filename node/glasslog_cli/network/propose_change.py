@@ -17,9 +17,10 @@ from glasslog.reconfiguration.bootstrap import Card
 from glasslog.reconfiguration.messages import Candidate
 from glasslog.reconfiguration.validation import decide_members
 from glasslog.reconfiguration_file import ChangeFile
-from glasslog.rule_versions import ONLINE_CHANGES_FROM, Rules
+from glasslog.rule_versions import NEWEST, ONLINE_CHANGES_FROM, Rules
 from glasslog_cli.expiry import parse_expiry
 from glasslog_cli.network.review_change import OVERRIDDEN, WaiverFlag, change_value, describe_file
+from glasslog_cli.network.rules_option import RulesOption, require_newest
 from glasslog_cli.network.single_operator_closing import close_alone, require_single_operator
 from glasslog_cli.network.token_rotation import IN_FILES, open_next_token
 from glasslog_cli.node.client import connect_admin
@@ -66,7 +67,7 @@ _NEW_FINGERPRINT = (
     "the change has a new fingerprint, and a key approves only one per epoch. If any institute has approved the "
     "earlier one, do not send this file: continue with that institute's approval file, which contains the change"
 )
-_EXPIRES = "From rules version 3: how long approvals remain valid, as a duration such as 7d or 12h, or a date."
+_EXPIRES = "How long approvals remain valid, as a duration such as 7d or 12h, or a date."
 _VALIDITY, _VALIDITY_MAX = "30d", "366d"
 _QUOTA_FORM = re.compile(r"([^=]+)=(\d{1,10}),(\d{1,10})")
 _ROLES = {role.name.lower(): role for role in Role}
@@ -85,12 +86,7 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
     ] = None,
     put: Annotated[list[Path] | None, typer.Option(help="Include a member's request, as written by --self.")] = None,
     drop: Annotated[list[str] | None, typer.Option(metavar="NAME", help="Remove this member.")] = None,
-    rules: Annotated[
-        int,
-        typer.Option(
-            help="The version of the protocol rules for the next epoch.", show_default="unchanged, but at least 2"
-        ),
-    ] = 0,
+    rules: RulesOption = None,
     closing: Annotated[list[Path] | None, typer.Option(help="Include a validator's closing statement.")] = None,
     waives: WaiverFlag = False,
     listen: Annotated[str | None, typer.Option(metavar="HOST:PORT", help=_LISTEN)] = None,
@@ -100,7 +96,11 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
     expires: Annotated[str | None, typer.Option(metavar="WHEN", help=_EXPIRES, show_default=_VALIDITY)] = None,
     checkpoint_keys: Annotated[str | None, typer.Option(metavar="URI", help=_CHECKPOINT_KEYS)] = None,
 ) -> None:
-    """Create a reconfiguration, or a part of one. It takes effect only once institutes approve and apply it."""
+    """Create a reconfiguration, or a part of one. It takes effect only once institutes approve and apply it.
+
+    Every new reconfiguration also adopts the newest version of the log's rules.
+    """
+    require_newest(rules)
     carded = [path for path in files or [] if is_card(path)]
     named, cards = [path for path in files or [] if path not in carded], read_bootstrap_files(carded).cards
     target = output or next(iter(named), None)
@@ -112,6 +112,10 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
     quotas, report = dict(map(_read_quota, quota or [])), print_error if json else print_line
     original = load_change(named[0]) if named else _begin(load_config(config))
     file = _merge(original, [*named[1:], *(put or []), *(closing or [])])
+    # Institutes may already have checked or approved an existing change, so its fingerprint must not change unasked.
+    is_new = output is not None and not (original.closings or original.approvals)
+    if is_new or rules is not None:
+        file = file.ask(version=NEWEST.version)
     if expires is not None:
         file = _set_expiry(file, expires, closes=closes)
     with as_operating(), ExitStack() as stack:
@@ -125,9 +129,7 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
                     config, request, file.present, governance, report, token=token, has_card=name in cards
                 )
             file = file.ask(candidate)
-        file = file.ask(
-            *[alter_quota(file, *quota_entry) for quota_entry in quotas.items()], drop=drop or [], version=rules
-        )
+        file = file.ask(*[alter_quota(file, *quota_entry) for quota_entry in quotas.items()], drop=drop or [])
         if file.closings and file.change is None:
             with open_log(load_config(config)) as store:
                 file = decide_change(store, file)
@@ -144,8 +146,6 @@ def propose(  # noqa: PLR0913, PLR0917 - a command's options
         lines, value = list(describe_file(file)), {**change_value(file), "file": str(target)}
         write_change(target, file)
     _warn_of_differences(original, file, is_in_place=output is None)
-    if rules and rules < file.version:
-        print_error(f"warning: --rules cannot lower the version, so the change keeps rules version {file.version}")
     if closing and original.change is not None and original.change == file.change:
         report("The change needs no further closing statement, so its fingerprint and its approvals remain valid")
     print_result(value, [*lines, f"{target}: {_describe_next_step(file, target, config, own=own)}"], json=json)
@@ -171,7 +171,7 @@ def _merge(file: ChangeFile, paths: Iterable[Path]) -> ChangeFile:
 
 def _set_expiry(file: ChangeFile, text: str, *, closes: bool) -> ChangeFile:
     if closes or file.expires is None:
-        refuse("CHANGE-18", "--expires is only for a reconfiguration without a closing, which needs rules version 3")
+        refuse("CHANGE-18", "--expires is only for a reconfiguration without a closing")
     expires = _read_expiry(text)
     return file if expires == file.expires else replace(file.undecided(), expires=expires)
 

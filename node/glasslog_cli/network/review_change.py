@@ -21,7 +21,7 @@ from glasslog.ledger.timestamps import format_timestamp
 from glasslog.reconfiguration.approvals import Stopped
 from glasslog.reconfiguration.validation import list_new_keys, list_next_members
 from glasslog.reconfiguration_file import ChangeFile
-from glasslog.rule_versions import BUDGETS_FROM, ONLINE_CHANGES_FROM
+from glasslog.rule_versions import BUDGETS_FROM
 from glasslog.text.durations import format_duration
 from glasslog.trust.policy import make_policy
 from glasslog_cli.options import JsonFlag
@@ -148,17 +148,10 @@ def _describe_independence(before: Membership, after: Membership) -> Iterator[st
 
 
 def _describe_readers(file: ChangeFile) -> Iterator[str]:
-    """Warn about auditors and light clients whose software cannot follow the log past the reconfiguration."""
-    if file.present.epoch == 1 and not file.founded.is_waived:  # no release up to 0.3.0 reads a log with the waiver
-        yield "Release 0.1.0 will report the log as broken after this change: tell auditors to upgrade first"
-    if file.version >= BUDGETS_FROM:
-        if not file.present.has_budgets:
-            yield "Under rules version 4, every node, auditor and pipeline needs release 0.8.0 or later"
-    elif file.version >= ONLINE_CHANGES_FROM and file.expires is None:
-        yield "Under rules version 3, every node, auditor and pipeline that reads the log needs release 0.6.0 or later"
-    lost = {closing.name for closing in file.closings} - _list_kept(
-        file
-    )  # a validator that is merely off signs when it returns
+    """Warn about readers that cannot follow the log past the reconfiguration without a step of their own."""
+    if _next_version(file) > file.present.version:
+        yield f"Every node, auditor and pipeline needs a release that knows rules version {_next_version(file)}"
+    lost = {closing.name for closing in file.closings} - _list_kept(file)  # one that is merely off signs on its return
     if file.change is not None and (file.change.by_copies or len(lost) > file.present.faults):
         yield (
             "Light clients cannot follow this transition: publish the new trust policy, and tell users to switch to it"

@@ -17,7 +17,7 @@ from rich.console import Console
 from rich.live import Live
 from rich.table import Table
 
-from glasslog.rule_versions import FIRST, NEWEST
+from glasslog_cli.network.rules_option import RulesOption, require_newest
 from glasslog_cli.options import JsonFlag
 from glasslog_cli.output import print_json, print_line
 from glasslog_cli.publisher.sponsor import admit_request
@@ -32,10 +32,6 @@ from glasslog_trials.testnet_runner import LOG_FILE, RELAY, Fleet, open_fleet
 REFRESH_SECONDS = 0.5
 WIDE_COLUMNS = 104
 _LEFT_OUT = {"role", "view"}  # columns dropped on a narrower terminal
-_RULES = (
-    "The rules version with which the network begins. From version 3, members change without halting the log, and "
-    "version 4 gives each author a byte budget."
-)
 _COLUMNS = ("node", "role", "in", "state", "height", "leaves", "published", "view", "peers", "waiting")
 
 
@@ -51,13 +47,14 @@ def new(
     base_port: Annotated[
         int | None, typer.Option(help="The first port; each node uses two. Default: any free ports.")
     ] = None,
-    rules: Annotated[int, typer.Option(min=FIRST.version, max=NEWEST.version, help=_RULES)] = FIRST.version,
+    rules: RulesOption = None,
     json: JsonFlag = False,
 ) -> None:
     """Create a testnet's keys, genesis, trust policy and configurations. For trials only: you hold every key.
 
     The file DIR/addresses.env has the nodes' URLs as shell variables.
     """
+    require_newest(rules)
     now = time.time_ns() // 1_000_000
     testnet = new_testnet(
         folder,
@@ -68,7 +65,6 @@ def new(
         base_port=base_port,
         explorer=True,
         publishers=publishers,
-        rules=rules,
     )
     made = testnet.list_publishers()
     if json:

@@ -10,6 +10,7 @@ from typing import NoReturn
 
 from glasslog.consensus.effects import CosignIntent
 from glasslog.crypto.signed_note import Note
+from glasslog.ledger.entry import Member
 from glasslog.ledger.membership import Membership
 from glasslog.ledger.timestamps import format_timestamp
 from glasslog.trust.policy import make_policy
@@ -48,7 +49,7 @@ class Target:
         config: The path of its configuration.
         settings: That configuration, which is only planned if the node is ``rebuilt``.
         rebuilt: The files to write, if the folder has only keys.
-        is_founding_only: Whether to refuse any log but a single operator's that was never reconfigured.
+        is_founding_only: Whether to refuse any log but a single operator's that still has its first member and keys.
     """
 
     config: Path
@@ -188,6 +189,18 @@ def _refuse_reconfigured(copy: str, target: Target, reason: str) -> NoReturn:
     refuse("INIT-04", f"{copy} was not restored: {reason}", step)
 
 
+def _has_other_members(members: Membership, network: NetworkGenesis) -> bool:
+    """Return whether an epoch needs another configuration or trust policy than those that the genesis gives.
+
+    Rules and quotas are in neither, so the founding reconfiguration does not count, nor does adopting later rules.
+    """
+
+    def identify(member: Member) -> Member:
+        return replace(member, quota_entries=0, quota_bytes=0)
+
+    return list(map(identify, members.members)) != list(map(identify, network.membership.members))
+
+
 def _compare(
     staged: StagedCopy, copy: str, sources: Sequence[Source], target: Target, network: NetworkGenesis
 ) -> Comparison:
@@ -195,8 +208,8 @@ def _compare(
     with Store.open(staged.folder, readonly=True, genesis=network.leaves) as log:
         members = log.epochs()[-1].members
         is_single = members.independence.operator == settings.name
-        if target.is_founding_only and len(log.epochs()) > 1:
-            _refuse_reconfigured(copy, target, "it shows that the log has been reconfigured")
+        if target.is_founding_only and any(_has_other_members(epoch.members, network) for epoch in log.epochs()):
+            _refuse_reconfigured(copy, target, "it shows that the log's members or keys have changed")
         if is_single:
             _describe_loss(log, copy)
             _require_no_growth(members, copy, settings)

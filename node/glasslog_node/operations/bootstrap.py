@@ -18,10 +18,10 @@ from glasslog.encoding.codec import is_name
 from glasslog.ledger.entry import Member, MembershipLeaf, Role, decode_leaf, encode_leaf
 from glasslog.limits import BLOCK_BYTES_MAX, BLOCK_ENTRIES_MAX, CLOCK_SKEW_MS_MAX
 from glasslog.reconfiguration.approvals import Stopped
-from glasslog.reconfiguration.bootstrap import NO_EPOCH, Card, founding_bytes, founding_change
-from glasslog.reconfiguration.messages import NO_NETWORK, Candidate, candidate_bytes
+from glasslog.reconfiguration.bootstrap import NO_EPOCH, Card, founding_change
+from glasslog.reconfiguration.messages import NO_NETWORK, RULES_MIN, Candidate, candidate_bytes
 from glasslog.reconfiguration.validation import check_governed, list_new_keys
-from glasslog.rule_versions import FIRST, KNOWN
+from glasslog.rule_versions import NEWEST
 from glasslog.trust.policy import Policy, make_policy, select_validators, write_addresses
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import destroy, make_private_folder, write_atomically, write_private
@@ -214,12 +214,10 @@ def _describe_difference(card: Member, found: Member) -> str:
     return next((fact for differs, fact in facts if differs), "different keys")
 
 
-def sign_genesis(
-    genesis: NetworkGenesis, cards: Mapping[str, Card], governance: Governance, rules: int = FIRST.version
-) -> Signature:
+def sign_genesis(genesis: NetworkGenesis, cards: Mapping[str, Card], governance: Governance) -> Signature:
     """Sign the genesis as a founder, after checking it against the founder's own card and any others given.
 
-    With later ``rules`` than the first, this approves the founding reconfiguration (Y19).
+    The signature approves the founding reconfiguration, with which the network begins under the newest rules (Y19).
 
     Raises:
         OperatingError: FOUND-04 a card does not match, FOUND-07 the founder's card is missing, FOUND-10 the wrong key;
@@ -232,14 +230,13 @@ def sign_genesis(
     check_cards(genesis, cards)
     if key.public != cards[name].member.governance_key:
         refuse("FOUND-10", f"the key in {governance} is not the one on the card of {name}")
-    for other in {known.version for known in KNOWN} - {FIRST.version, rules}:
-        if has_approved(founding_change(genesis.membership, other), found, governance):
-            fact = f"{name} has already signed this genesis for rules version {other}, which cannot be revoked"
-            refuse("FOUND-13", fact, f"sign with `--rules {other}`; or all founders {OTHER_GENESIS}")
-    if rules == FIRST.version:
-        return Signature(name, genesis.hash, key.sign(founding_bytes(genesis.hash)))
-    approval = sign_approval(founding_change(genesis.membership, rules), found, governance, Stopped.SWITCHED_OFF)
-    return Signature(name, genesis.hash, approval.signature, rules)
+    for older in range(RULES_MIN, NEWEST.version):
+        if has_approved(founding_change(genesis.membership, older), found, governance):
+            fact = f"{name} has already signed this genesis for rules version {older}, which cannot be revoked"
+            refuse("FOUND-13", fact, f"use the signature file that was written then; or all founders {OTHER_GENESIS}")
+    change = founding_change(genesis.membership, NEWEST.version)
+    approval = sign_approval(change, found, governance, Stopped.SWITCHED_OFF)
+    return Signature(name, genesis.hash, approval.signature, NEWEST.version)
 
 
 def _find_founder_key(genesis: NetworkGenesis, cards: Mapping[str, Card], place: Governance) -> SecretKey | TokenKey:

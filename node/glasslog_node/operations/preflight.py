@@ -20,7 +20,7 @@ from glasslog.consensus.durable_state import Epoch
 from glasslog.crypto.tiles import TILE_WIDTH
 from glasslog.ledger.entry import Member
 from glasslog.limits import CLOCK_SKEW_MS_MAX
-from glasslog.rule_versions import BUDGETS_FROM
+from glasslog.rule_versions import NEWEST, Rules
 from glasslog_host.errors import OperatingError, StoreError, refuse
 from glasslog_host.files.genesis_file import NetworkGenesis, load_genesis
 from glasslog_host.keys.key_files import Purpose, key_path
@@ -37,14 +37,13 @@ from glasslog_node.network.link import DEFAULT_TIMEOUTS, Timeouts
 from glasslog_node.network.transport import Endpoint
 from glasslog_node.operations.explorer_site import check_site_files, count_copies
 from glasslog_node.operations.lone_validator import check_state
-from glasslog_node.operations.reconfiguration import read_epochs
+from glasslog_node.operations.reconfiguration import read_epochs, skip_founding
 from glasslog_node.operations.token_check import check_token_keys
 from glasslog_node.repair.scrub_check import find_unrepaired, scrub_store
 from glasslog_node.scitt.receipt_keys import read_signers
 from glasslog_node.startup import check_keys, find_member, list_peer_keys, read_seed
 from glasslog_store.archive_reader import Archive
 from glasslog_store.lmdb_environment import LOW_BYTES, check_room, free_bytes
-from glasslog_store.operator_requests import OperatorRequests
 from glasslog_store.store import Store, find_state_loss
 
 _ARCHIVE_SECONDS = 10.0  # time spent verifying tiles; the rest are only checked to exist
@@ -81,8 +80,9 @@ async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] |
     else:
         role = member.role.name.lower()
         yield CheckResult("genesis", f"{config.name} ({role}) in {network.genesis.network}, {network.hash.hex()[:16]}…")
-        for finding in (*_check_waived(path, config, network, epochs[-1]), *_check_budgets(path, config, epochs[-1])):
+        for finding in _check_waived(path, config, network, epochs[-1]):
             yield finding
+        yield _run_check("rules", partial(_check_rules, path, config, epochs[-1]))
         yield (keys := _run_check("keys", partial(_check_keys, config, member, network, epochs[-1])))
         for finding in _list_key_digests(config, member) if keys.code is None else ():
             yield finding
@@ -135,22 +135,18 @@ def _check_waived(path: Path, config: NodeConfig, network: NetworkGenesis, epoch
         yield _as_finding("store", error)
 
 
-def _check_budgets(path: Path, config: NodeConfig, epoch: Epoch) -> Iterator[CheckResult]:
-    """Tell a consortium what it risks without byte budgets. That is no failure, because its rules are still valid."""
-    members = epoch.members
-    version = members.version
-    with suppress(OperatingError):  # the node reports an invalid decision when it starts
-        if (founding := OperatorRequests(config.data).founding(members)) is not None:
-            version = founding.decision.change.version
-    if version >= BUDGETS_FROM or members.independence.operator is not None:
-        return
-    propose = format_command("network", "change", "propose", "--rules", BUDGETS_FROM, "-o", "rules.change", node=path)
-    fact = (
-        f"version {version} has no byte budget, so one author can fill every node's disk, and one validator "
-        f"can halt the log for hours by a flood within its quota. Once all nodes and readers have release 0.8.0, "
-        f"adopt version {BUDGETS_FROM}, beginning with `{propose}`"
-    )
-    yield CheckResult("rules", fact)
+def _check_rules(path: Path, config: NodeConfig, epoch: Epoch) -> str:
+    version = skip_founding(config, epoch.members).version
+    if version >= NEWEST.version:
+        return f"version {version}, the newest"
+    risks = ["one author can fill the disk"]
+    if epoch.members.independence.operator is None:
+        risks = ["one author can fill every node's disk", "one validator can halt the log for hours"]
+    if not Rules.of(version).any_statement:
+        risks.append("some valid in-toto statements are refused")
+    propose = format_command("network", "change", "propose", "-o", "rules.change", node=path)
+    step = f"adopt version {NEWEST.version} by the upgrade runbook, beginning with {propose}"
+    return refuse("RULES-02", f"the log has rules version {version}, under which {', and '.join(risks)}", step)
 
 
 def _check_keys(config: NodeConfig, member: Member, network: NetworkGenesis, epoch: Epoch) -> str:
@@ -242,8 +238,8 @@ def _check_transitions(data: Path) -> list[CheckResult]:
         fact = f"{len(ended)} of {len(ended)} are stored"
         if gaps:
             fact = (
-                f"missing for the end of {gaps}. The running node fetches a proof from any peer that has it and is "
-                "newer than 0.6. An epoch that a repair ended may have none"
+                f"missing for the end of {gaps}. The running node fetches a proof from any peer that has it. "
+                "An epoch that a repair ended may have none"
             )
         return [CheckResult("transition proofs", fact)] if ended else []
     return []

@@ -14,8 +14,10 @@ from glasslog.consensus.closing_statement import ClosingStatement, check_tip, fi
 from glasslog.consensus.durable_state import DurableState, Epoch
 from glasslog.consensus.effects import CloseNow, Drain, Undrain
 from glasslog.consensus.messages import ApprovedChange, Participation, Proposal
+from glasslog.ledger.membership import Membership
 from glasslog.reconfiguration.approvals import ChangeTerms, check_approvals
 from glasslog.reconfiguration.messages import RULES_MIN
+from glasslog.reconfiguration.validation import decide_members
 from glasslog.reconfiguration_file import AdoptedProposal, ChangeFile
 from glasslog.rule_versions import Rules
 from glasslog_host.errors import OperatingError, refuse
@@ -48,13 +50,25 @@ def read_epochs(config: NodeConfig) -> tuple[Epoch, ...]:
 
 
 def begin_change(config: NodeConfig) -> ChangeFile:
-    """Return an empty reconfiguration proposal for the node's current epoch.
+    """Return an empty reconfiguration proposal for the node's current epoch, which keeps its rules if it can.
 
     Raises:
         OperatingError: the genesis or the store cannot be read.
     """
-    epoch = read_epochs(config)[-1]
-    return ChangeFile(load_genesis(config.genesis).leaves[0], epoch.members, max(epoch.rules, RULES_MIN))
+    present = skip_founding(config, read_epochs(config)[-1].members)
+    return ChangeFile(load_genesis(config.genesis).leaves[0], present, max(present.version, RULES_MIN))
+
+
+def skip_founding(config: NodeConfig, present: Membership) -> Membership:
+    """Return the members with which a node will work: those of epoch 2 if it has yet to apply its founders' decision.
+
+    Raises:
+        OperatingError: FILE-01 or FOUND-14, that decision cannot be read.
+    """
+    founding = OperatorRequests(config.data).founding(present)
+    if founding is None:
+        return present
+    return decide_members(present, (), (), founding.decision.change.version)
 
 
 def decide_change(store: Store, file: ChangeFile) -> ChangeFile:

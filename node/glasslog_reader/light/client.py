@@ -18,7 +18,7 @@ from glasslog.bundle.builder import make_dated_bundle
 from glasslog.bundle.encoding import BUNDLE_BYTES_MAX
 from glasslog.bundle.verifier import Verified
 from glasslog.errors import ProtocolError
-from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX, Head, warn_of_retired_keys
+from glasslog.light.epoch_transitions import HANDOVER_BYTES_MAX, Head, has_retired_keys, warn_of_retired_keys
 from glasslog.light.errors import Claim, ForkError, LightError, RollbackError
 from glasslog.light.trusted_state import TrustedLog, decode_trusted, encode_trusted
 from glasslog_host.errors import ForkedError, StoreError
@@ -114,9 +114,9 @@ class LightClient:
             if max_age is not None and time() - signed > max_age:
                 fact = f"the latest checkpoint is {time() - signed:.0f} s old, but max_age is {max_age:g} s"
                 raise LightError("LIGHT-12", fact)
-            has_crossed = len(after.epochs) > max(
-                1, len(trusted.epochs)
-            )  # a state with only a checkpoint gains its first epoch here
+            # A state with only a checkpoint gains its first epoch here.
+            known = trusted.epochs[-1:] or after.epochs[:1]
+            has_crossed = bool(known) and has_retired_keys(known[0], after.epochs[-1])
             seen = 0 if trusted.head is None else trusted.head.time
             caution = warn_of_retired_keys(seen, int(time())) if has_crossed else ""
             return after, replace(after.head, time=signed, caution=caution)

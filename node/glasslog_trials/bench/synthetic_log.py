@@ -7,22 +7,35 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from glasslog.consensus.effects import FinalHeight, HeldBlock, PublishedNote, Record, SavedCertificate
+from glasslog.consensus.durable_state import LastFinalized
+from glasslog.consensus.effects import (
+    EpochBegun,
+    FinalHeight,
+    HandoverNote,
+    HeldBlock,
+    PublishedNote,
+    Record,
+    SavedCertificate,
+)
+from glasslog.consensus.epoch_transition import build_transition_height
 from glasslog.consensus.messages import Certificate, Cosignature, Proposal, VoteKind, vote_bytes
 from glasslog.cosigners import Cosigners
 from glasslog.crypto.checkpoint import Checkpoint, CosignerKeys
 from glasslog.crypto.identity import Ed25519Key, MlDsa44Key
 from glasslog.encoding.statement import STATEMENT_TYPE, encode_statement
 from glasslog.ledger.block_body import Block, build_block
-from glasslog.ledger.entry import Member, Role, number_entry
+from glasslog.ledger.entry import QUOTA_MAX, Member, Role, number_entry
 from glasslog.ledger.ledger import BlockSummary, HeightPosition, LedgerState, extend, genesis_state
 from glasslog.limits import (
     BLOCK_BYTES_MAX,
     BLOCK_ENTRIES_MAX,
     HEADER_LEAF_BYTES_MAX,
-    HEIGHT_BYTES_MAX,
     HEIGHT_ENTRIES_MAX,
 )
+from glasslog.reconfiguration.approvals import Approval, Decision, Stopped, approval_bytes
+from glasslog.reconfiguration.bootstrap import founding_change
+from glasslog.reconfiguration.validation import decide_members
+from glasslog.rule_versions import NEWEST
 from glasslog.trust.policy import make_policy
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.genesis_file import NetworkGenesis, found_network
@@ -30,6 +43,7 @@ from glasslog_store import Store, create_guard, default_guard_path
 
 NETWORK = "bench.example"
 AUTHOR = "lab-1.example"
+QUOTA_BYTES = QUOTA_MAX  # of every benchmark's lab, so that no figure measures the byte budget
 HEIGHT_INTERVAL_MS = 100
 HEIGHT_ENTRIES = 1 << 13  # a loaded network finalizes a few thousand entries per height
 ENTRY_BYTES = 230  # the largest size at which a block still fits its maximum number of entries
@@ -50,6 +64,7 @@ class _Validator:
         self.name = f"institute-{jurisdiction.lower()}.example"
         self.jurisdiction = jurisdiction
         self.network, self.vote = (Ed25519Key(_seed(jurisdiction, use)) for use in ("network", "vote"))
+        self.governance = Ed25519Key(_seed(jurisdiction, "governance"))
         log, cosign = (Ed25519Key(_seed(jurisdiction, use)) for use in ("log", "cosign"))
         self.cosigner = CosignerKeys(f"{self.name}/{NETWORK}", log, cosign, MlDsa44Key(_seed(jurisdiction, "pq")))
 
@@ -66,7 +81,7 @@ class _Validator:
             keys.ed25519.public,
             keys.mldsa44.public,
             None,
-            None,
+            self.governance.public,
             0,
             0,
         )
@@ -113,9 +128,10 @@ class StatementMaker:
 
 @dataclass(frozen=True, slots=True)
 class LogKeys:
-    """A genesis and the keys that sign its log. Validators' keys are in the order of the membership."""
+    """A genesis, its founders' decision and the keys that sign its log. Validators' keys are in membership order."""
 
     genesis: NetworkGenesis
+    founding: Decision
     sign_votes: Sequence[Callable[[bytes], bytes]]
     cosigners: Sequence[CosignerKeys]
     sign_block: Callable[[bytes], bytes]  # with the key of AUTHOR
@@ -138,7 +154,7 @@ def make_keys(*, validators_attest: bool = False) -> LogKeys:
         author.public,
         None,
         HEIGHT_ENTRIES_MAX,
-        HEIGHT_BYTES_MAX,
+        QUOTA_BYTES,
     )
     members = [validator.member for validator in validators]
     keys = {each.name: Ed25519Key(_seed(each.jurisdiction, "author")) for each in validators if validators_attest}
@@ -155,28 +171,60 @@ def make_keys(*, validators_attest: bool = False) -> LogKeys:
     genesis = found_network(NETWORK, f"{NETWORK}/ai-provenance", _START, [*members, lab])
     votes = [validator.vote.sign for validator in validators]
     cosigners = [validator.cosigner for validator in validators]
-    return LogKeys(genesis, votes, cosigners, author.sign, {name: key.sign for name, key in keys.items()})
+    change = founding_change(genesis.membership, NEWEST.version)
+    approved = approval_bytes(change, Stopped.SWITCHED_OFF)
+    approvals = [Approval(each.name, Stopped.SWITCHED_OFF, each.governance.sign(approved)) for each in validators]
+    founding = Decision(change, tuple(approvals))
+    return LogKeys(genesis, founding, votes, cosigners, author.sign, {name: key.sign for name, key in keys.items()})
 
 
 class ReplicaMaker:
-    """A builder of a signed log, one height at a time. By default it signs with fixed keys."""
+    """A builder of a signed log under the newest rules, one height at a time. By default it signs with fixed keys.
+
+    A new store must first get ``founding_records``.
+    """
 
     def __init__(self, keys: LogKeys | None = None) -> None:
         self._keys = keys or make_keys()
         self.genesis = self._keys.genesis
         self.state: LedgerState = genesis_state(self.genesis.leaves, self.genesis.genesis.time)[0]
-        self._parent = (0, self.genesis.hash)
+        self._members = decide_members(self.genesis.membership, (), (), self._keys.founding.change.version)
+        self.founding_records = self._found()
+
+    def _found(self) -> tuple[Record, ...]:
+        """Append the founding reconfiguration, and return its records with the epoch transition proof."""
+        founders, decision, first = self.genesis.membership, self._keys.founding, self.state.size
+        tip = LastFinalized(founders.epoch, 0, self.state.height, self.genesis.hash, self.state.time)
+        height = build_transition_height(tip, self.state, decision.change, founders, self._members)
+        digest = height.proposal.digest
+        self.state = height.state
+        self._parent = (0, digest)
+        begun = EpochBegun(
+            made_final=(),
+            decision=decision,
+            members=self._members,
+            proposal=height.proposal,
+            digest=digest,
+            first_index=first,
+            leaves=height.leaves,
+            tiles=height.tiles,
+            edge=height.state.edge,
+            is_state_found=False,
+        )
+        note = self.publish().note  # both epochs have the same keys
+        return begun, HandoverNote(founders.epoch, note), HandoverNote(self._members.epoch, note)
 
     def add_height(self, statements: Sequence[bytes], author: str = AUTHOR) -> tuple[Record, ...]:
         """Return the records that a node would persist for the next height. ``statements`` are canonical CBOR."""
         blocks = list(self._make_blocks(statements, author))
         view, time = self._parent[0] + 1, self.state.time + HEIGHT_INTERVAL_MS
         chain = [BlockSummary.of(block) for block in blocks]
-        place = HeightPosition(self.state.height + 1, view, 1, time)
-        plan = extend(self.state, self.genesis.membership, place, [chain[-1].ref], lambda _tip, _ref: chain)
+        epoch = self._members.epoch
+        place = HeightPosition(self.state.height + 1, view, epoch, time)
+        plan = extend(self.state, self._members, place, [chain[-1].ref], lambda _tip, _ref: chain)
         assert plan is not None, "every block is available"
         proposal = Proposal(
-            1, view, place.height, *self._parent, time, (chain[-1].ref,), plan.state.size, plan.state.root
+            epoch, view, place.height, *self._parent, time, (chain[-1].ref,), plan.state.size, plan.state.root
         )
         digest = proposal.digest
         final = FinalHeight(
@@ -223,15 +271,21 @@ class ReplicaMaker:
                 first=first,
                 time=self.state.time,
                 sign=self._keys.sign_as.get(author, self._keys.sign_block),
+                term=self._members.term,
             )
             seq, prev, first = block.header.seq, block.hash, block.next_entry
             yield block
 
     def _certify(self, view: int, kind: VoteKind, digest: bytes) -> Certificate:
         signers = tuple(range(self.genesis.membership.quorum))
-        message = vote_bytes(self.genesis.hash, 1, view, kind, digest)
+        message = vote_bytes(self.genesis.hash, self._members.epoch, view, kind, digest)
         return Certificate(
-            1, view, kind, digest, signers, tuple(self._keys.sign_votes[signer](message) for signer in signers)
+            self._members.epoch,
+            view,
+            kind,
+            digest,
+            signers,
+            tuple(self._keys.sign_votes[signer](message) for signer in signers),
         )
 
 
@@ -241,7 +295,9 @@ def create_replica(folder: Path, maker: ReplicaMaker) -> Store:
     policy = make_policy(maker.genesis.genesis.origin, NETWORK, maker.genesis.membership)
     (folder / "policy").write_bytes(policy.format())
     create_guard(default_guard_path(folder / "replica"), maker.genesis.hash)
-    return Store.open(folder / "replica", create=True, genesis=maker.genesis.leaves)
+    store = Store.open(folder / "replica", create=True, genesis=maker.genesis.leaves)
+    store.commit(maker.founding_records)
+    return store
 
 
 def make_replica(folder: Path, attestations: int) -> None:

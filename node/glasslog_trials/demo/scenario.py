@@ -12,7 +12,6 @@ from typing import Any
 
 import trio
 
-from glasslog.rule_versions import BUDGETS_FROM
 from glasslog_api.audit_log import audit
 from glasslog_artifacts.files.locations import Location, as_location
 from glasslog_host.errors import OperatingError
@@ -89,9 +88,7 @@ def create_network(folder: Path, validators: int, model: Location | None) -> Tes
     """Create the demo's testnet. The second lab and the publisher are only for the language models."""
     more = int(model is None and find_spec("numpy") is not None)
     now = time.time_ns() // 1_000_000
-    return new_testnet(
-        folder, validators=validators, labs=1 + more, time_ms=now, explorer=True, publishers=more, rules=BUDGETS_FROM
-    )
+    return new_testnet(folder, validators=validators, labs=1 + more, time_ms=now, explorer=True, publishers=more)
 
 
 async def run_demo(fleet: Fleet, model: Location | None, folder: Path, screen: Screen) -> DemoResult:

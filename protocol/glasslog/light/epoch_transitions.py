@@ -75,6 +75,11 @@ class Head:
     caution: str = ""
 
 
+def has_retired_keys(before: Epoch, after: Epoch) -> bool:
+    """Return whether other keys sign in a later epoch. The founding reconfiguration, for one, retires none."""
+    return before.policy.bft() != after.policy.bft()
+
+
 def warn_of_retired_keys(seen: int, now: int) -> str:
     """Return a warning if a reconfiguration was followed from a checkpoint over a year old, else an empty string.
 
@@ -263,10 +268,11 @@ def advance_policy(policy: Policy, epochs: Sequence[Epoch]) -> Policy:
 
 
 def follow_transitions(policy: Policy, chain: TransitionChain) -> tuple[list[Epoch], int]:
-    """Verify a chain of transition proofs; return its epochs, and when the first one ended (0 if none did)."""
+    """Verify a chain of transition proofs; return its epochs, and when the first keys were retired (0 if none were)."""
     epochs, ended = [Epoch(chain.number if chain.hand_overs else 0, policy)], 0
     for data in chain.hand_overs:
         closing, following = EpochTransitionProof.decode(data).follow(epochs[-1], b"")
+        if not ended and has_retired_keys(epochs[-1], following):
+            ended = closing.time
         epochs.append(following)
-        ended = ended or closing.time
     return epochs, ended

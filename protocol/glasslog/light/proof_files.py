@@ -9,7 +9,13 @@ from glasslog.bundle.verifier import Verified, verify_bundles
 from glasslog.crypto.signed_note import Note
 from glasslog.errors import UndecidedError
 from glasslog.ledger.independence import Independence
-from glasslog.light.epoch_transitions import Epoch, advance_policy, follow_carried, warn_of_retired_keys
+from glasslog.light.epoch_transitions import (
+    Epoch,
+    advance_policy,
+    follow_carried,
+    has_retired_keys,
+    warn_of_retired_keys,
+)
 from glasslog.light.errors import LightError
 from glasslog.trust.policy import Policy, select_validators
 
@@ -60,7 +66,7 @@ def _verify_signed(proof: ModelProof, policy: Policy, now: int) -> VerifiedBundl
             raise UndecidedError(error.code, f"{error.fact}, and {obstacle}", error.next_step) from error
         raise
     notes = [bundles[0].note] if bundles[0].note else []
-    if len(epochs) > 1 and epochs[0].policy.bft() != epochs[-1].policy.bft():
+    if epochs and has_retired_keys(epochs[0], epochs[-1]):
         notes += _describe_transitions(epochs, warn_of_retired_keys(ended, now))
     return VerifiedBundles(bundles, bundles[0].no_later_than, tuple(notes))
 

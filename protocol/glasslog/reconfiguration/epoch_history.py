@@ -32,6 +32,13 @@ class EpochMembership:
         return self.members.version
 
     @property
+    def is_founding(self) -> bool:
+        """Whether the founders began this epoch with the log itself, so that to users nothing has changed (Y19)."""
+        if self.change is None:
+            return False
+        return self.change.tip == self.members.genesis_hash and not self.change.tokens
+
+    @property
     def voting(self) -> Voting:
         """The epoch's validators and quorum size, which determine whether its entries' dates are guaranteed."""
         return Voting(tuple([member.name for member in self.members.validators]), self.members.quorum)

@@ -44,7 +44,7 @@ def find_secret(setting: BenchSettings) -> Path:
 
 
 def make_attest_arguments(setting: BenchSettings, path: Path, index: Path) -> list[object]:
-    """Return the arguments that attest a dataset, in a spelling that release 0.1.0 also accepts."""
+    """Return the arguments that attest a dataset."""
     return ["attest", "dataset", path, "--index", index, "--secret", find_secret(setting), "--source", "synthetic"]
 
 

@@ -43,7 +43,7 @@ def measure_network(
     take: _Measure[_T], setting: BenchSettings, installation: Installation, *, has_explorer: bool = False
 ) -> _T:
     """Take a measurement on a new network of four validators."""
-    testnet = create_network(installation, setting.scratch, 4, has_explorer=has_explorer)
+    testnet = create_network(setting.scratch, 4, has_explorer=has_explorer)
 
     async def drive() -> _T:
         async with connected(testnet, installation) as fleet:

@@ -36,7 +36,7 @@ class _Restart(NamedTuple):
 
 def _grow(setting: BenchSettings, count: int) -> tuple[Testnet, float]:
     """Fill a new network with ``count`` attestations, and return it with the sum of its nodes' peak memory in MiB."""
-    testnet = create_network(setting.ours, setting.scratch, 4)
+    testnet = create_network(setting.scratch, 4)
 
     async def drive() -> int:
         async with connected(testnet, setting.ours) as fleet, trio.open_nursery() as watching:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import shutil
 import tempfile
+import time
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -17,7 +18,6 @@ from statistics import median
 import trio
 
 from glasslog_host.errors import OperatingError
-from glasslog_trials.bench.compare.process_cost import run
 from glasslog_trials.bench.compare.result_types import (
     NO_RELEASE,
     BenchSettings,
@@ -29,9 +29,10 @@ from glasslog_trials.bench.compare.result_types import (
     Unmeasured,
 )
 from glasslog_trials.bench.load_generator import Load, LoadResult, measure
+from glasslog_trials.bench.synthetic_log import QUOTA_BYTES
 from glasslog_trials.bench.wan.hosts import check_namespaces
 from glasslog_trials.bench.wan.scenarios import HOSTS, Setup, measure_latency
-from glasslog_trials.testnet import Testnet, load_testnet
+from glasslog_trials.testnet import Testnet, new_testnet
 from glasslog_trials.testnet_runner import Fleet, Installation, open_fleet
 
 ENTRY_BYTES = 256
@@ -43,15 +44,13 @@ _MBIT, _ROUND_TRIP_MS = 50, 150
 _NOISE = 0.1  # how much two runs of the same network may differ
 
 
-def create_network(
-    installation: Installation, scratch: Path, validators: int, *, has_explorer: bool = False
-) -> Testnet:
-    """Create a network with one lab, by default without the explorer's index, in a spelling that every release has."""
+def create_network(scratch: Path, validators: int, *, has_explorer: bool = False) -> Testnet:
+    """Create a network whose one lab has the largest quota, by default without the explorer's index."""
     folder = Path(tempfile.mkdtemp(dir=scratch))
-    run(installation, "network", "testnet", "new", folder, "--validators", validators)
-    for config in () if has_explorer else folder.glob("*/config.toml"):
-        config.write_text(config.read_text("utf-8").replace("\nindex = true\n", "\nindex = false\n"), "utf-8")
-    return load_testnet(folder)
+    now = time.time_ns() // 1_000_000
+    return new_testnet(
+        folder, validators=validators, labs=1, time_ms=now, explorer=has_explorer, lab_quota_bytes=QUOTA_BYTES
+    )
 
 
 @asynccontextmanager
@@ -78,7 +77,7 @@ def measure_loads(
     mixed_with: Installation | None = None,
 ) -> list[LoadResult]:
     """Measure each load in turn on one new network."""
-    testnet = create_network(installation, setting.scratch, validators)
+    testnet = create_network(setting.scratch, validators)
 
     async def drive() -> list[LoadResult]:
         async with connected(testnet, installation, mixed_with) as fleet:

@@ -27,8 +27,16 @@ from glasslog_host.keys.key_files import Purpose, read_key
 from glasslog_node.config import load_config
 from glasslog_node.startup import validator_keys
 from glasslog_store import Store, create_guard, default_guard_path
+from glasslog_store.operator_requests import OperatorRequests
 from glasslog_store.spool import AdoptTip
-from glasslog_trials.bench.synthetic_log import AUTHOR, HEIGHT_INTERVAL_MS, LogKeys, ReplicaMaker, StatementMaker
+from glasslog_trials.bench.synthetic_log import (
+    AUTHOR,
+    HEIGHT_INTERVAL_MS,
+    QUOTA_BYTES,
+    LogKeys,
+    ReplicaMaker,
+    StatementMaker,
+)
 from glasslog_trials.testnet import Testnet, TestnetNode, new_testnet
 
 VALIDATORS = 4
@@ -65,8 +73,8 @@ class PreparedLog:
     def create_nodes(self, folder: Path, data: Path, addresses: Sequence[str], empty: Collection[int]) -> Testnet:
         """Configure the validators and then the lab at these addresses; all but ``empty`` get a copy of the log.
 
-        Configurations and logs go into ``folder``, and stores and sockets into ``data``. Only the settings of 0.2.0 are
-        used, so that it can run any node. The private API is a Unix socket, which works across network namespaces.
+        Configurations and logs go into ``folder``, and stores and sockets into ``data``. The private API is a Unix
+        socket, which works across network namespaces.
         """
         genesis = load_genesis(self.folder / "net" / "genesis")
         members = genesis.membership.members
@@ -131,11 +139,12 @@ def _write_log(folder: Path, shape: LogShape) -> PreparedLog:
     statements = StatementMaker(shape.entry_bytes, AUTHOR)
     counts = [min(shape.height_entries, shape.entries - done) for done in range(0, shape.entries, shape.height_entries)]
     began = time.time_ns() // 1_000_000 - HEIGHT_INTERVAL_MS * len(counts)
-    testnet = new_testnet(folder / "net", validators=VALIDATORS, labs=1, time_ms=began)
+    testnet = new_testnet(folder / "net", validators=VALIDATORS, labs=1, time_ms=began, lab_quota_bytes=QUOTA_BYTES)
     maker, genesis = ReplicaMaker(_read_keys(testnet)), testnet.genesis
     entry_bytes, step = 0, max(1, min(_COMMIT_HEIGHTS, _COMMIT_ENTRIES // shape.height_entries))
     create_guard(default_guard_path(folder / "store"), genesis.hash)
     with Store.open(folder / "store", create=True, genesis=genesis.leaves) as store:
+        store.commit(maker.founding_records)
         for at in range(0, len(counts), step):
             records = [*chain.from_iterable(maker.add_height(statements.list(n)) for n in counts[at : at + step])]
             blocks = [record for record in records if isinstance(record, HeldBlock)]
@@ -151,4 +160,6 @@ def _read_keys(testnet: Testnet) -> LogKeys:
     keys = [one for one in found if one is not None]
     author = Ed25519Key(read_key(testnet.labs[0].config.keys, Purpose.AUTHOR, AUTHOR).seed)
     cosigners = [one.cosigner for one in keys if isinstance(one.cosigner, CosignerKeys)]  # a testnet has no token
-    return LogKeys(genesis, [one.sign_vote for one in keys], cosigners, author.sign)
+    founding = OperatorRequests(testnet.labs[0].config.data).founding(genesis.membership)
+    assert founding is not None, "a new testnet has its founders' decision"
+    return LogKeys(genesis, founding.decision, [one.sign_vote for one in keys], cosigners, author.sign)
