@@ -429,6 +429,7 @@ def filled(log):
     return log
 
 
+@pytest.mark.extended
 @settings(max_examples=40, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(pairs=st.lists(rules_with_a_stricter_one(), min_size=1, max_size=3), data=st.data())
 def test_removing_a_rule_or_adding_a_condition_never_allows_more(filled, pairs, data):

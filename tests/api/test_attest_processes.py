@@ -23,6 +23,8 @@ from support.command_line import run_command
 from support.s3_server import S3Server, serve_s3
 from support.weights_files import Given, make_safetensors
 
+pytestmark = pytest.mark.fork_server
+
 
 @pytest.fixture(autouse=True)
 def project(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, test_label: str) -> None:

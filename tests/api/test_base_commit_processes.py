@@ -20,6 +20,8 @@ from support.running_publishers import Machine
 from support.running_testnet import wait_until_idle
 from support.weights_files import Given, make_safetensors
 
+pytestmark = [pytest.mark.journey, pytest.mark.fork_server]
+
 
 @pytest.fixture
 def hub(tmp_path):

@@ -13,6 +13,8 @@ from support.budgeted_runs import make_saved, make_steps, save_after, write_run
 from support.command_line import run_command
 from support.published_models import LAB, node_of
 
+pytestmark = pytest.mark.fork_server
+
 PART = "8 steps chained; weights hashed after 2, at most 6 steps apart;"
 WHOLE = "11 steps chained; weights hashed after 3, at most 6 steps apart;"
 

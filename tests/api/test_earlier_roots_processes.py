@@ -13,6 +13,8 @@ from glasslog_trials.testnet import Testnet as Network
 from support.published_models import LAB, node_of, refusal
 from support.weights_files import make_given, make_state_dict, make_torch_zip, torch_zip_of
 
+pytestmark = pytest.mark.fork_server
+
 
 @pytest.fixture
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:

@@ -164,6 +164,7 @@ def test_a_command_that_needs_no_witness_warns(files, line, tmp_path, caplog):
     assert "POLICY-12" not in outcome.stderr
 
 
+@pytest.mark.journey
 @pytest.mark.processes
 def test_a_command_that_needs_a_node_does_not_succeed(shared_network, test_label, tmp_path):
     machine = Machine.admitted(tmp_path / "publisher", shared_network, test_label)

@@ -70,6 +70,7 @@ def test_every_variable_leads_to_the_private_cache_which_copies_no_weights(scene
     assert {each.resolve().is_relative_to(scene.hub.cache) for each in Path(path).iterdir()} == {True}
 
 
+@pytest.mark.extended
 def test_a_copy_of_a_pinned_repository_is_found_by_its_name(scene):
     commit = scene.approve("model")
     assert scene.load_by_name("model", "org/model")["org/model"][0] == commit
@@ -160,6 +161,7 @@ def test_as_the_first_process_of_a_container_it_ends_on_sigterm(scene):
         assert parent.wait(PATIENCE) == 128 + signal.SIGTERM
 
 
+@pytest.mark.extended
 def test_a_former_name_does_not_displace_the_repository_that_has_it_now(scene):
     renamed, present = scene.approve("legacy", former=["org/model"]), scene.approve("model")
     for address in (f"hf://org/model@{present}", "hf://org/legacy"):
@@ -168,6 +170,7 @@ def test_a_former_name_does_not_displace_the_repository_that_has_it_now(scene):
     assert [each[0] for each in found.values()] == [present, renamed]
 
 
+@pytest.mark.extended
 def test_a_program_finds_the_commit_by_every_spelling(scene):
     commit = scene.approve("Model", seed="weights", former=["Model", "old/name"], revision="main")
     scene.pin("Model", commit, revision="v1", former=["Model"])
@@ -200,6 +203,7 @@ def test_in_the_whole_cache_a_name_never_leads_past_a_changed_snapshot(scene):
     assert [each and each[0] for each in scene.load_by_name("--hub-cache", *names).values()] == [None, None, old]
 
 
+@pytest.mark.extended
 def test_a_reference_to_a_tag_does_not_displace_the_default_branch(scene):
     tagged = scene.push("base", seed="tagged", branch="v1")
     scene.pin("base", tagged, revision="v1")
@@ -228,6 +232,7 @@ def test_a_folder_that_loaders_prefer_to_the_cache_stops_the_command(scene):
     assert scene.start("org/model", "true").returncode == 0
 
 
+@pytest.mark.extended
 def test_an_isolated_program_can_verify_its_model_again(scene):
     scene.approve("model")
     script = "import glasslog, sys; [glasslog.verify(each, allowlist='allowlist.toml') for each in sys.argv[1:]]"
@@ -235,6 +240,7 @@ def test_an_isolated_program_can_verify_its_model_again(scene):
     assert done.returncode == 0, done.stderr
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("model", "name"), [("copy", "org/model"), ("hf://org/model", "Org/Model")])
 def test_a_reference_to_the_model_itself_needs_no_hub(scene, model, name):
     commit = scene.approve("model", name_code(name))

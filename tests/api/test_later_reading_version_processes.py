@@ -6,6 +6,8 @@ import glasslog
 from support.later_reading_version import save, upgraded
 from support.single_operator import OPERATOR, init_log
 
+pytestmark = pytest.mark.fork_server
+
 RELEASE = {"license": "MIT", "run": False, "fingerprint": False}
 
 

@@ -20,6 +20,8 @@ from support.released_sources import unpack_sources
 from support.witnessed_log import WitnessedReleases, cosign
 from surface.stored import SINCE_0_3
 
+pytestmark = pytest.mark.fork_server
+
 
 class Answer(NamedTuple):
     status: int

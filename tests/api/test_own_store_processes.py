@@ -7,6 +7,8 @@ from support.published_models import make_tensors, write_files
 from support.single_operator import init_log
 from support.weights_files import make_safetensors
 
+pytestmark = pytest.mark.fork_server
+
 WEIGHTS = "model.safetensors"
 
 

@@ -12,6 +12,8 @@ from support.hub_server import serve_hub
 from support.pinning_labs import WEIGHTS, Pins, card, judge, predicate, publish
 from support.published_models import write_files
 
+pytestmark = [pytest.mark.journey, pytest.mark.fork_server]
+
 
 @pytest.fixture
 def hub(tmp_path):

@@ -36,6 +36,8 @@ from support.web_server import Reply
 from support.weights_files import make_gguf, make_safetensors, onnx_of
 from verdict.log_writer import spoil
 
+pytestmark = [pytest.mark.journey, pytest.mark.fork_server]
+
 
 @pytest.fixture
 def hub(tmp_path):
@@ -160,6 +162,7 @@ def list_advised_pins(model):
     return [words[1:] for words in commands if words[1:2] == ["pin"]]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("missing", ["short name", "present name", "reference"])
 def test_an_unchanged_pin_advises_a_command_that_records_what_it_lacks(pins, monkeypatch, missing):
     config = b'{"auto_map": {"AutoModel": "org/code--toy.Toy"}}' if missing == "reference" else b"{}"
@@ -190,6 +193,7 @@ def test_an_unchanged_pin_advises_a_command_that_records_what_it_lacks(pins, mon
     assert (again.outcome, list_advised_pins(again)) == ("unchanged", [])
 
 
+@pytest.mark.extended
 def test_what_was_pinned_needs_no_further_request_under_any_of_its_names(pins):
     commit = pins.push()
     pins.hub.renamed |= dict.fromkeys(("old/name", "older/name"), f"{pins.label}/model")
@@ -386,6 +390,7 @@ def test_relatives_are_reported_with_what_the_cards_declare(pins, tmp_path, monk
     assert "compared only with the newest" in pins.run("pin", pins.url("base"), "--dry-run")
 
 
+@pytest.mark.extended
 def test_relatives_of_several_shapes_are_found_and_linked_by_a_card_without_a_fingerprint(pins, tmp_path, monkeypatch):
     seed = int.from_bytes(hashlib.sha256(pins.label.encode()).digest()[:4])
     base, wide = make_model(seed), {f"layers.{at}.weight": draw(seed + at, 192, 320) for at in range(8)}
@@ -412,6 +417,7 @@ def test_relatives_of_several_shapes_are_found_and_linked_by_a_card_without_a_fi
     assert [each.source for each in models[1].relatives] == [pins.url("wide")]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     ("files", "expected", "main"),
     [
@@ -429,6 +435,7 @@ def test_any_repository_can_be_pinned(pins, files, expected, main):
     assert cited == ([main] if main else [])
 
 
+@pytest.mark.extended
 def test_a_manifest_replaces_a_long_file_list(pins):
     commit = pins.push(files={f"{'long' * 50}/{'name' * 50}-{number}.txt": b"%d" % number for number in range(110)})
     assert "manifest" in predicate(pins.pin())
@@ -530,6 +537,7 @@ def test_an_operator_pins_and_withdraws_without_options_or_a_daemon(hub, tmp_pat
     assert "Withdrawn: hf://org/second" in log.run("pin", *urls, status=1)
 
 
+@pytest.mark.extended
 def test_the_advice_for_a_pin_without_weights_works_as_typed(pins):
     pins.push()
     pins.pin(include="*.json")

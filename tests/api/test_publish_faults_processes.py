@@ -27,6 +27,8 @@ from support.published_models import (
 )
 from support.running_testnet import run_testnet
 
+pytestmark = pytest.mark.journey
+
 
 @pytest.fixture(scope="module")
 def network(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Network]:

@@ -54,6 +54,8 @@ from support.running_testnet import wait_until_idle
 from support.s3_server import S3Server, serve_s3
 from support.weights_files import Given, make_safetensors
 
+pytestmark = [pytest.mark.journey, pytest.mark.fork_server]
+
 
 @pytest.fixture(scope="module")
 def network(shared_network: Network) -> Network:
@@ -542,6 +544,7 @@ def test_single_file_main_file_and_no_tensors(network: Network) -> None:
         assert glasslog.verify(model, publisher=LAB, log=node_of(network)).release.name == Path(model).stem
 
 
+@pytest.mark.extended
 def test_model_of_ten_thousand_files(network: Network) -> None:
     folder = save_model(Path("model"), "many")
     (folder / "voices").mkdir()
@@ -570,6 +573,7 @@ def test_model_on_the_hub(hub: Hub, network: Network) -> None:
     assert Path(glasslog.verify("hf://lab/sums", publisher=LAB).path).name == commit
 
 
+@pytest.mark.extended
 def test_model_in_a_bucket(s3: S3Server) -> None:
     url = s3.upload(save_model(Path("model"), "bucket"), "sums")
     assert glasslog.publish(url, name="bucket@1", license="MIT").proof == f"{url}/glasslog.proof"

@@ -30,6 +30,8 @@ from support.waiting import PATIENCE, wait_until
 from support.weights_files import Given, make_safetensors
 from surface.stored import RELEASES
 
+pytestmark = pytest.mark.fork_server
+
 FINDING = """
 access = "weights"
 statistic = "9"

@@ -38,6 +38,8 @@ from support.single_operator import OPERATOR, init_log
 from support.waiting import PATIENCE, wait_until
 from support.weights_files import make_raw_safetensors
 
+pytestmark = pytest.mark.fork_server
+
 RECORDS = "glasslog-records"
 DECLARED = ("--data-source", "synthetic", "--data-license", "MIT")
 EXTENDED = pytest.mark.extended

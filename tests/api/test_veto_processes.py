@@ -19,6 +19,8 @@ from support.running_publishers import Machine
 from support.running_testnet import wait_until_idle
 from system.sequences.forms import make_files
 
+pytestmark = [pytest.mark.journey, pytest.mark.fork_server]
+
 
 @pytest.fixture
 def hub(tmp_path):
@@ -67,6 +69,7 @@ def test_a_description_is_shown_as_text_and_a_new_one_is_logged(pins):
         assert repr(hostile) in run_cli(*words).stdout
 
 
+@pytest.mark.extended
 def test_a_folder_gets_a_new_description_too(pins):
     write_files(Path("model"), {WEIGHTS: pins.weights("model")})
     source = f"https://models.example/{pins.label}"
@@ -151,6 +154,7 @@ def test_a_publisher_vetoes_and_is_told_when_disowning_cancels_that(pins, tmp_pa
     assert judge(pins, pins.url(), **rule)
 
 
+@pytest.mark.extended
 def test_a_member_vetoes_what_a_publisher_has_vetoed_before(pins, tmp_path):
     """Both log the same copy, so the member's withdrawal names an id that only a publisher has logged so far."""
     machine = Machine.admitted(tmp_path / "vetoer", pins.network, pins.label)
@@ -238,6 +242,7 @@ def test_the_veto_of_a_base_stops_a_release_whose_own_veto_was_lifted(pins):
     glasslog.verify("tuned", allowlist="team.toml")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("name", "count"), [("plain", 1), ("like:source", 150), ("a.example/manifest", 600)])
 def test_a_release_without_a_content_root_is_vetoed_under_any_name(pins, name, count):
     title = f"{name}-{pins.label}@1"
@@ -247,6 +252,7 @@ def test_a_release_without_a_content_root_is_vetoed_under_any_name(pins, name, c
     assert judge(pins, "model", **RELEASES_OF_OTHER) == {"other-publisher-withdrew"}
 
 
+@pytest.mark.extended
 def test_a_vetoed_release_with_several_models_is_refused_as_vetoed(pins):
     files = make_files("two ggufs", f"{pins.label} main", f"{pins.label} other", "unused")
     release(pins, "model", f"{pins.label}@1", files, main="q8.gguf")
@@ -254,6 +260,7 @@ def test_a_vetoed_release_with_several_models_is_refused_as_vetoed(pins):
     assert judge(pins, "model", pinned_by=[LAB]) == {"withdrawn"}
 
 
+@pytest.mark.extended
 def test_the_author_is_named_if_a_title_or_a_source_is_ambiguous(pins, tmp_path):
     colleague = Machine.admitted(tmp_path / "colleague", pins.network, pins.label)
     name, title = colleague.run("publisher", "status", "--json").json["name"], f"{pins.label}@1"
@@ -287,6 +294,7 @@ def test_a_veto_finds_what_publishers_logged_beyond_the_sample_of_a_search(pins,
     assert (planned.pins, planned.has_all_dependents) == (tuple(f"{pins.url()}@{each}" for each in commits), True)
 
 
+@pytest.mark.extended
 def test_everything_that_a_veto_stops_is_listed_before_and_after_it(pins):
     good = pins.push()
     pins.pin(lab=1)
@@ -358,6 +366,7 @@ def test_a_withdrawal_for_cause_under_a_former_name_needs_no_hub_to_reach_the_ne
     assert judge(pins, pins.url("old")) == {"withdrawn"}
 
 
+@pytest.mark.extended
 def test_the_copy_in_a_veto_does_not_take_a_former_name(pins, tmp_path):
     stranger = Machine.admitted(tmp_path / "stranger", pins.network, pins.label)
     name = stranger.run("publisher", "status", "--json").json["name"]
@@ -374,6 +383,7 @@ def test_the_copy_in_a_veto_does_not_take_a_former_name(pins, tmp_path):
     assert f"{pins.url('new')}@{new}" in glasslog.withdraw(pins.url("old"), dry_run=True, **options).pins
 
 
+@pytest.mark.extended
 def test_a_veto_reaches_what_a_wholly_new_name_starts(pins):
     commit, new = pins.push(), f"{pins.label}-moved/other"
     pins.pin(lab=1)
@@ -387,6 +397,7 @@ def test_a_veto_reaches_what_a_wholly_new_name_starts(pins):
         assert not veto(pins, f"hf://{new}").is_new
 
 
+@pytest.mark.extended
 def test_a_veto_spares_the_other_repository_once_a_former_name_is_taken(pins):
     first = pins.push("old")
     pins.pin("old", lab=1)

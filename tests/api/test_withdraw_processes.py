@@ -21,6 +21,8 @@ from support.running_publishers import Machine
 from support.running_testnet import wait_until_idle
 from support.waiting import PATIENCE
 
+pytestmark = [pytest.mark.journey, pytest.mark.fork_server]
+
 
 class Labs:
     """The network's two labs. Each model's folder is named like its weights, and its release has the test's label."""

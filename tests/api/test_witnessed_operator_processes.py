@@ -15,6 +15,8 @@ from support.published_models import save_model
 from support.single_operator import OPERATOR, init_log
 from support.waiting import PATIENCE
 
+pytestmark = pytest.mark.fork_server
+
 WITNESS = "witness.example/w1"
 
 
@@ -108,6 +110,7 @@ def test_a_log_that_is_created_again_under_its_name_is_another_log(tmp_path):
         assert judge(log, top.name, 0, policy=log.policy) == []
 
 
+@pytest.mark.journey
 def test_an_export_gets_cosignatures_with_any_policy_and_carries_an_unwitnessed_withdrawal(log):
     with run_witness(log):
         log.run(*publishing(log, "first", log.policy))

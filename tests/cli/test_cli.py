@@ -271,7 +271,7 @@ def test_trust_show_says_quorum_names_and_fingerprints(testnet: testnets.Testnet
     assert refused.stderr.startswith("POLICY-11 ")
 
 
-@pytest.mark.extended
+@pytest.mark.journey
 def test_backup_copies_a_replica(testnet: testnets.Testnet, tmp_path: Path) -> None:
     node = testnet.validators[1]
     with Store.open(node.config.data, create=True, genesis=testnet.genesis.leaves):

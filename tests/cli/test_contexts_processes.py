@@ -17,6 +17,8 @@ from glasslog_lab.recorder.digests import content_root
 from glasslog_trials.testnet import Testnet as Network
 from support.command_line import run_command
 
+pytestmark = pytest.mark.unit
+
 Cli: TypeAlias = Callable[[str], tuple[str, list[str]]]
 WRONG_PARENT = "ab" * 32
 

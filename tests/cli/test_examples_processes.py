@@ -31,6 +31,8 @@ from support.running_testnet import has_settled
 from support.waiting import PATIENCE, wait_until
 from support.web_server import run_server
 
+pytestmark = pytest.mark.fork_server
+
 PARSED_ONLY = {
     "demo ": "starts its own network for half a minute; the tests of the demo run it",
     "watermark evaluate ": "needs a real language model",

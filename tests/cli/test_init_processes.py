@@ -20,6 +20,8 @@ from support.published_models import save_model
 from support.single_operator import OPERATOR, init_log
 from support.waiting import PATIENCE, wait_until
 
+pytestmark = pytest.mark.fork_server
+
 CAUTION = f"One operator, {OPERATOR}, vouches for the order and dates of this log."
 
 
@@ -48,6 +50,7 @@ def count_attestations(log):
     return Counter(entry["statement"] for entry in listed["entries"])
 
 
+@pytest.mark.main
 def test_a_model_is_published_verified_and_withdrawn_without_options_or_a_daemon(log):
     log.run("audit")
     log.run(*publish_command(log, "first"))

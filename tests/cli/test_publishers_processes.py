@@ -287,6 +287,7 @@ def test_attack_a_sponsor_censors_a_withdrawal(network, tmp_path):
     assert machine.run("publisher", "status", "--json").json["withheld"] == []
 
 
+@pytest.mark.unit
 def test_attack_a_sponsors_mark_refuses_the_releases_of_a_thief_of_the_root_key(network, tmp_path):
     machine, (url, sponsor) = (
         Machine.admitted(tmp_path / "home", network, "root-stolen"),

@@ -51,6 +51,16 @@ def run_until_ready(log, command):
             process.kill()
 
 
+@pytest.mark.journey(
+    cases=[
+        "node run-SIGTERM",
+        "node serve-public-SIGINT",
+        "node beacon-SIGTERM",
+        "log witness feed-SIGINT",
+        "monitor-SIGTERM",
+        "network testnet up-SIGINT",
+    ]
+)
 @pytest.mark.parametrize("stop", [signal.SIGTERM, signal.SIGINT], ids=lambda number: number.name)
 @pytest.mark.parametrize("name", COMMANDS)
 def test_sighup_is_ignored_and_the_other_signals_stop_cleanly(log, name, stop):

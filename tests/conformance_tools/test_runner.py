@@ -16,6 +16,7 @@ def copy(tmp_path):
     return shutil.copytree(SUITE, tmp_path / "a copy")
 
 
+@pytest.mark.extended(cases=["refused", "undetermined"])
 @pytest.mark.parametrize("answer", ["verified", "refused", "undetermined"])
 def test_verifier_with_one_answer_is_rejected(copy, answer):
     done = run_suite(*ALL_FEATURES, *always(answer), suite=copy)

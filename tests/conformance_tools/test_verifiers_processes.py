@@ -14,6 +14,8 @@ from conformance_tools.running import ALL_FEATURES, PUBLISHED, SUITE, TOOLS, run
 from explorer.javascript import HERE, ask, prepare_node
 from support.waiting import PATIENCE
 
+pytestmark = pytest.mark.fork_server
+
 
 @pytest.mark.parametrize("group", sorted({case["name"].partition("/")[0] for case in PUBLISHED}))
 def test_command_line_passes_every_case(group):
@@ -41,6 +43,7 @@ def ask_explorer(cases):
     return ask("conformance-batch", cases, timeout=10 * PATIENCE)
 
 
+@pytest.mark.journey
 @pytest.mark.parametrize(
     ("ask_verifier", "options"),
     [

@@ -1,5 +1,6 @@
 """The search index decodes each leaf once, and its two decoders agree on every leaf that a node can store."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -14,6 +15,8 @@ from glasslog_store.site import bundle_cache
 from glasslog_store.site.bundle_cache import BundleCache
 from glasslog_store.site.search_index import update_index
 from glasslog_trials.bench.attestation_mix import AttestationMix
+
+pytestmark = pytest.mark.unit
 
 AUTHOR = "lab.example"
 SAFE_INTEGERS = st.integers(-(2**53) + 1, 2**53 - 1)

@@ -22,6 +22,8 @@ from support.ports import free_ports
 from support.readmes import blocks
 from support.waiting import PATIENCE, wait_until
 
+pytestmark = pytest.mark.fork_server
+
 QUESTIONS = ["What was it trained on?", "Under which licences?", "How good is it?", "Who else checked it?"]
 
 
@@ -43,6 +45,7 @@ def played(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
     return Path(folder), printed
 
 
+@pytest.mark.journey
 @pytest.mark.parametrize("page", ["README.md", "specs/start/quick-start.md"])
 def test_the_manual_quotes_what_the_demo_prints(played: tuple[Path, str], page: str) -> None:
     _, printed = played
@@ -83,6 +86,7 @@ def list_commands(printed: str) -> list[str]:
     return re.findall(r"^ +(glasslog .+)", printed.replace("\\\n", ""), re.MULTILINE)
 
 
+@pytest.mark.journey
 def test_each_command_that_the_demo_suggests_works_as_typed(played: tuple[Path, str]) -> None:
     folder, printed = played
     commands = list_commands(printed)
@@ -146,6 +150,7 @@ def test_a_visitor_gets_an_answer_about_a_text(
         expect(verdict.locator(".publishers")).to_contain_text("gazette-forecast")
 
 
+@pytest.mark.journey
 def test_from_a_dropped_file_to_a_proof(reader: Reader, demo: tuple[str, Path], tmp_path: Path) -> None:
     (address, model), page = demo, reader.page
     reader.open(address)

@@ -14,6 +14,7 @@ from verdict.expected import Expected, audit_generated
 from verdict.pin_generator import make_pinned_log
 
 
+@pytest.mark.journey(cases=["0-True", "1-True"])
 @pytest.mark.parametrize("is_dishonest", [False, True])
 @pytest.mark.parametrize("seed", range(int(os.environ.get("GLASSLOG_PIN_LOGS", "30"))))
 def test_every_pin_and_release_has_the_oracles_objections(tmp_path, seed, is_dishonest):

@@ -5,6 +5,8 @@
 
 import os
 
+import pytest
+
 from explorer.javascript import ask
 from explorer.pinned_logs import GeneratedLog, fix, make_pin, make_release, make_withdrawal
 from glasslog.claims.index.weights_identity import cite_variant
@@ -14,6 +16,8 @@ from support.audit_ledger import LAB
 from support.claims_ledger import root
 from support.publisher_log import PublisherLog
 from verdict.readers import audit_world, list_objections
+
+pytestmark = pytest.mark.unit
 
 SEEDS = range(int(os.environ.get("GLASSLOG_PIN_LOGS", "10")))
 OF_PINS = {
@@ -31,6 +35,7 @@ def normalize(objections):
     return sorted((each["code"], each["level"], tuple(each["indices"])) for each in objections)
 
 
+@pytest.mark.extended
 def test_every_pin_and_release_has_pythons_objections(tmp_path):
     logs, requests = [GeneratedLog(seed) for seed in SEEDS], []
     for seed, generated in zip(SEEDS, logs, strict=True):

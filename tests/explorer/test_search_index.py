@@ -28,6 +28,8 @@ from glasslog_store.site import search_index
 from glasslog_store.site.search_index import IndexCheck, IndexState, check_index, classify_index_path, update_index
 from support.audit_ledger import LAB, World, make_validator
 
+pytestmark = pytest.mark.unit
+
 
 def update(folder: Path, leaves: list[bytes], size: int | None = None) -> IndexState:
     return update_index(folder, len(leaves) if size is None else size, bundles_of(leaves))

@@ -26,6 +26,8 @@ from support.audit_ledger import LAB, World, flip, make_validator, make_world
 from support.command_line import run_cli
 from support.stored_ledger import write_store
 
+pytestmark = pytest.mark.unit
+
 SHARD = "index/4096/0/17"
 
 

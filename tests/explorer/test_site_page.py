@@ -14,6 +14,8 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.files.page_settings import Copy, Network, find_network
 from glasslog_node.operations.bootstrap import MemberDetails, _list_copies, create_member
 
+pytestmark = pytest.mark.unit
+
 GENESIS = bytes(range(32))
 COPIES = (Copy("a.example", "https://log.a.example/"), Copy("b.example", "https://b.example:8443/ai/log/"))
 

@@ -99,6 +99,7 @@ def cases(request, tmp_path_factory):
     return made
 
 
+@pytest.mark.unit(cases=["sample"])
 def test_every_release_has_the_oracles_objections(cases):
     disagreements, reached = [], set()
     for case in cases:
@@ -115,6 +116,7 @@ def test_every_release_has_the_oracles_objections(cases):
     assert reached == CODES - {"unreadable-withdrawal"}  # only the dishonest logs of `test_pin_oracle` have that one
 
 
+@pytest.mark.unit(cases=["sample"])
 def test_every_claim_has_the_oracles_flags(cases):
     disagreements = []
     for case in cases:
@@ -133,6 +135,7 @@ def normalize(case, kind, sentence, indices):
     return kind, "" if is_blank else re.sub(r"(?<=\d),(?=\d)", "", sentence), list(indices)
 
 
+@pytest.mark.unit(cases=["sample"])
 def test_a_report_has_the_same_flags_in_the_same_words(cases):
     disagreements = []
     for case in (case for case in cases if not case.has_gap):

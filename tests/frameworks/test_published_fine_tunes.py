@@ -21,6 +21,8 @@ from support.hub_server import serve_hub
 from support.running_testnet import run_testnet
 from support.waiting import PATIENCE
 
+pytestmark = pytest.mark.journey
+
 transformers: Any = pytest.importorskip("transformers", reason="transformers is not installed")
 
 LAB = "lab-1.example"
@@ -96,6 +98,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
             yield Lab(folder, commits, network.validators[0].config_path)
 
 
+@pytest.mark.extended(cases=["full/release-llama-4", "experts/release-mixtral-4"])
 @pytest.mark.parametrize(
     ("saved", "base", "step"),
     [

@@ -22,7 +22,7 @@ from support.hub_server import serve_hub
 from support.pinning_labs import Pins
 from support.published_models import LAB, node_of
 
-pytestmark = pytest.mark.filterwarnings("ignore")
+pytestmark = [pytest.mark.unit, pytest.mark.filterwarnings("ignore"), pytest.mark.fork_server]
 
 SEEDS = (*range(60), 1134)  # the last one removes a checkpoint that is an adapter's base
 SAMPLED = ("plain", "sharded", "unequal-variants", "adapter", "base-and-adapter", "ignored-weights")
@@ -42,6 +42,7 @@ def comparison(releases, tmp_path):
     return loader_comparison.Comparison(releases, tmp_path / "copy")
 
 
+@pytest.mark.extended
 def test_a_mutated_folder_that_verifies_loads_as_the_original(comparison):
     assert list(comparison.run(SEEDS)) == []
     for mode in loader_comparison.MODES:

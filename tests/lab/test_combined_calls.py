@@ -19,7 +19,7 @@ def make_statement(**predicate):
     return {"_type": STATEMENT_TYPE, "subject": [subject], "predicateType": "urn:example:a", "predicate": predicate}
 
 
-@pytest.mark.extended
+@pytest.mark.journey
 def test_each_thread_finds_its_attestation_in_the_log_and_a_rejected_one_fails_alone(shared_network):
     lab = shared_network.labs[0]
     statements = [make_statement() for _ in range(40)]

@@ -122,7 +122,7 @@ def crashing(after: int) -> Iterator[None]:
         yield
 
 
-@pytest.mark.extended
+@pytest.mark.journey
 @settings(max_examples=few(60), deadline=None)
 @given(
     crashes=st.lists(st.integers(0, 40), max_size=4),

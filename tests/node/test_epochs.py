@@ -30,7 +30,7 @@ from node.memory_transport import MemoryHub
 from node.test_runtime import batch, leaves, publish, reach, running
 from support.waiting import PATIENCE
 
-pytestmark = pytest.mark.trio
+pytestmark = [pytest.mark.main, pytest.mark.trio]
 
 
 def governance_of(node: testnets.TestnetNode) -> Path:
@@ -106,7 +106,6 @@ async def test_validator_gets_new_keys_and_publishes_what_waited(tmp_path: Path)
     assert EpochTransitionProof.decode(handed).members == nodes[first.name].replica.membership.leaves()
 
 
-@pytest.mark.extended
 async def test_network_goes_on_after_two_of_four_lost_their_disks(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -25,6 +25,8 @@ from support.independent_policy import holds
 from support.running_testnet import run_testnet, wait_until_idle
 from support.waiting import PATIENCE, wait_until
 
+pytestmark = pytest.mark.fork_server
+
 CHECKPOINTS = 100
 RATE = 100.0  # statements a second
 UNDER_WAY = 8  # requests: on a busy machine, more would only pile up in the client

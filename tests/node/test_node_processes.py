@@ -22,6 +22,8 @@ from support.command_line import COMMAND
 from support.running_testnet import declared, has_settled
 from support.waiting import PATIENCE, wait_until
 
+pytestmark = pytest.mark.journey
+
 
 @pytest.fixture(scope="module")
 def testnet(tmp_path_factory: pytest.TempPathFactory) -> testnets.Testnet:

@@ -45,7 +45,7 @@ from glasslog_trials import testnet as testnets
 from node.memory_transport import MemoryHub
 from support.waiting import PATIENCE
 
-pytestmark = pytest.mark.trio
+pytestmark = [pytest.mark.main, pytest.mark.trio]
 STATEMENT = (
     b'{"_type":"https://in-toto.io/Statement/v1","subject":[{"name":"m","digest":{"sha256":"%s"}}],'
     b'"predicateType":"urn:example:p","predicate":{}}'
@@ -129,7 +129,6 @@ async def test_what_a_lab_submits_is_in_every_replica_once_and_alike(testnet: te
                 assert sum(digest in leaf for leaf in ledgers[0]) == 1
 
 
-@pytest.mark.extended
 async def test_three_of_four_go_on_and_the_fourth_catches_up(testnet: testnets.Testnet) -> None:
     hub = MemoryHub()
     names = [node.name for node in testnet.nodes]
@@ -343,7 +342,6 @@ async def test_room_is_refused_while_the_disk_does_not_keep_up() -> None:
         nursery.cancel_scope.cancel()
 
 
-@pytest.mark.extended
 async def test_a_third_party_s_signed_statement_is_logged_byte_for_byte_and_proved(testnet: testnets.Testnet) -> None:
     signed = sign1(b"what a third party says", bytes(64))
     async with running(testnet, [node.name for node in testnet.nodes], MemoryHub()) as nodes:

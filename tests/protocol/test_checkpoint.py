@@ -25,6 +25,8 @@ from glasslog.errors import DecodeError
 from support.small_log import ORIGIN, TIME, make_checkpoint, make_policy, make_validator, make_validators
 from support.vector_files import find_vectors
 
+pytestmark = pytest.mark.main
+
 CHECKPOINT = Checkpoint(ORIGIN, 5, bytes(range(32)))
 ROOT = b64encode(CHECKPOINT.root).decode()
 VALIDATOR = make_validator(0)

@@ -68,7 +68,7 @@ entries = st.one_of(
 )
 
 
-@pytest.mark.extended
+@pytest.mark.journey
 @settings(max_examples=few(200))
 @given(
     st.one_of(entries, later_statement_bytes.map(lambda data: number_entry(AUTHOR, 300, data))).flatmap(

@@ -18,6 +18,8 @@ from glasslog.ledger.ledger import BlockSummary, HeightPlan, HeightPosition, Led
 from system.simulation.invariants import tree_root
 from system.simulation.suite import QUOTA_ENTRIES, make_block, make_entries, make_network, signer
 
+pytestmark = pytest.mark.main
+
 NETWORK = make_network(4, ("ann", "bob"))
 MEMBERSHIP = NETWORK.membership
 GENESIS_HASH = MEMBERSHIP.genesis_hash

@@ -14,6 +14,8 @@ from glasslog.ledger.independence import faults_tolerated
 from glasslog.ledger.membership import Membership, quorum_size, read_genesis
 from system.simulation.suite import make_member, make_network
 
+pytestmark = pytest.mark.main
+
 COUNTS = range(4, 65)
 
 

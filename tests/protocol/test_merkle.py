@@ -16,6 +16,8 @@ from glasslog.crypto import merkle
 from glasslog.errors import ProofError
 from support.vector_files import find_vectors
 
+pytestmark = pytest.mark.main
+
 SIZE = 300
 LEAVES = [sha256(b"\x00" + str(number).encode()).digest() for number in range(SIZE)]
 LEAF_HASHES = b"".join(LEAVES)
@@ -180,7 +182,6 @@ def test_consistency_proof_verifies_and_mutated_fails(size1: int, size2: int, da
         merkle.verify_consistency(size1, size2, proof, root1, flip(root2, 3))
 
 
-@pytest.mark.extended
 @given(st.integers(1, 24), st.integers(1, 24), st.data())
 def test_consistency_verdict_is_the_bitwise_algorithms(size1: int, size2: int, data: st.DataObject) -> None:
     assume(size1 < size2)

@@ -22,7 +22,7 @@ from support.aics_oracle import install_oracle
 from support.small_log import SmallLog, make_checkpoint, make_policy, make_validators
 from support.waiting import PATIENCE
 
-pytestmark = pytest.mark.xdist_group("aics-tlog")
+pytestmark = [pytest.mark.extended, pytest.mark.xdist_group("aics-tlog")]
 
 OLD_SIZE, SIZE = 3, 700
 

@@ -73,7 +73,7 @@ def test_proof_mutated_fails() -> None:
 DATA = PROOF.format()
 
 
-@pytest.mark.extended
+@pytest.mark.journey
 @settings(max_examples=few(300))
 @given(st.integers(0, len(DATA) - 1), st.integers(0, 7))
 def test_any_bit_flipped_fails_if_strict(place: int, bit: int) -> None:

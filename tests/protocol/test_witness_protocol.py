@@ -165,7 +165,7 @@ def demanding(validators: int, witnesses: int, needed: int) -> Policy:
     return demand_witnesses(make_policy(validators), named, needed)
 
 
-@pytest.mark.extended
+@pytest.mark.journey
 def test_quorum_of_validators_and_witnesses_is_the_same_to_a_stranger() -> None:
     """Every choice of who signed: two keys of one witness, or of one validator, are one voice."""
     policy, validators = demanding(4, 3, 2), make_validators(4)

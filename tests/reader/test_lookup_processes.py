@@ -8,6 +8,8 @@ import tempfile
 from hashlib import sha256
 from pathlib import Path
 
+import pytest
+
 from glasslog.bundle.verifier import read_policy, verify_bundle
 from glasslog.encoding.statement import decode_statement, to_json
 from glasslog.search_index.shards import SMALL
@@ -18,6 +20,8 @@ from support.audit_ledger import make_statement
 from support.command_line import run_cli
 from support.running_testnet import run_testnet
 from support.waiting import PATIENCE, wait_until
+
+pytestmark = pytest.mark.fork_server
 
 DIGESTS = [sha256(f"subject {number}".encode()).digest() for number in (300, SMALL + 99)]
 

@@ -90,7 +90,7 @@ def test_every_line_of_the_proof_counts(place: Path, tmp_path: Path) -> None:
         assert judge(place, tmp_path, [*lines[:at], changed, *lines[at + 1 :]]) == (at in free), line
 
 
-@pytest.mark.extended
+@pytest.mark.journey
 def test_another_statement_too_few_cosigners_and_one_counted_twice_are_refused(place: Path, tmp_path: Path) -> None:
     lines = (place / "proof").read_text().split("\n")
     assert not judge(place, tmp_path, lines, leaf="other-leaf")

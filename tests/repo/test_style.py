@@ -120,7 +120,6 @@ def findings() -> dict[Check, list[str]]:
     return result
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("check", FOLDERS_BY_CHECK)
 def test_python_files_keep_the_style(findings: dict[Check, list[str]], check: Check) -> None:
     assert findings[check] == []

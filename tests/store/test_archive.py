@@ -165,7 +165,7 @@ def test_it_goes_on_with_a_larger_size_and_never_back(place: Place) -> None:
         place.check_goes_on()
 
 
-@pytest.mark.extended
+@pytest.mark.journey
 def test_whatever_moment_ends_a_run_nothing_is_lost(
     place: Place, tmp_path: Path, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -293,7 +293,7 @@ def make_pipe(tile: Path) -> None:
     os.mkfifo(tile)
 
 
-@pytest.mark.extended
+@pytest.mark.journey
 @pytest.mark.parametrize(
     ("harm", "said"),
     [

@@ -21,6 +21,8 @@ from glasslog_store.rollback_guard import GuardValue, read_guard
 from node.store_world import World, held, vote
 from support.paths import TESTS
 
+pytestmark = pytest.mark.main
+
 
 def new_store(path: Path, world: World) -> Store:
     create_guard(default_guard_path(path), world.genesis_hash)

@@ -19,6 +19,8 @@ from glasslog_store.backup import backup_full, stage_copy
 from glasslog_store.spool import AdoptTip, SpoolBatch
 from node.store_world import World, vote
 
+pytestmark = pytest.mark.main
+
 WAITS = b"what only the client may read " * 40
 
 

@@ -179,7 +179,7 @@ def tiny_partitions(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(index_module, "_TRANSACTION_ROWS_MAX", 5)
 
 
-@pytest.mark.extended
+@pytest.mark.journey
 @pytest.mark.usefixtures("tiny_partitions")
 def test_a_crash_at_any_commit_of_a_batch_or_merge_loses_and_repeats_no_row(
     tmp_path: Path, store: Store, world: World

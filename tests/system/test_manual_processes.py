@@ -8,6 +8,8 @@ from support.manual import is_quoted, list_pages, read_page, run_page
 from support.paths import ROOT
 from support.running_testnet import run_testnet
 
+pytestmark = pytest.mark.fork_server
+
 PAGES = list_pages()
 
 
@@ -18,6 +20,21 @@ def network(tmp_path_factory):
         yield made.folder
 
 
+@pytest.mark.journey(
+    cases=[
+        "guides/auditors/audit-a-replica",
+        "guides/auditors/examine-a-model",
+        "guides/labs/keep-content-private",
+        "guides/labs/publish-without-a-node",
+        "guides/labs/serve-a-watermark",
+        "guides/labs/single-attestations",
+        "guides/verifying/ci",
+        "guides/auditors/is-my-text-in-it",
+        "guides/auditors/replay-a-training-run",
+        "guides/labs/submit-from-a-pipeline",
+        "guides/labs/trace-leaked-weights",
+    ]
+)
 @pytest.mark.parametrize(
     "page",
     sorted(

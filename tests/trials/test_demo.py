@@ -272,6 +272,7 @@ def run_demo(folder: Path, *options: str, **environment: str) -> tuple[Json, str
     return json.loads(done.stdout), done.stderr
 
 
+@pytest.mark.main
 @pytest.mark.processes
 def test_the_whole_demo_keeps_its_released_fields_and_leaves_the_users_files_alone(tmp_path: Path) -> None:
     home = tmp_path / "home"

@@ -28,6 +28,8 @@ from glasslog_trials.testnet_runner import THIS
 from node.store_world import genesis_leaves, genesis_members
 from support.example_counts import few
 
+pytestmark = pytest.mark.unit
+
 
 @pytest.fixture(scope="module")
 def testnet(tmp_path_factory: pytest.TempPathFactory) -> testnets.Testnet:

@@ -39,7 +39,7 @@ from verdict.disputes import (
 from verdict.log_writer import LABS, cite_all
 from verdict.record import MODEL, Finding, Reference, Run, Segment, Withdrawal
 
-pytestmark = [pytest.mark.extended, pytest.mark.usefixtures("hub")]
+pytestmark = [pytest.mark.journey, pytest.mark.usefixtures("hub")]
 
 ACCUSER, ACCUSED, BYSTANDER = LABS
 ALPHA, BETA = f"“alpha” by {ACCUSER}", f"“beta” by {ACCUSED}"

@@ -22,7 +22,7 @@ from verdict.disputes import cite_on_hub
 from verdict.record import MODEL, Reference
 from verdict.test_disputes import ACCUSED, ACCUSER, BYSTANDER, Scene
 
-pytestmark = pytest.mark.extended
+pytestmark = pytest.mark.journey
 models = test_disputes.models
 
 

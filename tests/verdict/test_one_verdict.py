@@ -16,6 +16,8 @@ from verdict.downloads import get_download
 from verdict.log_writer import LogWriter
 from verdict.record import MODEL, Model, Pin, Reference, Release, Withdrawal
 
+pytestmark = pytest.mark.main
+
 ROOT = Path(__file__).parents[2]
 OBJECTIONS = ("glasslog.claims.verdict.objections", "glasslog.claims.objections")  # the old path still imports
 ABOUT_THE_COPY_OR_THE_POLICY = {"stale_checkpoint", "future_checkpoint", "incomplete_search", "policy_beside_model"}

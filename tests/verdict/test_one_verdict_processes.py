@@ -6,6 +6,8 @@ import glasslog
 from support.published_models import LAB, count_entries, node_of, save_model
 from support.running_testnet import wait_until_idle
 
+pytestmark = pytest.mark.journey
+
 
 def test_publish_refuses_the_weights_of_a_withdrawn_pin_until_they_are_pinned_again(
     shared_network, test_label, tmp_path, monkeypatch

@@ -11,6 +11,8 @@ from verdict.log_writer import LogWriter
 from verdict.oracle_log import identify_weights
 from verdict.record import MODEL, RUN, Contents, Finding, Model, Reference, Release, Run, Withdrawal
 
+pytestmark = pytest.mark.main
+
 
 class Scene:
     """A log whose models have the weights of `get_download`, which go by number."""

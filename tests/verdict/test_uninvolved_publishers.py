@@ -3,6 +3,7 @@
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+import pytest
 from hypothesis import Phase, assume, given, settings
 from hypothesis import strategies as st
 
@@ -10,6 +11,8 @@ from verdict import readers
 from verdict.downloads import get_download
 from verdict.generator import make_log
 from verdict.oracle import Oracle
+
+pytestmark = pytest.mark.extended
 
 SEEDS = st.integers(0, 2**32)
 INTRUSIONS = st.lists(st.tuples(st.integers(0, 200), SEEDS), min_size=8, max_size=24)

@@ -23,6 +23,8 @@ from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.croissant_input import open_croissant
 from support.example_counts import few
 
+pytestmark = pytest.mark.main
+
 ROWS = [{"id": 1, "text": "Grüße  aus\u00a0Köln", "score": 0.5}, {"id": 2, "text": "yes", "score": 12.0}]
 
 

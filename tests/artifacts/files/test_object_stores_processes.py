@@ -29,6 +29,8 @@ from glasslog_host.errors import OperatingError
 from support.s3_server import BUCKET, LIMITED_KEY, S3Server, serve_s3
 from support.weights_files import make_given, make_onnx, make_safetensors, onnx_external, torch_zip_of
 
+pytestmark = pytest.mark.fork_server
+
 MODEL = {f"layer.{number}.weight": make_given("F32", (512, 600), number) for number in range(4)}
 ROWS = [{"id": number, "text": random.Random(number).randbytes(100).hex()} for number in range(5_000)]
 

@@ -30,6 +30,8 @@ from support.graded_findings import CAVEATS
 from support.running_publishers import Machine
 from support.running_testnet import run_testnet, wait_for_replicas
 
+pytestmark = pytest.mark.fork_server
+
 OWNER, EXAMINER, THIRD, INSTITUTE = (
     f"--node net/{name}.example/config.toml" for name in ("lab-1", "institute-fr", "institute-br", "institute-de")
 )

@@ -2,12 +2,16 @@
 
 from contextlib import ExitStack, contextmanager
 
+import pytest
+
 from glasslog_node.config import load_config
 from support.ports import free_ports
 from support.published_models import save_model
 from support.single_operator import OPERATOR, init_log
 from support.waiting import PATIENCE
 from support.web_server import serve_folder
+
+pytestmark = pytest.mark.fork_server
 
 PROPOSE = ("network", "change", "propose")
 

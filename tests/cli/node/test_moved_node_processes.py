@@ -13,6 +13,8 @@ from support.paths import ROOT, SPECS
 from support.published_models import save_model
 from support.single_operator import OPERATOR, OwnLog
 
+pytestmark = [pytest.mark.journey, pytest.mark.fork_server]
+
 UNIT = (ROOT / "deploy/glasslog-export.service").read_text()
 GUIDE = read_page(SPECS / "guides/operators/start-a-log.md")
 

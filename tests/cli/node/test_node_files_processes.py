@@ -33,6 +33,7 @@ def list_foreign(*folders):
     return [path for path in paths if (path.lstat().st_uid, path.lstat().st_gid) != OWNER]
 
 
+@pytest.mark.journey
 def test_killed_commands_block_nothing_and_leave_nothing(tmp_path):
     log = OwnLog(tmp_path)
     assert run_until_rename(log, OPERATOR, "init", OPERATOR, "--folder", log.folder) == 137

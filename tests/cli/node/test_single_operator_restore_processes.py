@@ -23,6 +23,8 @@ from support.published_models import save_model
 from support.single_operator import OPERATOR, OwnLog, init_log
 from support.web_server import run_server
 
+pytestmark = pytest.mark.fork_server
+
 
 @pytest.fixture(scope="module")
 def copied(tmp_path_factory):
@@ -74,6 +76,7 @@ def test_a_lost_node_names_the_next_step_and_creates_no_store(log):
     assert not (log.folder / "data").exists()
 
 
+@pytest.mark.journey
 def test_a_current_mirror_continues_the_log_once_that_is_confirmed(log):
     copies = "first/glasslog.proof", "old-full", "site"
     asked = restore(log, *copies, status=2)
@@ -93,6 +96,7 @@ def test_root_is_told_how_to_give_a_restored_log_to_the_owner_of_its_keys(log):
     assert {path.lstat().st_uid for path in (log.folder, *log.folder.rglob("*"))} == {10001}
 
 
+@pytest.mark.journey
 def test_an_old_backup_is_refused_by_a_newer_proof(log):
     assert "continuing would fork the log" in restore(log, "old", "first/glasslog.proof", "--yes", status=2)
     assert "add a backup or a mirror" in restore(log, "first/glasslog.proof", "site/checkpoint", "--yes", status=2)
@@ -227,6 +231,7 @@ def test_a_restore_names_the_tokens_that_a_saved_configuration_accepts(log, tmp_
     assert "leaver" in restore(log, "site", "--yes")
 
 
+@pytest.mark.journey
 def test_publishers_and_the_export_continue_from_the_keys_and_a_mirror(tmp_path):
     log = init_log(tmp_path)
     public = load_config(log.config).http.public_bind

@@ -25,7 +25,7 @@ from support.single_operator import init_log
 from support.waiting import PATIENCE
 from support.web_server import PAGE, Reply, run_server
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.fork_server]
 
 FAULTS = {
     **{str(status): Reply(status, PAGE) for status in (200, 400, 404, 413, 500, 502)},
@@ -98,6 +98,7 @@ def proxy(node, *, forwards=True, drops="", **faults):
         yield address
 
 
+@pytest.mark.journey
 @pytest.mark.parametrize("fault", FAULTS)
 def test_a_proxy_never_empties_a_spool_or_ends_its_wait(node, fault, tmp_path, test_label):
     lines = make_lines(test_label, 3)
@@ -113,6 +114,7 @@ def test_a_proxy_never_empties_a_spool_or_ends_its_wait(node, fault, tmp_path, t
     node.assert_logged_once(lines)
 
 
+@pytest.mark.journey
 @pytest.mark.parametrize("fault", FAULTS)
 def test_lost_responses_neither_fail_a_command_nor_double_its_input(node, fault, test_label):
     lines = make_lines(test_label, 3)
@@ -121,6 +123,7 @@ def test_lost_responses_neither_fail_a_command_nor_double_its_input(node, fault,
     node.assert_logged_once(lines)
 
 
+@pytest.mark.journey
 @pytest.mark.parametrize("method", ["POST", "GET"])
 def test_a_command_that_gives_up_names_the_key_that_makes_its_repeat_safe(node, method, test_label, monkeypatch):
     monkeypatch.setattr("glasslog_cli.node.client.OUTAGE_SECONDS", 0.1)
@@ -131,6 +134,7 @@ def test_a_command_that_gives_up_names_the_key_that_makes_its_repeat_safe(node, 
     node.assert_logged_once([line])
 
 
+@pytest.mark.journey
 def test_a_proxy_that_drops_the_key_doubles_nothing(node, tmp_path, test_label):
     lines = make_lines(test_label, 2)
     (tmp_path / "job.jsonl").write_text(lines[0])
@@ -141,6 +145,7 @@ def test_a_proxy_that_drops_the_key_doubles_nothing(node, tmp_path, test_label):
     node.assert_logged_once(lines)
 
 
+@pytest.mark.journey
 def test_lines_written_after_a_spool_was_sent_are_previewed_and_logged(node, tmp_path, test_label):
     lines = make_lines(test_label, 3)
     with (tmp_path / "job.jsonl").open("wb", buffering=0) as file:
@@ -153,6 +158,7 @@ def test_lines_written_after_a_spool_was_sent_are_previewed_and_logged(node, tmp
     node.assert_logged_once(lines)
 
 
+@pytest.mark.journey
 @pytest.mark.parametrize(("name", "form"), [("a.json", "{}{}"), ("a.jsonl", "[{},{}]"), ("a.jsonl", "\ufeff{}\r\n{}")])
 def test_the_preview_a_file_standard_input_and_a_spool_read_alike(node, name, form, tmp_path, test_label):
     for number, source in enumerate(("-", tmp_path / name, tmp_path)):
@@ -163,6 +169,7 @@ def test_the_preview_a_file_standard_input_and_a_spool_read_alike(node, name, fo
         node.assert_logged_once(lines)
 
 
+@pytest.mark.journey
 @pytest.mark.parametrize("is_bundle", [False, True])
 def test_an_envelope_is_named_with_a_command_that_unwraps_it(node, is_bundle, tmp_path, test_label):
     (line,) = make_lines(test_label, 1)
@@ -175,6 +182,7 @@ def test_an_envelope_is_named_with_a_command_that_unwraps_it(node, is_bundle, tm
         node.assert_logged_once([line])
 
 
+@pytest.mark.journey
 def test_a_spool_of_0_6_0_continues_with_nothing_lost_or_doubled(node, tmp_path, test_label):
     sources, spool = unpack_sources("b969210c", tmp_path / "sources"), tmp_path / "spool"
     paths = os.pathsep.join(str(sources / part) for part in ("protocol", "node"))

@@ -39,6 +39,7 @@ main()
 """
 
 
+@pytest.mark.journey
 def test_fine_tune_squatter_and_withdrawal_are_reported_across_kills(tmp_path):
     def publish(folder, weights, name, lab):
         (tmp_path / folder).mkdir()

@@ -19,6 +19,8 @@ from glasslog_lab.recorder.replay.segments import draw_sample, list_eligible
 from support.lab_environment import create_lab_environment
 from support.single_operator import OPERATOR
 
+pytestmark = pytest.mark.fork_server
+
 require("accelerate")
 
 SETTINGS = {"every-step": (), "budget": ("--budget", "0.01")}
@@ -94,6 +96,7 @@ def resumed(killed):
     return project
 
 
+@pytest.mark.unit(cases=["dcp-budget"])
 def test_the_weights_equal_those_without_record(straight, resumed, train_unrecorded):
     first, second = (job.weights for job in train_unrecorded(straight.stack).jobs)
     assert first != second
@@ -101,6 +104,7 @@ def test_the_weights_equal_those_without_record(straight, resumed, train_unrecor
     assert [job.weights for job in resumed.jobs[1:]] == [first, second]
 
 
+@pytest.mark.unit(cases=["dcp-budget"])
 def test_the_logged_steps_are_the_trainers_own_with_no_gap(straight, resumed):
     jobs = [*straight.jobs, *resumed.jobs]
     assert [(job.steps[0], job.steps[-1]) for job in jobs] == [(1, LAST), (1, HANG_AT), (SAVED + 1, LAST), (1, LAST)]
@@ -114,6 +118,7 @@ def test_the_logged_steps_are_the_trainers_own_with_no_gap(straight, resumed):
         assert not job.warnings & {"RECORD-05", "RECORD-13", "RECORD-21"}, job.printed
 
 
+@pytest.mark.unit(cases=["dcp-budget"])
 def test_every_checkpoint_is_published_with_its_run(straight, resumed):
     for project, stage in ((straight, "first"), (resumed, "first"), (resumed, "second")):
         for step in (SAVED, LAST):
@@ -121,6 +126,7 @@ def test_every_checkpoint_is_published_with_its_run(straight, resumed):
             assert any(run.endswith(f", step {step}") for run in result["release"]["runs"]), result["release"]
 
 
+@pytest.mark.unit(cases=["dcp-budget"])
 def test_the_second_stage_has_the_first_in_its_lineage(resumed):
     (first,) = resumed.trace("first")["training"]["stages"]
     stages = resumed.trace("second")["training"]["stages"]
@@ -128,6 +134,7 @@ def test_the_second_stage_has_the_first_in_its_lineage(resumed):
     assert stages[0]["digest"] == first["digest"]
 
 
+@pytest.mark.unit(cases=["dcp-budget"])
 def test_foreign_weights_never_meet_require_run(killed):
     _, project = killed
     (job,) = project.jobs
@@ -145,6 +152,7 @@ def find_beacon_for_last_steps(path):
     return next(beacon for beacon in beacons if draw_sample(journal, beacon, 1) == (list_eligible(journal)[-1],))
 
 
+@pytest.mark.unit(cases=["dcp-budget"])
 def test_a_replay_of_the_resumed_job_is_exact(resumed):
     resumed.publish("first", LAST)
     path = resumed.folder / "glasslog-records/run.journal"

@@ -91,7 +91,6 @@ def test_a_resumed_run_keeps_its_choice_and_says_so(
     assert f"with a {'public' if is_public else 'private'} loss curve" in capfd.readouterr().err
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("release", RELEASES)
 def test_every_release_reads_a_segment_with_a_curve(tmp_path: Path, release: str) -> None:
     unpack_sources(release, tmp_path)

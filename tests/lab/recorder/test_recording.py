@@ -21,6 +21,8 @@ from glasslog_lab.recorder.digests import content_root
 from glasslog_lab.recorder.journal import MAGIC, RECORD, Journal, JournalTail, frame, parse_journal, read_journal
 from support.paths import ROOT
 
+pytestmark = pytest.mark.main
+
 
 class Training:
     """A training of one tensor: every step adds one to its first byte."""
@@ -141,7 +143,6 @@ def test_a_journal_is_followed_while_it_grows(tmp_path: Path) -> None:
     assert tail.journal.end == whole.end
 
 
-@pytest.mark.extended
 def test_a_followed_journal_is_the_same_wherever_it_was_cut(tmp_path: Path) -> None:
     whole = record(tmp_path, 5, every=2)
     data = (tmp_path / "run.journal").read_bytes()
@@ -278,7 +279,6 @@ def test_the_step_to_go_on_with_is_found_by_the_parameters(tmp_path: Path) -> No
     assert EventKind.RESUME in kinds(journal)
 
 
-@pytest.mark.extended
 def test_a_journal_cut_at_every_byte_is_read_up_to_its_last_whole_frame(tmp_path: Path) -> None:
     record(tmp_path, 3, every=2)
     data = (tmp_path / "run.journal").read_bytes()

@@ -30,6 +30,8 @@ from glasslog_lab.recorder.replay.plan import History, UnableError
 from glasslog_lab.recorder.replay.results import Result, list_differences
 from glasslog_lab.recorder.replay.segments import Replayed, draw_sample, load_function, replay_run
 
+pytestmark = pytest.mark.main
+
 DECIMAL = re.compile(r"0(\.[0-9]*[1-9])?|1")
 
 

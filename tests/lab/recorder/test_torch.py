@@ -25,7 +25,7 @@ from support.paths import ROOT
 from support.waiting import PATIENCE
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed: no real training is recorded")
-pytestmark = [pytest.mark.processes, pytest.mark.filterwarnings("ignore")]
+pytestmark = [pytest.mark.processes, pytest.mark.filterwarnings("ignore"), pytest.mark.frameworks]
 
 from glasslog_lab.recorder.torch import attach, gather_roots, list_tensors  # noqa: E402  only where torch is there
 

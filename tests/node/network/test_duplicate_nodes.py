@@ -14,7 +14,7 @@ from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import DuplicateReported, Endpoint, MessageReceived, PeerConnected, PeerLost
 from node.network_rig import GENESIS, QUICK, Town, next_event, run, running, seed_of, until
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.journey, pytest.mark.processes]
 
 
 def second_process(town: Town, name: str) -> Libp2pTransport:

@@ -27,7 +27,7 @@ from support.waiting import PATIENCE
 if TYPE_CHECKING:
     from glasslog_node.network.libp2p_host import MemberConnection, MemberHost
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.main, pytest.mark.processes]
 
 Attack: TypeAlias = "Callable[[MemberConnection], Awaitable[None]]"
 

@@ -24,6 +24,8 @@ from node.network_child import OrderCheck, numbered_message
 from node.network_rig import Town, next_event, run, running, until
 from support.waiting import PATIENCE
 
+pytestmark = pytest.mark.main
+
 Make: TypeAlias = Callable[..., "Transport"]
 Kind: TypeAlias = Callable[..., Make]
 

@@ -27,7 +27,7 @@ from support.command_line import invoke
 from support.running_testnet import declared
 from support.waiting import PATIENCE
 
-pytestmark = pytest.mark.processes
+pytestmark = [pytest.mark.processes, pytest.mark.fork_server]
 
 
 def run(*words: object, status: int = 0) -> str:

@@ -10,6 +10,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import chdir, contextmanager
 from pathlib import Path
 
+import pytest
+
 from glasslog.ledger.entry import Role
 from glasslog_node.config import load_config
 from glasslog_trials import testnet as testnets
@@ -20,6 +22,8 @@ from support.running_testnet import declared
 from support.waiting import PATIENCE, wait_until
 from system.chaos.hosts import Hosts, open_hosts
 from system.chaos.test_chaos_namespaces import check_hosts
+
+pytestmark = pytest.mark.fork_server
 
 PAGE = read_page(SPECS / "guides/operators/grow-to-a-consortium.md")
 COMMANDS = PAGE.list_lines_for(__file__, "sh")

@@ -61,6 +61,7 @@ def read_metric(node, name):
     return float(re.search(rf"^glasslog_{re.escape(name)} (.+)", ask(node, "/metrics").text, re.MULTILINE)[1])
 
 
+@pytest.mark.journey
 def test_interrupted_closing_and_a_dead_address_are_reported(network):
     observer, *_, drainer = network.validators
     label = f'{{peer="{drainer.name}"}}'

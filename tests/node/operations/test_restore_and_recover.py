@@ -106,7 +106,7 @@ async def test_copy_of_another_log_is_not_put_in_place(testnet: testnets.Testnet
         assert not store.load().votes
 
 
-@pytest.mark.extended
+@pytest.mark.journey
 async def test_machine_from_an_image_notices_it_and_forks_nothing(testnet: testnets.Testnet, tmp_path: Path) -> None:
     """A20, A21: its author has closed a block since the image, and is given something else at once."""
     names, victim = [node.name for node in testnet.nodes], testnet.validators[0]

@@ -56,7 +56,7 @@ def test_the_rebuilt_store_equals_the_original_across_reconfigurations(tmp_path:
     assert not (tmp_path / "other").exists()
 
 
-@pytest.mark.extended
+@pytest.mark.journey
 @pytest.mark.trio
 async def test_a_validator_restores_from_a_url_catches_up_and_votes(tmp_path: Path) -> None:
     testnet, mirror = testnets.new_testnet(tmp_path / "net", validators=4, labs=1, time_ms=1_000), tmp_path / "mirror"

@@ -10,10 +10,13 @@ from contextlib import suppress
 from pathlib import Path
 
 import httpx
+import pytest
 
 from glasslog_trials import testnet as testnets
 from support.command_line import COMMAND
 from support.waiting import PATIENCE, wait_until
+
+pytestmark = pytest.mark.journey
 
 # The real command, except that every sync blocks in the kernel for as long as the test holds a file lock.
 NODE_WITH_BLOCKING_SYNC = """

@@ -84,7 +84,7 @@ def test_admitting_again_logs_nothing_and_a_change_keeps_the_other_fields(office
     with_desk(office, work)
 
 
-@pytest.mark.extended
+@pytest.mark.journey
 def test_a_mark_lasts_as_long_as_the_suspension_and_blocks_the_thiefs_requests(office):
     async def work(desk):
         async def change(**fields):

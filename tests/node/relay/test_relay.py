@@ -201,7 +201,7 @@ def test_relaying_takes_at_most_half_of_the_quota_of_a_height_and_leaves_room_fo
     with_desk(office, work)
 
 
-@pytest.mark.extended
+@pytest.mark.journey
 @pytest.mark.parametrize("table", ["kept", "deleted", "of another log"])
 def test_a_restart_rebuilds_numbers_and_quotas_from_log_and_spool(office, tmp_path, table):
     async def before(desk):

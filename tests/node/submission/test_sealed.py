@@ -214,7 +214,7 @@ trio.run(main)
 """
 
 
-@pytest.mark.extended
+@pytest.mark.journey
 @pytest.mark.processes
 @pytest.mark.parametrize("press", ["press", "desk"])
 def test_nothing_acknowledged_is_lost_or_doubled_by_a_kill(tmp_path: Path, press: str) -> None:

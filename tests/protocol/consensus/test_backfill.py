@@ -22,6 +22,8 @@ from glasslog.consensus.messages import (
 )
 from support.replica_harness import FOLLOWING, ONE, TIMING, Bench, body, certify, decide, sent
 
+pytestmark = pytest.mark.main
+
 PIECE = 3  # heights in an answer here
 
 

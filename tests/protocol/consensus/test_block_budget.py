@@ -16,6 +16,8 @@ from system.simulation.cluster import WALL_AT_START
 from system.simulation.persistent.network import SimulatedNetwork
 from system.simulation.suite import signer
 
+pytestmark = pytest.mark.main
+
 
 class BudgetedNetwork(SimulatedNetwork):
     """A network in which each of the lab's blocks costs one period, and the lab has saved up for some."""

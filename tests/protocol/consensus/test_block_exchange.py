@@ -23,6 +23,8 @@ from support.replica_harness import (
 )
 from system.simulation.suite import make_block
 
+pytestmark = pytest.mark.main
+
 
 def make_chain(length, salt):
     chain = []

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -11,6 +12,8 @@ from glasslog.ledger.block import Ref
 from glasslog.ledger.block_body import Block
 from glasslog.ledger.ledger import BlockSummary, Tip
 from system.simulation.suite import make_block, make_network
+
+pytestmark = pytest.mark.main
 
 GENESIS_HASH = make_network(4).membership.genesis_hash
 ROOT = Tip(0, GENESIS_HASH, 0)

@@ -16,6 +16,8 @@ from support.native_switch import needs_kernel
 from support.replica_harness import GENESIS_HASH, ONE, PRESENT, Bench, body, records, sent
 from system.simulation.suite import QUOTA_ENTRIES, seal_block
 
+pytestmark = pytest.mark.main
+
 LISTS = DENSE["lists"]()
 MAPS = DENSE["maps"]()
 

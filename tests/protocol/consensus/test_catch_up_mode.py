@@ -16,6 +16,8 @@ from glasslog.consensus.messages import (
 from glasslog.limits import REQUEST_VIEWS_MAX
 from support.replica_harness import ONE, TIMING, Bench, body, certify, own_kinds, records, sent, vote
 
+pytestmark = pytest.mark.main
+
 TIP = 150_000
 DIGEST = b"d" * 32
 FINAL = certify(TIP, VoteKind.FINALIZE, DIGEST)

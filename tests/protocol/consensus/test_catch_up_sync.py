@@ -26,6 +26,8 @@ from glasslog.rule_versions import EpochRules, Rules
 from support.replica_harness import GENESIS_HASH, ONE, TWO, WALL, Bench, body, certify, decide, own_kinds
 from system.simulation.suite import make_block
 
+pytestmark = pytest.mark.main
+
 TIMING = Timing()
 
 

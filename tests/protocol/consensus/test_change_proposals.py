@@ -27,6 +27,8 @@ from system.simulation.node import copy_durable
 from system.simulation.online.operators import DAY, approve
 from system.simulation.suite import CheapNotes, make_network, signer, verify
 
+pytestmark = pytest.mark.main
+
 
 def start(validators: int = 4) -> Bench:
     """Return validator v0 under rules version 3, without links."""

@@ -13,6 +13,8 @@ from glasslog.consensus.peer_state import RecoveryReplies
 from glasslog.errors import SignatureError
 from system.simulation.suite import CheapNotes, make_network
 
+pytestmark = pytest.mark.main
+
 NETWORK = make_network(4)
 NOTES = CheapNotes(NETWORK.validators)
 GATHER = 500

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -16,6 +17,8 @@ from glasslog.ledger.timestamps import DATE_WITHIN_SECONDS
 from glasslog.limits import CLOCK_SKEW_MS_MAX
 from support.replica_harness import ONE, TIMING, WALL, Bench, body, own_kinds
 from system.simulation.node import copy_durable
+
+pytestmark = pytest.mark.main
 
 HOUR = 3_600_000
 TRUE = 100 * HOUR

@@ -22,6 +22,8 @@ from support.replica_harness import GENESIS_HASH, NETWORK, certify
 from support.wire_values import closings
 from system.simulation.suite import public_key, sign, verify
 
+pytestmark = pytest.mark.main
+
 PRESENT = NETWORK.membership
 LOW, HIGH = certify(3, VoteKind.FINALIZE, b"a" * 32), certify(5, VoteKind.NOTARIZE, b"b" * 32)
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from glasslog.consensus.durable_state import DurableState
 from glasslog.consensus.effects import (
     CosignIntent,
@@ -20,6 +22,8 @@ from glasslog.consensus.messages import Certificate, Proposal, SignedProposal, V
 from glasslog.ledger.block import Ref
 from glasslog.ledger.ledger import Tip
 from system.simulation.suite import make_block, make_network
+
+pytestmark = pytest.mark.main
 
 NETWORK = make_network(4)
 GENESIS_HASH = NETWORK.membership.genesis_hash

@@ -66,6 +66,8 @@ from support.replica_harness import (
 )
 from system.simulation.suite import CheapNotes, make_member
 
+pytestmark = pytest.mark.main
+
 TOKEN = b"t" * 16
 HASHED = sha256(TOKEN).digest()
 

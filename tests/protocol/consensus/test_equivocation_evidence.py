@@ -23,6 +23,8 @@ from glasslog.encoding import codec
 from glasslog.errors import ProtocolError
 from system.simulation.suite import make_block, make_network, public_key, sign, verify
 
+pytestmark = pytest.mark.main
+
 MEMBERSHIP = make_network(4).membership
 GENESIS_HASH = MEMBERSHIP.genesis_hash
 ONE, TWO = b"\1" * 32, b"\2" * 32

@@ -24,6 +24,8 @@ from glasslog.predicates.misbehaviour import evidence_statement
 from support.audit_ledger import LAB, OTHER_LAB, START, World, make_keys, make_statement, seed
 from system.simulation.oracles.evidence import read_accusations
 
+pytestmark = pytest.mark.main
+
 FOUNDED = World()
 HERE = FOUNDED.membership.genesis_hash
 NAMES = [member.name for member in FOUNDED.membership.validators]

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from hashlib import sha256
 
+import pytest
+
 from glasslog.consensus.config import ReplicaConfig
 from glasslog.consensus.durable_state import DurableState
 from glasslog.consensus.effects import Effect, EvidenceFound, Now, PeerMessage, Persist
@@ -12,6 +14,8 @@ from glasslog.consensus.messages import Announcement, BlockBody, Message, Vote, 
 from glasslog.consensus.replica import Replica
 from system.simulation.stage import Stage
 from system.simulation.suite import CheapNotes, make_block, make_network, public_key, sign, signer, verify
+
+pytestmark = pytest.mark.main
 
 NETWORK = make_network(4)
 GENESIS_HASH = NETWORK.membership.genesis_hash

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from glasslog.consensus.config import ReplicaConfig
 from glasslog.consensus.durable_state import DurableState
 from glasslog.consensus.effects import Effect, Now, PeerMessage, PeerMisbehaved, PeerUp, Send
@@ -9,6 +11,8 @@ from glasslog.consensus.messages import BlockRequest, Certificate, Cosignature, 
 from glasslog.consensus.replica import Replica
 from glasslog.ledger.block import Ref
 from system.simulation.suite import CheapNotes, make_network, signer, verify
+
+pytestmark = pytest.mark.main
 
 NETWORK = make_network(4, ("honest", "mallory"))
 START = 1_800_000_000_000

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
+import pytest
+
 from glasslog.consensus.effects import (
     CloseNow,
     CosignatureMade,
@@ -50,6 +52,8 @@ from support.replica_harness import (
     vote,
 )
 from system.simulation.suite import make_block
+
+pytestmark = pytest.mark.main
 
 
 def receivers(effects: list[Effect], kind: type) -> list[str]:

@@ -21,6 +21,8 @@ from glasslog.limits import (
 )
 from support.wire_values import certificates, messages, mutations, proposals
 
+pytestmark = pytest.mark.main
+
 BIG = (1 << 64) - 1
 H = bytes(32)
 S = bytes(64)
@@ -35,7 +37,6 @@ def test_decode_message_returns_what_was_encoded(message: m.Message) -> None:
     assert wire.encode_message(again) == data
 
 
-@pytest.mark.extended
 @given(messages.map(wire.encode_message).flatmap(mutations))
 def test_every_accepted_message_encodes_to_itself(data: bytes) -> None:
     try:
@@ -84,7 +85,6 @@ _garbage: st.SearchStrategy[codec.Value] = st.recursive(
 )
 
 
-@pytest.mark.extended
 @given(st.one_of(st.binary(max_size=30), st.lists(_garbage, max_size=9).map(codec.encode)))
 def test_garbage_is_refused_with_decode_errors_only(data: bytes) -> None:
     for decode in (wire.decode_message, wire.decode_certificate, wire.decode_proposal):

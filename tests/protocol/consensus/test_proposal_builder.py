@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from glasslog.consensus.block_pool import BlockPool, Support
 from glasslog.consensus.durable_state import LastFinalized
 from glasslog.consensus.messages import Certificate, VoteKind
@@ -10,6 +12,8 @@ from glasslog.consensus.vote_tally import Round
 from glasslog.ledger.block_body import Block
 from glasslog.ledger.ledger import BlockSummary, genesis_state
 from system.simulation.suite import QUOTA_ENTRIES, make_block, make_network
+
+pytestmark = pytest.mark.main
 
 NETWORK = make_network(4, ("ann", "bob", "cy"))
 MEMBERSHIP = NETWORK.membership

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from glasslog.consensus.block_exchange import HAVES_KEPT
 from glasslog.consensus.effects import (
     Cosign,
@@ -39,6 +41,8 @@ from support.replica_harness import (
 )
 from system.simulation.node import copy_durable
 from system.simulation.suite import make_block
+
+pytestmark = pytest.mark.main
 
 # --- blocks -----------------------------------------------------------------------------------------
 

@@ -58,6 +58,8 @@ from system.simulation.node import Disk, copy_durable
 from system.simulation.planted_faults import FAULTS
 from system.simulation.suite import CheapNotes, make_block, make_network, public_key, sign, signer, verify
 
+pytestmark = pytest.mark.main
+
 NETWORK = make_network(4)
 NOTES = CheapNotes(NETWORK.validators)
 GENESIS_HASH = NETWORK.membership.genesis_hash
@@ -397,7 +399,6 @@ class ReplicaMachine(RuleBasedStateMachine):
             assert self.replica.deadline >= self.clock or self.replica.halted is not None
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("name", ["nullify after finalize", "send before persist"])
 def test_machine_finds_a_planted_fault(name: str) -> None:
     """A machine that stays green under these explores nothing."""

@@ -1,5 +1,6 @@
 """Missing data reaches a replica in bounded time, whatever its faulty peers do (A23)."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -7,6 +8,8 @@ from glasslog.consensus.config import Timing
 from glasslog.consensus.messages import RunRequest
 from glasslog.consensus.request_scheduler import FORGOTTEN_MS, RequestScheduler
 from system.simulation.suite import make_network
+
+pytestmark = pytest.mark.main
 
 VALIDATORS = ["v1", "v2", "v3"]
 LABS = [f"lab-{number:02}" for number in range(30)]

@@ -12,6 +12,8 @@ from glasslog.consensus.replica import Replica
 from support.replica_harness import ONE, TIMING, WALL, Bench, body, certify, own_kinds, sent, vote
 from system.simulation.node import copy_durable
 
+pytestmark = pytest.mark.main
+
 N, Z, F = VoteKind.NOTARIZE, VoteKind.NULLIFY, VoteKind.FINALIZE
 STATUS = Status(1, 0, 0, 0, 0, 0, clock=WALL)
 DIGEST = b"d" * 32

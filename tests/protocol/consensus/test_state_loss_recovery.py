@@ -22,6 +22,8 @@ from glasslog.ledger.ledger import Tip
 from support.replica_harness import GENESIS_HASH, ONE, TIMING, TWO, Bench, body, certify, own_kinds, records, sent
 from system.simulation.suite import make_block
 
+pytestmark = pytest.mark.main
+
 DAY = 86_400_000
 
 

@@ -11,6 +11,8 @@ from glasslog.consensus.transition_sync import REPEAT_MS
 from support.replica_harness import NETWORK, PRESENT, Bench, records, sent
 from system.simulation.suite import CheapNotes
 
+pytestmark = pytest.mark.main
+
 ALL = [(1, 1), (1, 2), (2, 2), (2, 3), (3, 3), (3, 4)]  # the ended and the signing epoch, by number
 MESSAGES = StoredTransitions(b"\1"), TransitionRequest(0), TransitionCheckpoint(0, b"")
 

@@ -11,6 +11,8 @@ from glasslog.consensus.vote_tally import VIEWS_AHEAD_MAX, Tally
 from glasslog.errors import ProtocolError
 from system.simulation.suite import make_network, public_key, sign, verify
 
+pytestmark = pytest.mark.main
+
 MEMBERSHIP = make_network(7).membership
 ONE, TWO = b"\1" * 32, b"\2" * 32
 

@@ -15,6 +15,8 @@ from glasslog.custody.run_records import Counts
 from glasslog.predicates.coverage import Coverage
 from support.budgeted_runs import ENVIRONMENT, SALT, make_saved, make_steps, root_after
 
+pytestmark = pytest.mark.main
+
 START = RunStart(
     name="run", level=Level.L0, commits=(), salt=SALT, initial_params=root_after(0), environment=ENVIRONMENT
 )

@@ -35,6 +35,8 @@ from system.tamperings.trainings import make_run as make
 from system.tamperings.trainings import make_step as step
 from system.tamperings.trainings import params
 
+pytestmark = pytest.mark.main
+
 LOW = replace(START, level=Level.L0, commits=(), initial_params=None)
 hashes = st.binary(min_size=32, max_size=32)
 counts = st.integers(0, (1 << 63) - 1)

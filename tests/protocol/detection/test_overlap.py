@@ -267,7 +267,7 @@ def test_no_answer_can_be_changed() -> None:
             answers.verify(encoded, numbers, EPOCH, root, kept)
 
 
-@pytest.mark.extended
+@pytest.mark.journey
 @settings(max_examples=few(60))
 @given(st.data())
 def test_every_byte_of_questions_and_answers_counts(data: st.DataObject) -> None:

@@ -46,6 +46,8 @@ from support.watermark_ledger import (
     think,
 )
 
+pytestmark = pytest.mark.main
+
 # --- what who knows the key could choose --------------------------------------------------------------
 
 

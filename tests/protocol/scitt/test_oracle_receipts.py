@@ -16,7 +16,7 @@ from glasslog.scitt.receipt_keys import EdDsaSigner, Es256Signer, ReceiptSigner
 from support.cose_libraries import find_judges, judge, make_statement
 from support.small_log import SmallLog, seed
 
-pytestmark = pytest.mark.xdist_group("cose-oracle")
+pytestmark = [pytest.mark.extended, pytest.mark.xdist_group("cose-oracle")]
 
 SIGNERS: list[ReceiptSigner] = [Es256Signer(seed("receipt", 0)), EdDsaSigner(seed("receipt", 1))]
 

@@ -40,6 +40,8 @@ from glasslog.sealing.sealed_evaluation_thresholds import (
 from support.audit_ledger import LAB, World, make_sealed_entry, make_statement, make_world
 from support.example_counts import few
 
+pytestmark = pytest.mark.main
+
 SECRET = b"\x21" * 32
 
 scalars = st.none() | st.booleans() | st.integers(-(1 << 63), (1 << 64) - 1) | st.text(max_size=12)
@@ -111,7 +113,6 @@ def try_fields(statement: Statement) -> dict[str, codec.Value] | None:
     return None if code else list_fields(statement)
 
 
-@pytest.mark.extended
 @given(predicates)
 def test_fields_make_the_statement_again(predicate: dict[str, object]) -> None:
     statement = statement_of(predicate)

@@ -18,6 +18,8 @@ from support.published_models import save_model
 from support.single_operator import OPERATOR, init_log
 from support.waiting import PATIENCE
 
+pytestmark = [pytest.mark.journey, pytest.mark.fork_server]
+
 # Each /KIND/NUMBER/ is a cache of its own, like the sites of a CDN. The kind `all` also keeps the other changing files.
 CACHES = """
 proxy_cache_path {folder}/cache keys_zone=caches:8m;

@@ -2,10 +2,14 @@
 
 import os
 
+import pytest
+
 from glasslog_host.files.export_times import read_export_times
 from glasslog_node.operations.telemetry import Metrics
 from support.audit_ledger import World
 from support.command_line import run_cli
+
+pytestmark = pytest.mark.fork_server
 
 
 def test_only_a_successful_export_advances_the_time_of_a_repeatedly_exported_mirror(tmp_path, monkeypatch):

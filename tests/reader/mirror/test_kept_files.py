@@ -175,6 +175,7 @@ def test_a_site_that_0_5_0_wrote_is_completed_and_loses_nothing(log, tmp_path):
     assert run_cli("log", "mirror", "check", "--log", log.site, "--json").json["faults"] == []
 
 
+@pytest.mark.extended
 def test_earlier_checkpoints_of_a_long_log_are_searched_through_the_index(log, monkeypatch):
     """The newest head names no attestation that they cover, and the last entries of the second have none either."""
     log.grow(3 * SMALL + 300)

@@ -164,7 +164,7 @@ def test_next_run_asks_for_what_is_new_alone_and_old_partial_files_go(tmp_path: 
     assert run_cli("audit", mirror, "--policy", tmp_path / "policy").returncode == 0
 
 
-@pytest.mark.extended
+@pytest.mark.journey
 def test_killed_run_leaves_no_checkpoint_and_the_next_goes_on(tmp_path: Path, site: Site) -> None:
     """What it left is verified again and not asked for again (P4)."""
     mirror = tmp_path / "mirror"

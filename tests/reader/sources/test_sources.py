@@ -303,7 +303,7 @@ def test_missing_entries_of_a_mirror_are_named(mirror: tuple[Path, World]) -> No
     assert ("AUDIT-01", 256) in [(one.rule, one.leaf) for one in report.findings.kept]
 
 
-@pytest.mark.extended
+@pytest.mark.journey
 @pytest.mark.parametrize("name", ["checkpoint", "tile/0/000", "tile/entries/000", "tile/1/000.p/*"])
 def test_changed_byte_of_a_mirrors_file_is_found(mirror: tuple[Path, World], name: str) -> None:
     folder, world = mirror

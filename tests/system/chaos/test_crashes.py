@@ -29,6 +29,7 @@ from system.chaos.rig import (
 )
 
 
+@pytest.mark.main
 def test_killed_validator_is_missed_by_nobody_and_catches_up_and_the_killed_lab_loses_nothing(tmp_path: Path) -> None:
     async def test() -> None:
         testnet = found(tmp_path / "net")
@@ -92,6 +93,7 @@ def test_with_two_validators_killed_finalization_stops_names_them_and_goes_on_wh
     run(test)
 
 
+@pytest.mark.journey
 @pytest.mark.parametrize("times", [3, pytest.param(20, marks=pytest.mark.soak)])
 def test_whole_network_killed_at_once_loses_and_doubles_nothing(tmp_path: Path, times: int) -> None:
     async def test() -> None:

@@ -9,6 +9,7 @@ from collections import Counter
 from functools import partial
 from pathlib import Path
 
+import pytest
 import trio
 
 from glasslog.consensus.messages import BlockRequest, CertificateRequest, RunRequest, Status
@@ -35,6 +36,8 @@ from system.chaos.rig import (
     wait_for_growth,
     wait_for_height,
 )
+
+pytestmark = pytest.mark.journey
 
 AHEAD = 60  # views: votes for those at or below the floor are answered, not judged
 
@@ -145,6 +148,7 @@ def check_exactly_once_among(fleet: Fleet, nodes: list[Node], load: Load) -> Non
     check_exactly_once(replace(fleet.testnet, nodes=tuple(nodes)), load)
 
 
+@pytest.mark.extended
 def test_frozen_validator_is_passed_over_and_catches_up_when_it_thaws(tmp_path: Path) -> None:
     async def test() -> None:
         testnet = found(tmp_path / "net")

@@ -5,6 +5,8 @@ import pytest
 from system.lineage_lives.life import run_life
 from system.lineage_lives.parties import make_parties, run_network
 
+pytestmark = pytest.mark.fork_server
+
 SEEDS = {
     "teacher-prohibits": 6,
     "third-party-copy": 10,
@@ -30,6 +32,7 @@ def parties(network, tmp_path_factory):
     return make_parties(tmp_path_factory.mktemp("parties"), network, "lab")
 
 
+@pytest.mark.journey(cases=["own-model-distilled"])
 @pytest.mark.parametrize("seed", SEEDS.values(), ids=SEEDS)
 def test_withdrawals_and_terms_reach_exactly_what_learned_from_a_source(seed, network, parties, tmp_path):
     life = run_life(tmp_path, seed, network, parties)

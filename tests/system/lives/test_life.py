@@ -1,7 +1,11 @@
 """One short generated life. `python -m system.lives` runs many long ones."""
 
+import pytest
+
 from system.lives.life import run_life
 from system.lives.plan import draw_plan
+
+pytestmark = [pytest.mark.journey, pytest.mark.fork_server]
 
 SEED, CHANGES = 53, 4
 

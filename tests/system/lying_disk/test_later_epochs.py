@@ -2,10 +2,14 @@
 
 import os
 
+import pytest
+
 from glasslog_trials.testnet import new_testnet
 from system.lying_disk import trial
 from system.lying_disk.faults import PAGE
 from system.lying_disk.network import Network
+
+pytestmark = pytest.mark.fork_server
 
 
 def test_a_truncated_store_is_replaced_after_every_validator_has_rotated_its_keys(tmp_path, monkeypatch):

@@ -2,6 +2,8 @@
 
 import re
 
+import pytest
+
 from glasslog_node.repair.scrub_record import ScrubRecord
 from glasslog_trials.testnet import new_testnet
 from node.operations.test_online_change_processes import make_released_command
@@ -10,6 +12,8 @@ from support.consortium import SteadyLoad
 from support.waiting import wait_until
 from system.lying_disk import trial
 from system.lying_disk.network import Network
+
+pytestmark = pytest.mark.fork_server
 
 RELEASE_0_7 = "cbe8cbc0"
 ALARM = re.compile("damage|rebuil|state was lost|DISK-0|STORE-")

@@ -3,6 +3,8 @@
 import signal
 from pathlib import Path
 
+import pytest
+
 from glasslog_host.files.last_checkpoint import locate_last_checkpoint, read_last_size
 from glasslog_node.config import load_config
 from glasslog_store import schema
@@ -10,6 +12,8 @@ from support.single_operator import init_log
 from support.waiting import PATIENCE, wait_until
 from support.web_server import serve_folder
 from system.lying_disk.faults import flip_text, flip_value, write_at
+
+pytestmark = pytest.mark.fork_server
 
 
 def publish(log, name):

@@ -14,6 +14,8 @@ from system.mutants.catalogue.everything import AREAS, MUTANTS
 from system.mutants.mutant import Edit, Mutant
 from system.mutants.planting import AnchorGone, copy_core, find_gone, plant
 
+pytestmark = pytest.mark.journey
+
 SAFETY = [*(f"A{number}" for number in range(1, 11)), "A14", "A15", "L9", "L10"]
 EPOCHS = [f"Y{number}" for number in range(1, 18) if number != 3]  # Y3 is a command's, and not in the core
 ONLINE = [f"RC{number}" for number in range(2, 9)]
@@ -39,6 +41,8 @@ def sound(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return copy_core(tmp_path_factory.mktemp("core"))
 
 
+@pytest.mark.unit(cases=["sample"])
+@pytest.mark.extended
 @pytest.mark.parametrize("group", GROUPS)
 def test_every_mutant_is_killed_and_the_sound_core_survives_the_same(group: str, sound: Path) -> None:
     workers = 1 if "PYTEST_XDIST_WORKER" in os.environ else WORKERS
@@ -49,11 +53,13 @@ def test_every_mutant_is_killed_and_the_sound_core_survives_the_same(group: str,
     assert find_without_fault(verdicts, sound) == []
 
 
+@pytest.mark.unit
 def test_every_safety_rule_has_a_mutant_and_every_mutant_a_name_of_its_own() -> None:
     assert {*SAFETY, *EPOCHS, *ONLINE} <= {mutant.rule for mutant in MUTANTS}
     assert len({mutant.name for mutant in MUTANTS}) == len(MUTANTS) >= LEAST
 
 
+@pytest.mark.unit
 def test_every_anchor_is_where_it_was() -> None:
     assert find_gone(MUTANTS) == []
 

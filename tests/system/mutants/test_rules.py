@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import pytest
+
 from glasslog.consensus.config import ReplicaConfig, Timing
 from glasslog.consensus.durable_state import DurableState
 from glasslog.consensus.effects import Effect, Now, PeerMessage, Send
 from glasslog.consensus.messages import Message, RecoveryReply, RecoveryRequest
 from glasslog.consensus.replica import Replica
 from system.simulation.suite import CheapNotes, make_network, signer, verify
+
+pytestmark = pytest.mark.unit
 
 NETWORK = make_network(4)
 

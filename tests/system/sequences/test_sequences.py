@@ -4,6 +4,8 @@ import ast
 from collections import Counter
 from pathlib import Path
 
+import pytest
+
 from system.sequences import model
 from system.sequences.runner import run_sequence
 from system.sequences.sequence import Sequence
@@ -26,6 +28,7 @@ def test_seeded_sequences_agree_with_the_model(tmp_path):
     assert [name for name in (*Sequence.OPERATIONS, *outcomes, "overlapping commands") if not counts[name]] == []
 
 
+@pytest.mark.unit
 def test_the_model_imports_nothing_of_glasslog():
     nodes = ast.walk(ast.parse(Path(model.__file__).read_text()))
     imports = [ast.unparse(node) for node in nodes if isinstance(node, ast.Import | ast.ImportFrom)]

@@ -2,10 +2,14 @@
 
 from collections import Counter
 
+import pytest
+
 from system.sequences.runner import run_sequence
 from system.sequences.sequence import Sequence
 from system.sequences.services import run_services
 from system.sequences.team_sequence import TeamSequence
+
+pytestmark = pytest.mark.journey
 
 # In 1001, a release with several models is vetoed. In 1013, an approver pins other files with vetoed weights again.
 # In 1015, the newest commit has a reference that is not approved. In 1021, the rule needs two pins.
@@ -27,6 +31,7 @@ def test_one_sequence_keeps_the_invariants_and_agrees_with_the_model(tmp_path):
     assert report.counts["veto of a pin"]
 
 
+@pytest.mark.extended
 def test_seeded_sequences_keep_the_invariants_and_agree_with_the_model(tmp_path):
     reports = check_sequences(SEEDS, tmp_path)
     counts = sum((report.counts for report in reports), Counter())

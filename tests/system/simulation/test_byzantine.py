@@ -24,6 +24,8 @@ from system.simulation.replay import find_violation
 from system.simulation.suite import make_network, public_key, sign
 from system.simulation.swarm import Swarm, draw
 
+pytestmark = pytest.mark.main
+
 SEEDS_MAX = 24
 DAMAGE = ("A15", "A3", "I5", "AGREE-01")
 DEEDS = {

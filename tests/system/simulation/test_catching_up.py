@@ -12,6 +12,8 @@ from system.simulation.replay import find_violation
 from system.simulation.stage import Stage
 from system.simulation.swarm import draw_behind
 
+pytestmark = pytest.mark.journey
+
 HEIGHTS = 4 * RUN_MAX
 
 

@@ -18,6 +18,8 @@ from system.simulation.node import Node
 from system.simulation.replay import run_to_end
 from system.simulation.swarm import Swarm
 
+pytestmark = pytest.mark.unit
+
 CALM = Swarm(4, 1, heal_at=20_000, blocks=12, delay=10.0, tail=2, tail_gap=1_000, changes=1)
 
 

@@ -6,9 +6,13 @@ import os
 from dataclasses import replace
 from unittest.mock import patch
 
+import pytest
+
 from glasslog.consensus.checkpoint_publisher import DeferredCosignatures
 from system.simulation.replay import Tally, check
 from system.simulation.swarm import DRAWS, Swarm
+
+pytestmark = pytest.mark.journey
 
 SEEDS = int(os.environ.get("GLASSLOG_SEEDS", "500")) // 500
 MIX = {(4, "any"): 16, (7, "any"): 2, (4, "lost"): 4, (4, "changes"): 2}

@@ -19,6 +19,8 @@ from system.simulation.swarm import IMAGE, Swarm
 from system.simulation.transcript import Transcript
 from system.simulation.weather import SLOW_SYNC_MAX
 
+pytestmark = pytest.mark.unit
+
 PLAIN = Swarm(4, 1, delay=10.0, distribution="fixed")
 WORD = RunRequest(1)
 

@@ -22,6 +22,8 @@ from support.audit_ledger import NETWORK, ORIGIN, make_keys, make_validator
 from system.simulation.persistent.network import SimulatedNetwork
 from system.simulation.suite import make_statement_entry
 
+pytestmark = pytest.mark.unit
+
 
 def test_labs_that_trickle_blocks_do_not_delay_catching_up():
     """The labs are nearer than the validators, so they get the first requests."""

@@ -130,6 +130,7 @@ def read_ledger(cluster: Cluster) -> MemorySource:
     return source
 
 
+@pytest.mark.unit(cases=["1"])
 @pytest.mark.parametrize("chunk", range(CHUNKS))
 def test_honest_ledgers_of_seeds_fail_no_rule(chunk: int, monkeypatch: pytest.MonkeyPatch) -> None:
     for module in (author_forks, finality, leaf_scan):

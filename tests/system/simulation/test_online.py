@@ -8,6 +8,8 @@ from system.simulation.changes import make_cluster
 from system.simulation.replay import Tally, check
 from system.simulation.swarm import STAGES, draw_online
 
+pytestmark = pytest.mark.journey
+
 COMMON = {
     "attack: decision with a forged certificate",
     "attack: decision with a notarize certificate",

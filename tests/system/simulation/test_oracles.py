@@ -38,6 +38,8 @@ from system.simulation.oracles.heights import Subtrees, append_leaf, root_of, tr
 from system.simulation.suite import GENESIS_TIME, make_block, make_network, public_key, sign, signer
 from system.simulation.swarm import Swarm
 
+pytestmark = pytest.mark.unit
+
 NETWORK = make_network(4)
 MEMBERSHIP = NETWORK.membership
 GENESIS_HASH = MEMBERSHIP.genesis_hash

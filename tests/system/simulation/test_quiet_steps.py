@@ -12,6 +12,8 @@ from glasslog.consensus.replica import Replica
 from system.simulation.cluster import Cluster
 from system.simulation.swarm import draw
 
+pytestmark = pytest.mark.journey
+
 
 class Restless(Replica):
     """After every step judges every rule once more, and counts what that brings."""

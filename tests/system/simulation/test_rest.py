@@ -13,6 +13,8 @@ from system.simulation.replay import find_violation
 from system.simulation.rest import RECOVERY_MAX, VIEWS_GIVEN_UP
 from system.simulation.swarm import Swarm
 
+pytestmark = pytest.mark.journey
+
 VIEWS_ASKED_FOR = 4
 PAUSES = (0, 8, 24, 56, 120)  # s after the first question when one counts again
 

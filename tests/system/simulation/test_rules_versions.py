@@ -10,6 +10,8 @@ from system.simulation.persistent.test_persistent_seeds import FAILED_BEFORE
 from system.simulation.replay import Tally, check, find_violation
 from system.simulation.swarm import DRAWS, Swarm, draw_rules, under_rules
 
+pytestmark = pytest.mark.journey
+
 SEEDS = {"any": 40, "lost": 10, "clocks": 6, "quiet": 4, "behind": 1, "changes": 20, "growth": 10, "online": 38}
 
 
@@ -37,6 +39,7 @@ def test_persistent_faults_that_once_failed_are_survived_without_budgets(seed: i
     assert failure is None, failure
 
 
+@pytest.mark.extended(cases=["1"])
 @pytest.mark.parametrize("share", [0.2, 1])
 def test_seeds_keep_every_invariant_with_budgets(share: float) -> None:
     tally = run(4, share)

@@ -18,6 +18,8 @@ from system.simulation.regressions import REGRESSIONS, Regression
 from system.simulation.replay import Tally, check, command_of, find_violation
 from system.simulation.swarm import BEHAVIOURS, DRAWS, FORKERS, LOSSES, Swarm, draw
 
+pytestmark = pytest.mark.journey
+
 SEEDS = int(os.environ.get("GLASSLOG_SEEDS", "500"))
 HOURS_PER_SEED = 10 / 5_000  # simulated; so 5,000 seeds are ten hours
 # A chunk is a small campaign: every network, seeds about everything, and every fault there is. Larger networks cost
@@ -67,6 +69,7 @@ def test_default_suite_is_many_seeds_of_four_to_seven_validators() -> None:
     assert {about for _, about in CHUNK} == set(DRAWS) - {"growth", "online"}  # these have their own test files
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("chunk", range(CHUNKS))
 def test_seeds_keep_every_invariant_and_finalize_after_healing(chunk: int) -> None:
     """Safety after every event; after healing finality within 20 views, everybody level, everything published."""
@@ -84,6 +87,7 @@ def test_seeds_keep_every_invariant_and_finalize_after_healing(chunk: int) -> No
     assert total.behaviours.keys() >= {*BEHAVIOURS, *(f"author: {forker}" for forker in FORKERS)}
 
 
+@pytest.mark.unit
 def test_a_few_seeds_of_every_kind_keep_every_invariant() -> None:
     """The landing check runs these instead of the chunks: the first tenth of each kind of seed."""
     for (validators, about), count in CHUNK.items():
@@ -91,6 +95,7 @@ def test_a_few_seeds_of_every_kind_keep_every_invariant() -> None:
             check(DRAWS[about](validators, seed), Tally())
 
 
+@pytest.mark.extended(cases=["4-False-10", "7-False-3"])
 @pytest.mark.parametrize(("validators", "lost", "seeds"), [(4, False, 10), (4, True, 6), (7, False, 3)])
 def test_same_seed_gives_same_state_whatever_the_hash_seed(validators: int, lost: bool, seeds: int) -> None:
     """No iteration over a set or a dictionary of strings may decide anything."""
@@ -169,6 +174,7 @@ def check_regressions(regressions: tuple[Regression, ...]) -> list[str]:
     return [one.name for one in regressions if find_violation(one.swarm) is not None]
 
 
+@pytest.mark.unit
 def test_what_once_failed_holds_now() -> None:
     assert check_regressions(REGRESSIONS) == []
 

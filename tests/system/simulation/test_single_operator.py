@@ -6,6 +6,8 @@ from system.simulation.changes import Changing, make_cluster
 from system.simulation.replay import command_of, explain, run_to_end
 from system.simulation.swarm import draw_growth
 
+pytestmark = pytest.mark.unit
+
 SEEDS = 24
 
 

@@ -8,6 +8,8 @@ from system.simulation.persistent.degradation import DELAY, FAULTS, FAULTY, meas
 from system.simulation.persistent.network import SimulatedNetwork
 from system.simulation.suite import make_entries
 
+pytestmark = pytest.mark.unit
+
 HEALTHY_RATE = 8.2  # heights per second
 HONEST = ("v0", "v1", "v2")
 
@@ -18,6 +20,7 @@ def list_leaders(network, heights):
     return {network.validators[proposal.view % count] for proposal in network.disks["v0"].heights[-heights:]}
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("fault", FAULTS)
 def test_one_faulty_member_leaves_more_than_half_of_the_rate(fault):
     network = start_loaded(FAULTS[fault])

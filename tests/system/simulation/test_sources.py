@@ -6,8 +6,12 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from system.simulation.sources import digest_sources, find_sources
 from system.simulation.test_campaign import ENVIRONMENT
+
+pytestmark = pytest.mark.journey
 
 ROOTS = ("system.simulation.replay", "system.simulation.swarm")
 LOADED = """

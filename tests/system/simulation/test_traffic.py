@@ -10,6 +10,8 @@ from glasslog.consensus.messages import BlockBody, Certificate, CheckpointMessag
 from system.simulation.stage import LATENCY, Stage
 from system.simulation.swarm import Swarm
 
+pytestmark = pytest.mark.journey
+
 HEIGHTS = 40  # over two statuses
 
 

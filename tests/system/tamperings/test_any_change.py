@@ -9,6 +9,8 @@ from hypothesis import strategies as st
 from support.example_counts import few
 from system.tamperings.changes import FORMS, changes
 
+pytestmark = pytest.mark.journey
+
 
 @pytest.mark.parametrize("form", FORMS)
 def test_what_is_put_together_again_unchanged_is_intact(form: str) -> None:

@@ -13,6 +13,8 @@ from system.tamperings.catalogue import ORIGINALS, list_rows
 from system.tamperings.page import PAGE, render
 from system.tamperings.row import Original, Tampering
 
+pytestmark = pytest.mark.main
+
 ROWS = list(list_rows())
 
 

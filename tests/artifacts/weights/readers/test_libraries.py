@@ -18,6 +18,8 @@ from glasslog_artifacts.weights.diff import compare_tensors
 from glasslog_artifacts.weights.model_digests import measure
 from glasslog_host.errors import OperatingError
 
+pytestmark = pytest.mark.frameworks
+
 EIGHTS = {
     "F8_E4M3": "float8_e4m3fn",
     "F8_E5M2": "float8_e5m2",

@@ -22,6 +22,8 @@ from system.simulation.persistent.network import SimulatedNetwork
 from system.simulation.persistent.plan import Dating, Flood, Flooding, Gap, Plan, Replay, Replaying
 from system.simulation.replay import Tally
 
+pytestmark = pytest.mark.journey
+
 QUOTA = 16 << 10
 QUIET = Plan(4, 0, rules=4, faulty=("v3",), faults_begin_early=False, rounds=1, follows_growth=False)
 RETURNING = replace(QUIET, absent="v0", missed_blocks=1, delay=50, faulty_delay=50, gap=Gap(100_000, heights=300))
@@ -105,6 +107,7 @@ def test_pause_is_no_longer_than_a_default_burst_at_10_mbit(seconds: int, peers:
     assert network.publish(within=32 * BLOCK_BYTES_MAX // rate)
 
 
+@pytest.mark.extended(cases=["120"])
 @pytest.mark.parametrize("seconds", [10, 120])
 def test_restarts_clocks_leaders_and_reconfigurations_gain_a_flooder_nothing(seconds: int) -> None:
     flood = Flood(1_000 * seconds, restarts=8, reconfigurations=12, clock_steps=12)

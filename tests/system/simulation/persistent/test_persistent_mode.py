@@ -24,6 +24,8 @@ from system.simulation.persistent.network import NODE_TIMING, SimulatedNetwork
 from system.simulation.persistent.plan import Content, Plan, Tampering, Unsolicited, draw_plan
 from system.simulation.persistent.run import Run
 
+pytestmark = pytest.mark.journey
+
 MESSAGE_TYPES = set(get_args(m.Message))
 CHATTER = Unsolicited("bad-lab", ("v0",), m.NoteRequest, Content.UNCHANGED, 100)
 HARMLESS = Plan(4, 0, faulty=("bad-lab",), faults=(CHATTER,), rounds=2)

@@ -29,6 +29,8 @@ from system.simulation.persistent.generator import body_of
 from system.simulation.persistent.mutation import invent_name
 from system.simulation.persistent.network import SimulatedNetwork, tip_of
 
+pytestmark = pytest.mark.main
+
 
 def warm_up(network: SimulatedNetwork) -> SimulatedNetwork:
     network.run(1_000)
