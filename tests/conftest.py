@@ -1,4 +1,4 @@
-"""Suite-wide settings: Hypothesis profiles, garbage collection, and the number of workers."""
+"""Suite-wide settings: Hypothesis profiles, garbage collection, and the workers."""
 
 from __future__ import annotations
 
@@ -47,8 +47,6 @@ pytest_plugins = [
     "support.printed_advice",
     "support.shared_network",
     "support.tiers",
-    "support.scheduling",
-    "support.extended_parts",
     "support.forked_processes",
 ]
 
@@ -62,6 +60,12 @@ def pytest_xdist_auto_num_workers(config: pytest.Config) -> int:
     if len(paths) == 1 and paths.pop().is_file():
         return 0  # one file would run on one worker anyway, and finishes sooner without any
     return min(len(os.sched_getaffinity(0)) + 1, len(free_ports.PORTS) // PORTS_PER_WORKER)
+
+
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Keep a file on one worker, so that its fixtures are built once. Files that share a fixture name their group."""
+    if not item.get_closest_marker("xdist_group"):
+        item.add_marker(pytest.mark.xdist_group(item.nodeid.partition("::")[0]))
 
 
 def pytest_configure() -> None:

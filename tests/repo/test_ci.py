@@ -8,9 +8,9 @@ import subprocess
 
 import pytest
 
-from support.extended_parts import PARTS
 from support.paths import ROOT
 
+PARTS = 3
 # A stand-in for deploy/run, whose stages take minutes. It fails if the file `failing` names the stage.
 STAGE = """#!/bin/sh
 for report in "$@"; do :; done
@@ -21,7 +21,7 @@ words="$*"
 PACKAGES = "install_python() { :; }\ninstall_test_programs() { echo nginx >$1; }\ninstall_extended_programs() { :; }\n"
 CASES = "".join(f'<testcase file="tests/test_{number}.py" time="{number}"/>' for number in range(1, 26))
 SKIPPED = '<testcase file="tests/test_0.py" time="0"><skipped/></testcase>'
-LANDING = ["test", "check", "docs", "system packages", "test --units", "test --journeys", "frameworks"]
+LANDING = ["test", "check", "docs", "system packages", "test --units --journeys", "frameworks"]
 EXTENDED = ["system packages --extended", "test --extended", "frameworks --extended"]
 
 
@@ -63,13 +63,12 @@ def test_parts_together_run_the_stages_of_the_extended_tier_once(tmp_path):
         assert done.returncode == 0
         assert list(stages)[:2] == ["system packages", "system packages --extended"]
         test_stages += list(stages)[2:]
-    parts = [f"test --extended --part {part}" for part in range(1, PARTS + 1)]
+    parts = [f"test --extended --splits 2 --group {part}" for part in (1, 2)]
     assert test_stages == [*parts, "frameworks --extended"]
-    assert (tmp_path / "build/ci/test--extended--part1.xml").exists(), "deploy/tools/durations.py reads this name"
 
 
 def test_failed_part_fails_the_run(tmp_path):
-    done, _ = run_ci(tmp_path, "--full", "1", failing="test --extended --part 1")
+    done, _ = run_ci(tmp_path, "--full", "1", failing="test --extended --splits 2 --group 1")
     assert done.returncode == 1
 
 
@@ -80,8 +79,8 @@ def test_failed_early_set_up_of_the_frameworks_leaves_the_result_to_their_stage(
 
 def test_twenty_slowest_files_are_summed_over_the_stages(tmp_path):
     done, _ = run_ci(tmp_path)
-    listed = re.findall(r"^ *(\d:\d\d)  tests/test_(\d+)\.py \(4\)$", done.stdout, re.MULTILINE)
-    assert listed == [(f"{4 * number // 60}:{4 * number % 60:02}", str(number)) for number in range(25, 5, -1)]
+    listed = re.findall(r"^ *(\d:\d\d)  tests/test_(\d+)\.py \(3\)$", done.stdout, re.MULTILINE)
+    assert listed == [(f"{3 * number // 60}:{3 * number % 60:02}", str(number)) for number in range(25, 5, -1)]
 
 
 def test_summary_names_what_did_not_run(tmp_path):
@@ -95,7 +94,7 @@ def test_failed_check_ends_the_run(tmp_path):
     assert (done.returncode, stages) == (1, {"test": "passed", "check": "FAILED"})
 
 
-@pytest.mark.parametrize("failing", ["docs", "test", "test --units", "test --journeys", "frameworks"])
+@pytest.mark.parametrize("failing", ["docs", "test", "test --units --journeys", "frameworks"])
 def test_any_other_failure_fails_the_run_at_its_end(tmp_path, failing):
     done, stages = run_ci(tmp_path, failing=failing)
     assert done.returncode == 1

@@ -1,119 +1,118 @@
-"""Every test is in exactly one tier, and the landing tier has a journey for each capability in the README."""
+"""Markers put each test into one group, and CI does not skip a main test or a journey."""
 
 from __future__ import annotations
 
 import os
 import re
+import shutil
 import subprocess
 import sys
 
 import pytest
 
 from support.paths import ROOT, TESTS
-from support.tiers import TABLE, Tiers, list_files
 
-EXAMPLE_TABLE = """
-frameworks = []
-extended = ["tests/slow"]
-landing = ["tests/slow/test_named.py::test_case[1]"]
-only_extended = ["tests/promised/test_kept.py::test_still_more_seeds", "tests/slower/test_beside.py::test_moved"]
-
-[main]
-"A main promise" = ["tests/test_unit.py::test_main", "tests/slow/test_listed.py"]
-
-[journeys]
-"A capability" = ["tests/test_a_processes.py::test_journey"]
-"A promise" = ["tests/promised"]
-"""
-EXAMPLE_FILES = {
-    "test_unit.py": "def test_main(): pass\ndef test_quick(): pass\n@pytest.mark.extended\ndef test_marked(): pass",
-    "test_a_processes.py": "def test_journey(): pass\ndef test_journey_again(): pass",
-    "slow/test_named.py": "@pytest.mark.parametrize('n', [1, 10])\ndef test_case(n): pass",
-    "slow/test_listed.py": "def test_listed_and_slow(): pass",
-    "slow/test_other.py": "def test_other(): pass",
-    "promised/test_kept.py": (
-        "def test_few_seeds(): pass\n"
-        "@pytest.mark.extended\ndef test_many_seeds(): pass\n"
-        "@pytest.mark.extended\ndef test_still_more_seeds(): pass"
-    ),
-    "slower/test_beside.py": "def test_beside(): pass\ndef test_moved(): pass",
+# In these sources, `mark` stands for pytest's. Written out, it would count as a marker of this file.
+FILES = {
+    "test_quick.py": """
+def test_plain(): pass
+@mark.main
+def test_promise(): pass
+@mark.processes
+def test_with_a_process(): pass
+""",
+    "test_node_processes.py": """
+pytestmark = mark.journey
+def test_of_the_file(): pass
+@mark.extended
+def test_of_the_function(): pass
+@mark.main(cases=["1"])
+@mark.parametrize("seed", [1, 2, pytest.param(3, marks=mark.extended)])
+def test_seeds(seed): pass
+""",
+    "system/test_slow.py": """
+def test_of_the_folder(): pass
+@mark.unit
+def test_chosen(): pass
+""",
 }
-MAIN = {"test_main", "test_listed_and_slow"}
-JOURNEYS = {"test_journey", "test_many_seeds"}
-LANDING = {"test_quick", "test_case[1]", "test_beside", "test_few_seeds", *MAIN, *JOURNEYS}
-EXTENDED = {"test_marked", "test_journey_again", "test_case[10]", "test_other", "test_still_more_seeds", "test_moved"}
+MAIN = {"test_promise", "test_seeds[1]"}
+UNITS = {"test_plain", "test_chosen"}
+JOURNEYS = {"test_of_the_file", "test_seeds[2]"}
+EXTENDED = {"test_with_a_process", "test_of_the_function", "test_seeds[3]", "test_of_the_folder"}
 
 
-def run_example(folder, options, changed=None, ci=""):
-    """Run pytest with the plugin on a small project, in which the ``changed`` files replace the examples."""
-    for name, source in (EXAMPLE_FILES | (changed or {})).items():
+def run_pytest(folder, files, *options, **variables):
+    shutil.copy(ROOT / "pyproject.toml", folder)
+    for name, source in files.items():
         path = folder / "tests" / name
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(f"import pytest\n{source}\n")
-    (folder / TABLE).write_text(EXAMPLE_TABLE)
-    (folder / "pytest.ini").write_text("[pytest]\ntestpaths = tests\n")
-    environment = os.environ | {"PYTHONPATH": str(TESTS), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "CI": ci}
-    command = [sys.executable, "-m", "pytest", "-p", "support.tiers", "-rp", *options.split()]
+        path.write_text("import pytest\n" + source.replace("mark.", "pytest.mark."))
+    environment = os.environ | {"PYTHONPATH": str(TESTS), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    environment |= {"CI": "", "GLASSLOG_FRAMEWORKS": ""} | variables
+    command = [sys.executable, "-m", "pytest", "-p", "support.tiers", "-v", *options]
     return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
+
+
+def list_passed(done):
+    assert done.returncode == 0, done.stdout + done.stderr
+    return set(re.findall(r"::(\S+) PASSED", done.stdout))
 
 
 @pytest.mark.parametrize(
     ("options", "expected"),
     [
-        ("", MAIN),
-        ("--journeys", JOURNEYS),
-        ("--landing --ignore tests/slower", LANDING - {"test_beside"}),
-        ("--extended", EXTENDED),
-        ("--all", LANDING | EXTENDED),
-        ("tests/test_unit.py", {"test_main", "test_quick", "test_marked"}),
-        ("--landing tests/test_unit.py", {"test_main", "test_quick"}),
-        ("--units", LANDING - MAIN - JOURNEYS),
+        ([], MAIN),
+        (["--units", "--journeys"], UNITS | JOURNEYS),
+        (["--journeys"], JOURNEYS),
+        (["--landing"], MAIN | UNITS | JOURNEYS),
+        (["--extended"], EXTENDED),
+        (["tests"], MAIN | UNITS | JOURNEYS | EXTENDED),
     ],
 )
-def test_each_test_runs_in_one_tier(tmp_path, options, expected):
-    done = run_example(tmp_path, options)
-    assert set(re.findall(r"^PASSED .*::(\S+)", done.stdout, re.MULTILINE)) == expected
+def test_the_closest_marker_decides_the_group(tmp_path, options, expected):
+    assert list_passed(run_pytest(tmp_path, FILES, *options)) == expected
+
+
+def test_the_main_tests_import_no_other_file(tmp_path):
+    others = dict.fromkeys(["test_other.py", "browser/conftest.py", "browser/test_page.py"], "import absent")
+    assert list_passed(run_pytest(tmp_path, FILES | others)) == MAIN
+
+
+def test_a_framework_run_has_its_folder_and_the_marked_files(tmp_path):
+    others = {
+        "frameworks/test_torch.py": "@mark.journey\ndef test_in_the_folder(): pass",
+        "test_reader.py": "pytestmark = mark.frameworks\ndef test_marked(): pass",
+    }
+    done = run_pytest(tmp_path, FILES | others, GLASSLOG_FRAMEWORKS="here")
+    assert list_passed(done) == {"test_in_the_folder", "test_marked"}
 
 
 @pytest.mark.parametrize(
-    ("changed", "complaint"),
+    ("source", "is_allowed"),
     [
-        ({"test_a_processes.py": "def test_renamed(): pass"}, "test_journey, but there is no such test"),
-        ({"test_soak.py": "@pytest.mark.soak\ndef test_long(): pass"}, "test_long is in no tier"),
-        ({"test_unit.py": "def test_renamed(): pass"}, "test_main, but there is no such test"),
-        ({"promised/test_kept.py": "def test_renamed(): pass"}, "test_still_more_seeds, but there is no such test"),
+        ("@mark.journey\ndef test_it(): pytest.skip()", False),
+        ("@mark.main\ndef test_it(): pytest.skip()", False),
+        ("pytest.importorskip('absent')\n@mark.journey\ndef test_it(): pass", False),
+        ("def test_it(): pytest.skip()", True),
     ],
 )
-def test_a_test_cannot_leave_its_tier_unnoticed(tmp_path, changed, complaint):
-    done = run_example(tmp_path, "--landing", changed)
+def test_ci_fails_a_skipped_journey_or_main_test(tmp_path, source, is_allowed):
+    files = FILES | {"test_skipped.py": source}
+    assert run_pytest(tmp_path, files, "--landing").returncode == 0
+    done = run_pytest(tmp_path, files, "--landing", CI="true")
+    assert (done.returncode == 0) == is_allowed
+    assert ("CI must not skip" in done.stdout) != is_allowed
+
+
+@pytest.mark.parametrize(
+    ("source", "error"),
+    [
+        ("@mark.main(cases=['2'])\n@mark.parametrize('seed', [1])\ndef test_it(seed): pass", "test_it[2], but"),
+        ("@mark.soak\ndef test_it(): pass", "test_it is in no tier"),
+    ],
+)
+def test_a_marker_that_would_lose_a_test_is_refused(tmp_path, source, error):
+    done = run_pytest(tmp_path, {"test_wrong.py": source}, "--landing")
     assert done.returncode == pytest.ExitCode.USAGE_ERROR
-    assert complaint in done.stderr
-
-
-@pytest.mark.parametrize("source", ["def test_journey(): pytest.skip('no browser')", "pytest.importorskip('absent')"])
-def test_a_skipped_journey_fails_only_in_ci(tmp_path, source):
-    skipped = {"test_a_processes.py": source}
-    assert run_example(tmp_path, "--landing", skipped).returncode == pytest.ExitCode.OK
-    in_ci = run_example(tmp_path, "--journeys", skipped, ci="true")
-    assert in_ci.returncode != pytest.ExitCode.OK
-    assert "CI must not skip it" in in_ci.stdout
-
-
-def test_main_tests_import_no_others_and_say_how_to_run_them(tmp_path):
-    done = run_example(tmp_path, "", {"slower/conftest.py": "import absent", "test_new.py": "import absent"})
-    assert done.returncode == pytest.ExitCode.OK, done.stdout
-    assert "deploy/run test --landing" in done.stdout
-
-
-def test_table_names_only_paths_that_exist():
-    tiers = Tiers.read(ROOT)
-    paths = list_files([*tiers.frameworks, *tiers.extended, *tiers.forked, *tiers.only_extended, *tiers.list_landing()])
-    assert [path for path in paths if not (ROOT / path).exists()] == []
-
-
-def test_every_capability_in_the_readme_has_a_journey():
-    section = (ROOT / "README.md").read_text().partition("## What else it can do")[2].partition("\n## ")[0]
-    capabilities = re.findall(r"^- \[(.+?)\]", section, re.MULTILINE)
-    journeys = Tiers.read(ROOT).journeys
-    assert len(capabilities) > 1
-    assert [capability for capability in capabilities if not journeys.get(capability)] == []
+    assert error in done.stderr

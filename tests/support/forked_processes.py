@@ -1,4 +1,7 @@
-"""A pytest plugin that starts a fork server for the tests that ``tests/tiers.toml`` lists as ``forked``."""
+"""A pytest plugin that starts a fork server for the tests that are marked ``fork_server``.
+
+Do not mark a file that tests imports, start-up, signals or terminals, or that inspects a process by its ID.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from support.tiers import GROUP, TIERS, is_named
+from support.tiers import GROUP
 from support.worker_site.fork_client import ADDRESS_VARIABLE
 
 SERVER = Path(__file__).with_name("fork_server.py")
@@ -39,8 +42,9 @@ def run_fork_server() -> Generator[str]:
 def may_fork(item: pytest.Item) -> bool:
     if item.stash[GROUP] == "main":  # the README's tests start every process as a user does
         return False
-    file = item.nodeid.partition("::")[0]
-    return is_named(file, item.config.stash[TIERS].forked) and "kill" not in item.name
+    if "kill" in item.name:  # a fork dies a moment later than its proxy
+        return False
+    return item.get_closest_marker("fork_server") is not None
 
 
 @pytest.hookimpl(tryfirst=True)  # before fixtures start processes
