@@ -26,6 +26,8 @@ from support.paths import SPECS
 from support.running_testnet import find_free_ports, run_testnet
 from support.waiting import PATIENCE, wait_until
 
+pytestmark = pytest.mark.journey
+
 NEWCOMER = "institute-ke.example"
 PAGE = read_page(SPECS / "guides/runbooks/closing.md")
 COMMANDS = PAGE.list_lines_for(__file__, "sh")
