@@ -24,7 +24,8 @@ from glasslog.predicates.training import ModelRole, TrainingRun, TrainingSegment
 from glasslog_api.arguments import ignore_note, ignore_progress
 from glasslog_api.attest.run_input_hashing import measure_inputs
 from glasslog_cli.attest import run_submission
-from glasslog_lab.recorder import Memory, Recorder, _journal
+from glasslog_lab.recorder import Memory, Recorder
+from glasslog_lab.recorder import journal as _journal
 from glasslog_lab.recorder.artifact_locations import BaseInput, OtherModel, RunInputs
 from glasslog_lab.recorder.digests import content_root
 from glasslog_lab.recorder.environment import KIT

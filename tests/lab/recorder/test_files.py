@@ -10,7 +10,7 @@ import pytest
 from glasslog.weights.tensors import content_root
 from glasslog_host.errors import OperatingError
 from glasslog_lab.dataset_input import DatasetInput
-from glasslog_lab.recorder import Memory, Recorder, _tensor_lists
+from glasslog_lab.recorder import Memory, Recorder, tensor_lists
 from glasslog_lab.recorder.artifact_locations import BaseInput, OtherModel, RunInputs, read_inputs
 from glasslog_lab.recorder.journal import list_journals, read_journal
 from glasslog_lab.recorder.tensor_lists import read_states
@@ -47,8 +47,8 @@ def test_start_checkpoints_and_close_have_their_tensor_lists(tmp_path: Path) -> 
 def test_the_start_and_the_latest_lists_stay_within_the_limits(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, limit: str
 ) -> None:
-    size = next(_tensor_lists.states_folder(train(tmp_path / "sample", 0)).iterdir()).stat().st_size
-    monkeypatch.setattr(_tensor_lists, limit, 3 if limit == "STATES_MAX" else 3 * size)
+    size = next(tensor_lists.states_folder(train(tmp_path / "sample", 0)).iterdir()).stat().st_size
+    monkeypatch.setattr(tensor_lists, limit, 3 if limit == "STATES_MAX" else 3 * size)
     assert [state.step for state in read_states(train(tmp_path, 12, every=1))] == [0, 11, 12]
 
 

@@ -18,7 +18,7 @@ from blake3 import blake3
 
 from glasslog.custody import RunStart
 from glasslog_host.errors import OperatingError
-from glasslog_lab.recorder import Recorder, _checkpoint_files
+from glasslog_lab.recorder import Recorder, checkpoint_files
 from glasslog_lab.recorder.checkpoint_files import FileDigest, commit_checkpoint, find_checkpoint, stage_checkpoint
 from glasslog_lab.recorder.environment import KIT
 from glasslog_lab.recorder.kit import Kit, kit_path, read_kit, write_kit
@@ -195,10 +195,10 @@ def test_a_checkpoint_waits_for_a_late_rank_but_not_for_ever(
     folder.mkdir(parents=True)
     (folder / "rng_state_0.pth").touch()
     (folder / "rng_state_1.pth").touch()
-    monkeypatch.setattr(_checkpoint_files, "RANKS_SECONDS", 0.0)
+    monkeypatch.setattr(checkpoint_files, "RANKS_SECONDS", 0.0)
     assert save(tmp_path, world_size=2)[1] is None
     assert "RECORD-17" in capsys.readouterr().err
-    monkeypatch.setattr(_checkpoint_files, "RANKS_SECONDS", PATIENCE)
+    monkeypatch.setattr(checkpoint_files, "RANKS_SECONDS", PATIENCE)
     late = threading.Timer(0.2, lambda: zipfile.ZipFile(folder / "rng_state_1.pth", "w").close())
     late.start()
     journal, root = save(tmp_path, world_size=2)
