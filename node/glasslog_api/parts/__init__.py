@@ -1,1 +1,1 @@
-"""The modules through which the core's commands use runs, fingerprints and model cards (architecture.md)."""
+"""The modules through which ``publish``, ``pin`` and ``verify`` use runs, fingerprints and model cards."""

@@ -1,4 +1,4 @@
-"""The attachment point of weight fingerprints, for ``publish``, ``pin``, ``monitor`` and ``model diff``.
+"""Use weight fingerprints, for ``publish``, ``pin``, ``monitor`` and ``model diff``.
 
 This module needs NumPy, so import it only where a fingerprint is used.
 """

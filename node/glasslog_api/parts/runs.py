@@ -1,6 +1,6 @@
-"""The attachment point of training runs and derived weights, for ``publish``, ``attest`` and ``verify``.
+"""Use training runs and derived weights, for ``publish``, ``attest`` and ``verify``.
 
-Each function imports its share of the part when it is called. ``verify`` must not load the recorder, and must work
+Each function imports what it needs when it is called. ``verify`` must not load the recorder, and must work
 without NumPy, which only some of these functions need.
 """
 
