@@ -130,7 +130,7 @@ def attest_model(  # noqa: PLR0913  keyword arguments, one for each option of th
         digests: Compute only these: ``sha256``, ``blake3``, ``tensors``.
         main: The file that holds the model, if several do.
         weights: The key under which a checkpoint keeps the model, such as ``ema``.
-        reading: The reading version. 1 gives the roots of releases 0.1.0 and 0.2.0.
+        reading: The reading version. By default the newest; an earlier one recomputes a root that was logged under it.
         follow_links: Follow symbolic links that lead out of the folder.
         as_files: Digest the files without reading tensors.
         cache: Reuse the digests of unchanged files. The attestation says so if any were reused.

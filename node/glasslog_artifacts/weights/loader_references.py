@@ -140,7 +140,7 @@ def _read_model(file: _File, document: object) -> Iterator[LoaderReference]:
     for task in _as_object(top.get("custom_pipelines")).values():
         yield from file.code("custom_pipelines", _as_object(task).get("impl"))
     yield from _read_kernels(file, top)
-    yield from _read_router(file, top if "structure" in top else None)  # a router saved as config.json
+    yield from _read_router(file, top if "structure" in top else None)  # a router's file may have this name
     if top.get("model_type") == "rag":
         yield from _read_retriever(file, top)
     # transformers also loads the configuration of a timm model, which has no model type.

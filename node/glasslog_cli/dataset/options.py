@@ -52,8 +52,8 @@ class DataOptions:
         typer.Option(
             min=1,
             max=READING,
-            help="The version of the rules that split files into records: 1 gives the roots of release 0.1.0, 2 "
-            "those of 0.2.0.",
+            help="The version of the rules that split files into records. Give an earlier one to recompute a "
+            "logged root.",
         ),
     ] = READING
     croissant: Annotated[
