@@ -25,7 +25,7 @@ class LazyGroup(TyperGroup):
     entry: Entry
 
     def list_commands(self, ctx: Any) -> list[str]:  # noqa: ARG002, ANN401 - Typer's signature, its type private
-        """Return the visible commands in the order of the table."""
+        """Return the commands in the order of the table."""
         return list(self.entry.list_children())
 
     def get_params(self, ctx: Any) -> list[Any]:  # noqa: ANN401 - the types are Typer's private ones
@@ -57,11 +57,11 @@ class LazyGroup(TyperGroup):
 
 
 def _suggest(group: Entry, typo: str) -> str:
-    """Return a sentence that names similar commands below the group, in their current spelling."""
+    """Return a sentence that names similar commands below the group."""
     from difflib import get_close_matches
 
     deeper = [(entry.name.rpartition(" ")[2], entry) for entry in group.list_descendants()]
-    for candidates, cutoff in ((deeper, 1.0), (group.children.items(), 0.7), ([*group.hidden.items(), *deeper], 0.7)):
+    for candidates, cutoff in ((deeper, 1.0), (group.children.items(), 0.7), (deeper, 0.7)):
         closest = get_close_matches(typo, [word for word, _ in candidates], 1, cutoff)
         if names := dict.fromkeys(f"'glasslog {entry.name}'" for word, entry in candidates if word in closest):
             return f" Did you mean {' or '.join(list(names)[:3])}?"

@@ -1,4 +1,4 @@
-"""The command tree, and the older spellings that still work (specs/reference/command-line.md).
+"""The command tree (specs/reference/command-line.md).
 
 Other packages add commands through the entry-point group ``glasslog.commands``: each entry point is a table like
 ``COMMANDS``. Entry points are slow to read, so they are read only for help, completion and unknown words.
@@ -305,10 +305,6 @@ COMMANDS: Words = {
             "restore": ("Restore a lost store from a backup, node or mirror.", ".node.restore:restore"),
             "recover": ("Show the progress of recovery after lost state.", ".node.status:recover"),
             "archive": ("Move old entries to cheaper storage.", ".node.backup_and_archive:archive"),
-            "prepare-downgrade": (
-                "Prepare a validator for running an older release.",
-                ".node.run_and_check:prepare_downgrade",
-            ),
             "token": (
                 "Manage a node's named API tokens.",
                 {
@@ -322,10 +318,6 @@ COMMANDS: Words = {
                 {
                     "encrypt": ("Encrypt a key folder with a passphrase.", ".node.keys:encrypt_keys"),
                     "receipt": ("Show, create, rotate or declare the receipt key.", ".node.keys:manage_receipt_key"),
-                    "move-governance": (
-                        "Move the governance key out of a node's folder.",
-                        ".network.bootstrap:move_key",
-                    ),
                 },
             ),
         },
@@ -417,92 +409,20 @@ SECTIONS = {
 }
 """The headings of ``glasslog --help``. All other commands follow under "More"."""
 
-ALIASES = {
-    "testnet": "network testnet",
-    "member": "network member",
-    "mirror": "log mirror",
-    "witness": "log witness",
-    "trust": "log policy",
-    "coins": "watermark",
-    "overlap": "dataset overlap",
-    "sealed-bar": "vault threshold",
-    "escrow": "vault escrow",
-    "evidence": "vault originals",
-    "network found": "network genesis create",
-    "network sign": "network genesis sign",
-    "node move-governance-key": "node keys move-governance",
-    "node receipt-key": "node keys receipt",
-    "node encrypt-keys": "node keys encrypt",
-    "node withdraw-rules": "node prepare-downgrade",
-    "submit": "log submit",
-    "prove": "log prove",
-    "receipt": "log receipt",
-    "compare": "log compare",
-    "list": "log list",
-    "find": "log search",
-    "assess": "model assess",
-    "lineage": "model lineage",
-    "report": "log report",
-    "status": "node status",
-    "backup": "node backup",
-    "trust policy": "log policy export",
-    "errors": "help errors",
-    "bench imprints": "bench fingerprint",
-    "bench coins": "bench watermark",
-    "attest evaluation-bar": "attest threshold",
-    "attest beacon": "node beacon",
-    "attest imprint": "attest fingerprint",
-    "coins new": "watermark init",
-    "coins quality": "watermark evaluate",
-    "coins pick": "watermark apply",
-    "coins look": "watermark precheck",
-    "coins open": "watermark reveal",
-    "coins day": "watermark commit-day",
-    "coins draws": "watermark test-keyless",
-    "trace": "model match",
-    "overlap ask": "dataset overlap challenge",
-    "overlap answer": "dataset overlap respond",
-    "diff": "model diff",
-    "prove-tensor": "model prove",
-    "prove-record": "dataset prove",
-    "import": "attest import",
-    "export": "attest export",
-    "seal": "vault seal",
-    "open": "vault decrypt",
-    "opening": "vault reveal",
-    "disclose": "vault disclose",
-    "sealed-bar open": "vault threshold reveal",
-    "erase": "vault erase",
-    "reader-key": "vault keygen",
-    "escrow open": "vault escrow decrypt",
-    "escrow join": "vault escrow combine",
-    "seal-clock": "vault heartbeat",
-}
-"""Command names of earlier releases, with their current names. A renamed group comes before its renamed commands."""
-
-SUPERSEDED: Words = {
-    "verify-tensor": ("Verify a tensor proof.", ".attest.model:verify_tensor"),
-    "verify-step": ("Verify a training step proof.", ".verify.step_proof:verify_step"),
-    "verify-record": ("Verify a record proof.", ".dataset.prove:verify_record"),
-    "journal": ("Verify a training journal.", ".attest.run:show_journal"),
-}
-"""Commands of earlier releases that ``verify`` replaces. They stay, hidden, with their own options and output."""
-
 
 class Entry(NamedTuple):
-    """A command or a group in the tree. ``name`` is its full current spelling; a group has no ``target``."""
+    """A command or a group in the tree. ``name`` has all its words; a group has no ``target``."""
 
     name: str
     summary: str
     target: str
     children: dict[str, Entry]
-    hidden: dict[str, Entry]
 
     def find(self, word: str) -> Entry | None:
-        """Return the subcommand with this current or former name. At the root, other packages are searched last."""
-        if not self.name and word not in self.children and word not in self.hidden:
+        """Return the subcommand with this name. At the root, other packages are searched last."""
+        if not self.name and word not in self.children:
             return self.list_children().get(word)
-        return self.children.get(word) or self.hidden.get(word)
+        return self.children.get(word)
 
     def descend(self, words: Sequence[str]) -> tuple[Entry, Sequence[str]]:
         """Return the deepest command or group that the leading words name, and the remaining words."""
@@ -510,7 +430,7 @@ class Entry(NamedTuple):
         return (self, words) if child is None else child.descend(words[1:])
 
     def list_children(self) -> Mapping[str, Entry]:
-        """Return the visible subcommands.
+        """Return the subcommands.
 
         At the root these include other packages' commands, which never replace ours.
         """
@@ -520,13 +440,11 @@ class Entry(NamedTuple):
 
         added: dict[str, Entry] = {}
         for point in sorted(entry_points(group=ENTRY_POINTS), key=lambda point: point.name):
-            if point.value != "glasslog_lab.cli.app:WORDS":  # left by an old installation; these commands are built in
-                added |= _make_entries(point.load(), "")
-        taken = self.children.keys() | self.hidden.keys()
-        return self.children | {word: entry for word, entry in added.items() if word not in taken}
+            added |= _make_entries(point.load(), "")
+        return self.children | {word: entry for word, entry in added.items() if word not in self.children}
 
     def list_descendants(self) -> list[Entry]:
-        """Return all visible groups and commands below this entry, in the order of the table."""
+        """Return all groups and commands below this entry, in the order of the table."""
         return [entry for child in self.list_children().values() for entry in (child, *child.list_descendants())]
 
 
@@ -535,15 +453,11 @@ def _make_entries(table: Words, group: str) -> dict[str, Entry]:
     for word, (summary, content) in table.items():
         name = f"{group} {word}".strip()
         target, children = (content, {}) if isinstance(content, str) else ("", _make_entries(content, name))
-        entries[word] = Entry(name, summary, target, children, {})
+        entries[word] = Entry(name, summary, target, children)
     return entries
 
 
 def build_tree() -> Entry:
     """Return the root of the command tree."""
     summary = "A shared, tamper-evident record of where AI models come from, kept by regulators and labs."
-    root = Entry("", summary, "", _make_entries(COMMANDS, ""), _make_entries(SUPERSEDED, ""))
-    for old, new in ALIASES.items():
-        *group, word = old.split()
-        root.descend(group)[0].hidden[word] = root.descend(new.split())[0]
-    return root
+    return Entry("", summary, "", _make_entries(COMMANDS, ""))

@@ -59,16 +59,15 @@ def _as_config(node: Setting | None) -> Setting | None:
     return None if node is None or _is_address(node) else node
 
 
-def _as_url(node: Setting | None) -> Setting | None:
-    return node if node is not None and _is_address(node) else None
-
-
 def _find_config_unless_here(_: Typed) -> Setting | None:
     return None if Path("config.toml").exists() else _as_config(contexts.resolve_node())
 
 
 def _find_submit_token(typed: Typed) -> Setting | None:
-    return contexts.resolve_token_file(None, contexts.resolve_node(typed.get("url")))
+    node = typed.get("node_location")
+    if node is not None and not node.startswith(ADDRESS_PREFIXES):
+        return None  # the configuration file names its own token
+    return contexts.resolve_token_file(None, contexts.resolve_node(node))
 
 
 def _find_named_node_token(typed: Typed) -> Setting | None:
@@ -94,8 +93,8 @@ def _find_policy_of_node(node: str | None) -> Setting | None:
 
 LOG = Default("log", lambda _: contexts.resolve_log())
 POLICY = Default("policy", lambda _: contexts.resolve_policy())
+NODE = Default("node", lambda _: contexts.resolve_node())
 CONFIG = Default("node", lambda _: _as_config(contexts.resolve_node()))
-URL = Default("node", lambda _: _as_url(contexts.resolve_node()))
 CONFIG_UNLESS_HERE = Default("node", _find_config_unless_here)
 
 # A string in place of a Default explains why the parameter has no default.
@@ -103,8 +102,6 @@ _SUBMITS = "naming a node submits to the permanent log, and a context must never
 _CHANGES = "the target of a change that is hard to undo is always named"
 _RESOLVED_BY_COMMAND = "the command chooses this default itself, depending on its other arguments"
 _NOT_FOR_REPORT = ("new_keys", "verify", "replay")
-_NOT_FOR_SUBMIT = ("config", "url", "show_public")
-_NOT_FOR_PROVE = ("config", "url", "log")
 
 Decisions: TypeAlias = Mapping[str, Default | str]
 
@@ -127,7 +124,6 @@ DEFAULTS: Mapping[str, Decisions] = {
     "node run": {"config": CONFIG},
     "node serve-public": {"config": CONFIG},
     "node recover": {"config": CONFIG},
-    "node keys move-governance": {"config": _CHANGES},
     "node token": {"config": _CHANGES},
     "publisher admit": {"config": _CHANGES},
     "publisher suspend": {"config": _CHANGES},
@@ -137,16 +133,15 @@ DEFAULTS: Mapping[str, Decisions] = {
     "node restore": {"copy": _CHANGES, "config": _CHANGES, "policy": "the default is the node's own genesis"},
     "node init": dict.fromkeys(("log", "policy"), "a new node's network is always named"),
     "node archive": {"config": _CHANGES},
-    "node prepare-downgrade": {"config": _CHANGES},
     "log submit": {
-        "config": Default("node", lambda typed: _as_config(_find_node(typed)), unless=_NOT_FOR_SUBMIT),
-        "url": Default("node", lambda typed: _as_url(_find_node(typed)), unless=_NOT_FOR_SUBMIT),
-        "token_file": Default("token_file", _find_submit_token, unless=("config", "show_public")),
+        "node_location": Default("node", _find_node, unless=("show_public",)),
+        "token_file": Default("token_file", _find_submit_token, unless=("show_public",)),
     },
     "log prove": {
-        "config": Default("node", lambda typed: _as_config(_find_prover(typed)), unless=_NOT_FOR_PROVE),
-        "url": Default("node", lambda typed: _as_url(_find_prover(typed)), unless=_NOT_FOR_PROVE),
-        "log": Default("log", lambda typed: None if _find_prover(typed) else LOG.find(typed), unless=_NOT_FOR_PROVE),
+        "node_location": Default("node", _find_prover, unless=("log",)),
+        "log": Default(
+            "log", lambda typed: None if _find_prover(typed) else LOG.find(typed), unless=("node_location",)
+        ),
         "token_file": "reading needs no token",
     },
     "publish": dict.fromkeys(("node", "log", "policy", "token_file"), _RESOLVED_BY_COMMAND),
@@ -166,12 +161,12 @@ DEFAULTS: Mapping[str, Decisions] = {
     "model assess": _READING,
     "model lineage": _READING,
     "log report": {"target": LOG.when(unless=_NOT_FOR_REPORT), "policy": POLICY.when(unless=_NOT_FOR_REPORT)},
-    "node status": {"config": CONFIG.when(unless=("url",)), "url": URL.when(unless=("config",))},
+    "node status": {"node_location": NODE},
     "node ready": {"config": CONFIG},
     "node backup": {"config": CONFIG},
     "log mirror export": {"replica": LOG, "policy": POLICY},
     "log mirror sync": {
-        "source": "it is the first of two positional arguments; use `mirror export` for the default log",
+        "source": "the source is always named; `log mirror export` copies the default log",
         "policy": POLICY,
     },
     "log mirror check": {"copy": LOG, "policy": POLICY},
@@ -179,7 +174,7 @@ DEFAULTS: Mapping[str, Decisions] = {
     "log witness check": {"target": LOG, "trusted": POLICY},
     "log witness policy": {"validators": POLICY, "config": "leaving it out means no witnesses"},
     "log policy show": {"policy": POLICY},
-    "log policy export": {"given": POLICY, "log": "a validator's name, not a log"},
+    "log policy export": {"given": POLICY},
     "log policy update": {"policy": _CHANGES, "log": LOG},
     "log policy receipt-keys": _READING,
     "attest": {
@@ -191,7 +186,7 @@ DEFAULTS: Mapping[str, Decisions] = {
     "watermark init": _ANNOUNCING,
     "watermark copy": _ANNOUNCING,
     "watermark receipt": _DESTINATION,
-    "watermark measure": {**_DESTINATION, "log": "a flag, not a log"},
+    "watermark measure": _DESTINATION,
     "watermark reveal": _READING,
     "watermark test": {**_DESTINATION, **_READING},
     "watermark test-keyless": {**_DESTINATION, "policy": POLICY.when(only_with=("day",))},
@@ -206,7 +201,7 @@ DEFAULTS: Mapping[str, Decisions] = {
     },
     "publisher new": {"policy": POLICY},
     "publisher join": {"policy": POLICY},
-    "publisher keys": {**_READING, "from_index": "a log index, not a log"},
+    "publisher keys": _READING,
     "publisher status": _READING,
     "vault decrypt": {"policy": POLICY},
     "vault threshold": _DESTINATION,
@@ -215,5 +210,5 @@ DEFAULTS: Mapping[str, Decisions] = {
 
 
 def find_decisions(command: str) -> Decisions:
-    """Return the default rules of a command, given its current spelling."""
+    """Return the default rules of a command."""
     return DEFAULTS.get(command) or DEFAULTS.get(command.rpartition(" ")[0], {})

@@ -93,22 +93,20 @@ def format_usage(entry: Entry, parameters: Iterable[Any]) -> str:
     arguments = [
         _format_term(parameter) if parameter.required else f"[{_format_term(parameter)}]"
         for parameter in parameters
-        if parameter.param_type_name == "argument" and not parameter.hidden
+        if parameter.param_type_name == "argument"
     ]
     return " ".join(["Usage: glasslog", entry.name, "[OPTIONS]", *arguments])
 
 
-def format_command(
-    entry: Entry, text: str, parameters: Sequence[Any], *, required: Collection[str], from_context: Collection[str]
-) -> str:
-    """Return a command's help. ``required`` and ``from_context`` hold parameter names."""
+def format_command(entry: Entry, text: str, parameters: Sequence[Any], *, from_context: Collection[str]) -> str:
+    """Return a command's help. ``from_context`` holds parameter names."""
     summary, *details = inspect.cleandoc(text).split("\n\n")
     blocks = [_wrap(summary), _format_examples(entry), [format_usage(entry, parameters)], *map(_wrap, details)]
     visible = [parameter for parameter in parameters if not parameter.hidden]
     is_long = sum(parameter.param_type_name == "option" for parameter in visible) > _UNGROUPED_MAX
     groups: dict[str, list[tuple[str, str]]] = {"Arguments": [], "Options": []}
     for parameter in visible:
-        about = _describe(parameter, required=parameter.name in required, from_context=parameter.name in from_context)
+        about = _describe(parameter, from_context=parameter.name in from_context)
         groups.setdefault(_find_heading(parameter, is_long=is_long), []).append((_format_term(parameter), about))
     groups |= {heading: groups.pop(heading) for heading in _STANDARD_GROUPS if heading in groups}  # these come last
     terms = [len(term) for rows in groups.values() for term, _ in rows]
@@ -131,7 +129,7 @@ def format_rows(heading: str, rows: Sequence[tuple[str, str]], width: int | None
 
 
 def list_spellings(option: Any) -> list[str]:  # noqa: ANN401 - a private type of Typer
-    """Return an option's short name, if it has one, and its current long name."""
+    """Return an option's short name, if it has one, and its first long name."""
     short, long = ([name for name in option.opts if name.startswith("--") is is_long] for is_long in (False, True))
     return short[:1] + long[:1]
 
@@ -162,13 +160,11 @@ def _format_term(parameter: Any) -> str:  # noqa: ANN401 - as above
         return ", ".join([*names, *parameter.secondary_opts[:1]])
     kind = parameter.type_descriptor.annotation
     kind = get_args(kind)[0] if get_origin(kind) is list else kind
-    if parameter.opts == ["--node", "--config"]:
-        return "--node FILE"
     metavar = parameter.metavar or _METAVARS.get(names[-1]) or _METAVARS.get(kind)
     return f"{', '.join(names)} {metavar or names[-1].rpartition('-')[2].upper()}"
 
 
-def _describe(parameter: Any, *, required: bool, from_context: bool) -> str:  # noqa: ANN401 - as above
+def _describe(parameter: Any, *, from_context: bool) -> str:  # noqa: ANN401 - as above
     about, notes = parameter.help or "", list[str]()
     if (choices := list_choices(parameter)) and not all(choice in about for choice in choices):
         notes.append(f"one of: {', '.join(choices)}")
@@ -186,7 +182,7 @@ def _describe(parameter: Any, *, required: bool, from_context: bool) -> str:  # 
         notes.append("repeatable")
     if parameter.envvar:
         notes.append(f"env: {parameter.envvar}")
-    if required and parameter.param_type_name == "option":
+    if parameter.required and parameter.param_type_name == "option":
         notes.append("required without a context" if from_context else "required")
     return f"{about} [{'; '.join(notes)}]".strip() if notes else about
 

@@ -96,18 +96,16 @@ def list_all() -> Mapping[str, Family]:
     """Return all error families, including the audit rules, which are defined in code (specs/protocol/auditing.md)."""
     step = "audit another copy; if it has the same finding, the log itself is broken"
     rules = {code: Code(f"an audit found a violation of this rule: {rule.holds}", step) for code, rule in RULES.items()}
-    families = {**list_families(), "AUDIT": Family("violations that an audit finds in a log", rules, {})}
+    families = {**list_families(), "AUDIT": Family("violations that an audit finds in a log", rules)}
     return dict(sorted(families.items()))
 
 
 def find_codes(families: Mapping[str, Family], query: str) -> dict[str, Code]:
-    """Return one code, a family's codes, or all codes for an empty query. A former code gives its successor."""
+    """Return one code, a family's codes, or all codes for an empty query."""
     name, _, number = query.partition("-")
     family = families.get(name)
     if family is None:
         return {} if query else {code: error for family in families.values() for code, error in family.codes.items()}
     if not number:
         return dict(family.codes)
-    if successor := family.former.get(query):
-        return find_codes(families, successor)
     return {query: family.codes[query]} if query in family.codes else {}

@@ -1,7 +1,4 @@
-"""Parse every command's options: the shared spellings, their defaults, and simple values.
-
-All commands spell ``--node``, ``--log``, ``--policy`` and ``--dry-run`` alike. An option's first long name is the
-current one. Further long names are released spellings, which help does not show.
+"""Parse every command's options: their defaults from the context, and simple values.
 
 Typer converts every value with pydantic, whose import takes longer than many commands do. Strings, paths, plain numbers
 and choices are therefore parsed here. Any doubtful value goes to Typer, so all error messages are Typer's. This relies
@@ -18,7 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Literal, cast, get_args, get_origin
 
-from typer.core import TyperCommand, TyperOption
+from typer.core import TyperCommand
 from typer.models import ParameterInfo
 
 from glasslog.errors import ProtocolError
@@ -35,22 +32,13 @@ from glasslog_host.errors import OperatingError
 TYPED_WORDS = "glasslog.words"  # the key of a command's unparsed arguments in its context's ``meta``
 _NUMBERS = {int: re.compile(r"0|[1-9][0-9]{0,14}"), float: re.compile(r"(0|[1-9][0-9]{0,14})(\.[0-9]{1,15})?")}
 _TYPER_ONLY_SETTINGS = ("parser", "clamp", "exists", "writable", "resolve_path", "allow_dash", "path_type")
-_RENAMED = {"--in": "--log", "--config": "--node", "--show-public": "--dry-run"}
-_RENAMED_FROM = {"log mirror export": "--log", "log witness feed": "--log", "log receipt": "--node"}
-"""The option that replaced ``--from`` in each command where ``--from`` does not take a date."""
-_ARGUMENTS_AS_OPTIONS = {
+_OPTIONAL_NAMES = {
     "audit": ("--log",),
-    "log report": ("--log",),
     "log mirror sync": ("--log",),
-    "log mirror check": ("--log",),
-    "log witness check": ("--log",),
-    "log policy show": ("--policy",),
-    "log policy export": ("--policy",),
     "log policy update": ("--policy", "--log"),
     "log policy receipt-keys": ("--log",),
 }
-"""For each command, the options that can be given instead of its first positional arguments, in order."""
-_NODE_HELP = "The node: its configuration file, http://HOST:PORT or unix:PATH."
+"""For each command, the options whose values may also be given without their names, as the first arguments."""
 
 
 class _NotPlainError(Exception):
@@ -130,89 +118,52 @@ class Command(TyperCommand):
 
     def __init__(self, **attributes: Any) -> None:  # noqa: ANN401 - passed on to Typer
         super().__init__(**attributes)
-        self._replaced: dict[str, list[Any]] = {}  # by added option: the hidden parameters that receive its value
-        self._redirected: dict[str, str] = {}  # by hidden parameter: the value of the option that replaces it
         self._filled: dict[str, tuple[str, Setting]] = {}  # by parameter: the kind of setting, and its default
-        if self.entry.target.startswith("."):  # other packages choose their own spellings
-            self._use_current_spellings()
-
-    def _use_current_spellings(self) -> None:
-        by_name = {parameter.opts[0]: parameter for parameter in self.params}
-        if "--config" in by_name and "--url" in by_name:
-            self._replace("--node", [by_name["--config"], by_name["--url"]], "FILE|URL", _NODE_HELP)
-        arguments: list[Any] = [parameter for parameter in self.params if parameter.param_type_name == "argument"]
-        for name, argument in zip(_ARGUMENTS_AS_OPTIONS.get(self.entry.name, ()), arguments, strict=False):
-            self._replace(name, [argument], "PATH|URL" if name == "--log" else "FILE", argument.help)
-        renamed = _RENAMED | {"--from": _RENAMED_FROM.get(self.entry.name)}
-        for parameter in self.params:
-            if parameter.opts == ["--config"] and self.entry.name.startswith("log witness"):
-                parameter.opts.append("--node")  # the file need not be a node's, so help keeps --config
-            elif (current := renamed.get(parameter.opts[0])) and not getattr(parameter, "hidden", False):
-                parameter.opts = list(dict.fromkeys([current, *parameter.opts]))
-            if sum(name.startswith("--") for name in parameter.opts) > 1:  # usage errors name the current spelling only
-                vars(parameter)["get_error_hint"] = partial(repr, parameter.opts[0])
-
-    def _replace(self, name: str, parameters: list[Any], metavar: str, about: str) -> None:
-        """Replace parameters with one new option.
-
-        If there are two, the first takes a file and the second an address.
-        """
-        key = f"{name.removeprefix('--')}_option"
-        kind = parameters[-1].type_descriptor
-        option = TyperOption(
-            param_decls=[key, name], type_descriptor=kind, expose_value=False, metavar=metavar, help=about
-        )
-        self.params.insert(self.params.index(parameters[0]), option)
-        self._replaced[key] = parameters
-        for parameter in parameters:
-            parameter.hidden = True
 
     def get_params(self, ctx: Any) -> list[Any]:  # noqa: ANN401 - the types are Typer's private ones
         """Return the parameters, set up to parse plain values without pydantic."""
         return read_plainly(super().get_params(ctx))
 
     def make_parser(self, ctx: Any) -> Any:  # noqa: ANN401 - as above
-        """Return a parser without the arguments that were given as options, so that later arguments move up."""
-        declared = self.params
-        self.params = [parameter for parameter in declared if parameter.name not in self._redirected]
-        try:
-            parser: Any = super().make_parser(ctx)
-        finally:
-            self.params = declared
-        parser.parse_args = partial(self._parse_pasted, parser.parse_args)
+        """Return a parser that also takes values without their options' names, and cleans pasted values."""
+        parser: Any = super().make_parser(ctx)
+        parser.parse_args = partial(self._parse_values, parser.parse_args)
         return parser
 
-    def _parse_pasted(self, parse: Callable[..., Any], args: list[str]) -> tuple[dict[str, Any], Any, Any]:
-        values, rest, order = parse(args=args)
+    def _parse_values(self, parse: Callable[..., Any], args: list[str]) -> tuple[dict[str, Any], Any, Any]:
+        values, surplus, order = parse(args=args)
+        self._assign_surplus(values, surplus)
         for parameter in self.params:
             if parameter.name in values:
                 values[parameter.name] = clean_parameter(parameter, values[parameter.name])
-        return values, rest, order
+        return values, surplus, order
+
+    def _assign_surplus(self, values: dict[Any, Any], surplus: list[str]) -> None:
+        """While there are too many arguments, give the first one to an option whose name may be left out."""
+        arguments = [parameter.name for parameter in self.params if parameter.param_type_name == "argument"]
+        options = {parameter.opts[0]: parameter.name for parameter in self.params}
+        for spelling in _OPTIONAL_NAMES.get(self.entry.name, ()):
+            option = options[spelling]
+            if surplus and values.get(option) is None:
+                words = [values[argument] for argument in arguments]
+                words.append(surplus.pop(0))
+                values.update(zip([option, *arguments], words, strict=True))
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:  # noqa: ANN401 - as above
-        """Parse the arguments, mapping shared options to this command's parameters and adding context defaults."""
-        self._redirected, self._filled = {}, {}
+        """Parse the arguments, and add the defaults from the environment and the context."""
+        self._filled = {}
         ctx.meta[TYPED_WORDS] = tuple(args)
         typed = self._read_typed(ctx, args)
         if "help" in typed:
             return super().parse_args(ctx, args)
-        for key, parameters in self._replaced.items():
-            if key in typed:
-                if len(parameters) > 1 and any(parameter.name in typed for parameter in parameters):
-                    ctx.fail("The node is given twice. Use --node alone.")
-                self._redirected[parameters[-1 if typed[key].startswith(ADDRESS_PREFIXES) else 0].name] = typed[key]
-        if self._redirected:
-            typed = self._read_typed(ctx, args) | self._redirected
         for parameter in self.params:
-            if parameter.opts == ["--node", "--config"] and typed.get(parameter.name, "").startswith(ADDRESS_PREFIXES):
+            takes_only_file = "--node" in parameter.opts and parameter.metavar == "FILE"
+            if takes_only_file and typed.get(parameter.name or "", "").startswith(ADDRESS_PREFIXES):
                 ctx.fail("This command reads the node's own files. Give --node its configuration file, not an address.")
         for name, default in self._list_defaults().items():
             if name not in typed and (setting := default.resolve(typed)) is not None:
                 self._filled[name] = (default.kind, setting)
-        ctx.default_map = {name: setting.value for name, (_, setting) in self._filled.items()} | self._redirected
-        for key, (parameter, *_) in self._replaced.items():
-            if parameter.required and parameter.name not in typed and parameter.name not in ctx.default_map:
-                ctx.fail(f"Missing option '--{key.removesuffix('_option')}'.")
+        ctx.default_map = {name: setting.value for name, (_, setting) in self._filled.items()}
         return super().parse_args(ctx, args)
 
     def _read_typed(self, ctx: Any, args: list[str]) -> dict[str, Any]:  # noqa: ANN401 - as above
@@ -243,7 +194,7 @@ class Command(TyperCommand):
                 check_output(Path(value))
 
     def get_usage(self, ctx: Any) -> str:  # noqa: ARG002, ANN401 - Typer's signature, its type private
-        """Return the usage line, with the command's current spelling."""
+        """Return the usage line."""
         from glasslog_cli.help_format import format_usage
 
         return format_usage(self.entry, self.params)
@@ -254,15 +205,12 @@ class Command(TyperCommand):
 
         if self.entry.name in SHORT_HELP and {"-h", "--help"}.intersection(ctx.meta.get(TYPED_WORDS, ())) == {"-h"}:
             return SHORT_HELP[self.entry.name]
-        receivers = {key: parameters[0] for key, parameters in self._replaced.items()}
-        declared = {parameter.name: receivers.get(parameter.name, parameter) for parameter in self.params}
         defaults = {name for name, default in self._list_defaults().items() if default.kind != "token_file"}
         return format_command(
             self.entry,
             self.help or self.entry.summary,
             self.get_params(ctx),
-            required={name for name, parameter in declared.items() if parameter.required},
-            from_context={name for name, parameter in declared.items() if parameter.name in defaults},
+            from_context=defaults,
         )
 
     def _list_defaults(self) -> dict[str, Default]:

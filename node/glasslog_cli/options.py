@@ -52,12 +52,14 @@ BeaconInstitute = Annotated[
 POLICY_HELP = "The trust policy: the validators whose signatures you accept."
 LOG_HELP = "The log: a URL, a mirror's folder or a node's data folder."
 
-LogOption = Annotated[str, typer.Option("--log", "--in", metavar="PATH|URL", help=LOG_HELP)]
+LogOption = Annotated[str, typer.Option("--log", metavar="PATH|URL", help=LOG_HELP)]
 PolicyOption = Annotated[Path | None, typer.Option(help=POLICY_HELP)]
 LookedUpIn = Annotated[
     str | None,
     typer.Option(
-        "--in", metavar="PATH|URL", help="The log in which ids, log indices and AUTHOR/NUMBER references are looked up."
+        "--log",
+        metavar="PATH|URL",
+        help="The log in which ids, log indices and AUTHOR/NUMBER references are looked up.",
     ),
 ]
 TrustedIn = Annotated[
@@ -101,14 +103,13 @@ EvidenceOut = Annotated[
 LOCATION_HELP = "A path, hf://ORG/NAME[@REVISION], or a URL such as s3://BUCKET/PREFIX."
 DATASET_LOCATION_HELP = "A path, hf://datasets/ORG/NAME[@REVISION], or a URL such as s3://BUCKET/PREFIX."
 JsonFlag = Annotated[bool, typer.Option("--json", help="Print the result as one JSON object.")]
-# A command with both of these gets one ``--node`` in their place (option_parsing.py).
-OptionalConfig = Annotated[Path | None, typer.Option("--config", help="The node's configuration file.")]
-UrlOption = Annotated[str | None, typer.Option("--url", help="The node's address.")]
-TokenOption = Annotated[Path | None, typer.Option(help="The file with the node's token, if --node is an address.")]
-ConfigOption = Annotated[Path, typer.Option("--node", "--config", help="The node's configuration file.")]
-DryRun = Annotated[
-    bool, typer.Option("--dry-run", "--show-public", help="Print exactly what would become public, and send nothing.")
+NodeLocation = Annotated[
+    str | None,
+    typer.Option("--node", metavar="FILE|URL", help="The node: its configuration file, http://HOST:PORT or unix:PATH."),
 ]
+TokenOption = Annotated[Path | None, typer.Option(help="The file with the node's token, if --node is an address.")]
+ConfigOption = Annotated[Path, typer.Option("--node", metavar="FILE", help="The node's configuration file.")]
+DryRun = Annotated[bool, typer.Option("--dry-run", help="Print exactly what would become public, and send nothing.")]
 AsIs = Annotated[
     bool, typer.Option("--as-is", help="Skip the pre-submission check for secrets and typos. The log is permanent.")
 ]
@@ -123,9 +124,7 @@ OutputOrStdout = Annotated[
 ]
 ApiTokenFile = Annotated[
     Path | None,
-    typer.Option(
-        "--api-token-file", "--interface-token", metavar="FILE", help="For an HTTP address: a file with the API token."
-    ),
+    typer.Option("--api-token-file", metavar="FILE", help="For an HTTP address: a file with the API token."),
 ]
 
 

@@ -25,7 +25,6 @@ NEED_LINUX_OR_MACOS = (
     "node archive",
     "node backup",
     "node check",
-    "node prepare-downgrade",
     "node serve-public",
 )
 

@@ -175,7 +175,7 @@ def seal(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
         ),
     ] = False,
     public: Annotated[
-        bool, typer.Option("--dry-run", "--show-public", help="Print what would become public, and seal nothing.")
+        bool, typer.Option("--dry-run", help="Print what would become public, and seal nothing.")
     ] = False,
     author: Annotated[str, typer.Option(help="With --dry-run: your member name.")] = "author",
     json: JsonFlag = False,

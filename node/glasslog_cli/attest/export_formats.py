@@ -67,7 +67,7 @@ def export(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argument
     log: Annotated[
         str | None,
         typer.Option(
-            "--in",
+            "--log",
             metavar="PATH|URL",
             help="Read the inputs from this log: they are then log indices, ids or AUTHOR/NUMBER.",
         ),

@@ -198,7 +198,6 @@ def diff(
         bool,
         typer.Option(
             "--distances/--no-distances",
-            "--near/--no-near",
             help="Measure the distance between differing tensors, which reads all their values.",
         ),
     ] = True,

@@ -18,7 +18,7 @@ import typer
 from glasslog.ledger.independence import name_jurisdiction
 from glasslog.text.plurals import count_of
 from glasslog.text.sentences import format_log_indices, say
-from glasslog_cli.options import Against, EvidenceOut, JsonFlag, PolicyOption, Trust
+from glasslog_cli.options import Against, EvidenceOut, JsonFlag, LogOption, PolicyOption, Trust
 from glasslog_cli.output import EXIT_UNABLE, print_error, print_json
 from glasslog_cli.verdicts import name_state, print_with_verdict
 from glasslog_host.errors import OperatingError, refuse
@@ -43,9 +43,7 @@ _PLAIN_SECONDS = 5.0  # the interval between progress lines without a terminal
 
 
 def command(  # noqa: PLR0913, PLR0917 - a command's options
-    target: Annotated[
-        str, typer.Argument(metavar="PATH|URL", help="The log: a URL, a mirror's folder or a node's data folder.")
-    ],
+    target: LogOption,
     policy: PolicyOption = None,
     against: Against = None,
     since: Annotated[
@@ -57,7 +55,6 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         bool,
         typer.Option(
             "--claims/--log-only",
-            " /--ledger-only",
             help="Also check the attestations against the custody rules, which test whether their claims are "
             "consistent.",
         ),

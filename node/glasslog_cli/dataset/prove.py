@@ -157,7 +157,7 @@ def prove_record(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an arg
     digest: Digest = None,
     place: Annotated[
         int | None,
-        typer.Option("--position", "--place", help="Prove that the record is at this position, counted from 0."),
+        typer.Option("--position", help="Prove that the record is at this position, counted from 0."),
     ] = None,
     normal: Normal = False,
     any_form: Annotated[

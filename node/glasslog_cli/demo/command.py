@@ -46,7 +46,6 @@ def command(
         bool,
         typer.Option(
             "--distillation",
-            "--taken",
             help="Show a lab detecting that another model was distilled from its outputs, then exit.",
         ),
     ] = False,

@@ -46,8 +46,9 @@ class Format(StrEnum):
 _SUFFIXES = {".html": Format.HTML, ".htm": Format.HTML, ".pdf": Format.PDF, ".json": Format.JSON}
 
 
-_TargetArgument = Annotated[
-    str | None, typer.Argument(metavar="PATH|URL", help="The log: a URL, a mirror's folder or a node's data folder.")
+_LogOption = Annotated[
+    str | None,
+    typer.Option("--log", metavar="PATH|URL", help="The log: a URL, a mirror's folder or a node's data folder."),
 ]
 _PolicySourceOption = Annotated[str | None, typer.Option(metavar="TEXT", help="How you obtained the trust policy.")]
 _FormOption = Annotated[
@@ -80,7 +81,7 @@ _KeyOption = Annotated[
     }
 )
 def command(  # noqa: PLR0913, PLR0917 - Typer passes by name; a report states where every part of it came from
-    target: _TargetArgument = None,
+    target: _LogOption = None,
     policy: PolicyOption = None,
     policy_source: _PolicySourceOption = None,
     against: Against = None,

@@ -96,11 +96,13 @@ _Allowlist = Annotated[
 
 
 def command(  # noqa: PLR0913, PLR0917 - a command's options
-    log: Annotated[str | None, typer.Option("--in", "--url", metavar="PATH|URL", help=LOG_HELP)] = None,
+    log: Annotated[str | None, typer.Option("--log", metavar="PATH|URL", help=LOG_HELP)] = None,
     config: Annotated[
         Path | None,
         typer.Option(
-            metavar="FILE", help="Instead of --log: a node's configuration file, to list that node's own entries."
+            "--node",
+            metavar="FILE",
+            help="Instead of --log: a node's configuration file, to list that node's own entries.",
         ),
     ] = None,
     policy: PolicyOption = None,

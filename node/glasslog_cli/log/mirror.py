@@ -58,7 +58,7 @@ _Copies = Annotated[Path | None, typer.Option(metavar="FILE", help=_COPIES_HELP)
 
 def check(
     copy: Annotated[
-        str, typer.Argument(metavar="COPY", help="The log: a node's or mirror's URL, or a mirror's folder.")
+        str, typer.Option("--log", metavar="PATH|URL", help="The log: a node's or mirror's URL, or a mirror's folder.")
     ],
     policy: PolicyOption = None,
     copies: Annotated[Path | None, typer.Option(metavar="FILE", help=_EXPECTED_COPIES_HELP)] = None,
@@ -151,7 +151,7 @@ def _describe_attesters(statements: Sequence[IndexAttestation]) -> Iterator[str]
 
 def export(
     folder: _Folder,
-    replica: Annotated[str, typer.Option("--from", metavar="REPLICA", help="A node's data folder or backup.")],
+    replica: Annotated[str, typer.Option("--log", "--from", metavar="REPLICA", help="A node's data folder or backup.")],
     policy: _Policy = None,
     site: _Site = False,
     copies: _Copies = None,
@@ -163,7 +163,7 @@ def export(
 
 def sync(
     source: Annotated[
-        str, typer.Argument(metavar="URL|PATH", help="The log: a node's or mirror's URL, or a mirror's folder.")
+        str, typer.Option("--log", metavar="PATH|URL", help="The log: a node's or mirror's URL, or a mirror's folder.")
     ],
     folder: _Folder,
     policy: _Policy = None,

@@ -15,8 +15,8 @@ from glasslog.bundle.builder import export_tlog_proof
 from glasslog.bundle.encoding import PUBLISHER_HEAD, Bundle, PublisherBundle, entry_bundle, is_dated
 from glasslog.encoding.statement import ENVELOPE_TYPE
 from glasslog_api.proof_bundles import make_from_log, make_witnessed_tlog_proof
-from glasslog_cli.node.client import NodeClient, connect, find_policy, locate
-from glasslog_cli.options import JsonFlag, OptionalConfig, TokenOption, UrlOption, location_option
+from glasslog_cli.node.client import NodeClient, connect, find_policy, locate, split_location
+from glasslog_cli.options import JsonFlag, NodeLocation, TokenOption, location_option
 from glasslog_cli.output import print_error, print_json, print_line
 from glasslog_host.contexts import resolve_publisher
 from glasslog_host.errors import OperatingError, RequestError, refuse
@@ -56,10 +56,9 @@ class ProofFormat(Enum):
 def command(  # noqa: PLR0913, PLR0917 - a command's options
     entry: Annotated[str, typer.Argument(metavar="ID", help="A log index, SUBMISSION, or SUBMISSION/POSITION.")],
     output: Annotated[Path, typer.Option("--output", "-o", help="Where to write the bundle.")],
-    config: OptionalConfig = None,
-    url: UrlOption = None,
+    node_location: NodeLocation = None,
     token_file: TokenOption = None,
-    log: Annotated[str | None, typer.Option("--in", metavar="PATH|URL", help=_LOG_HELP)] = None,
+    log: Annotated[str | None, typer.Option("--log", metavar="PATH|URL", help=_LOG_HELP)] = None,
     opening: Annotated[
         Path | None,
         typer.Option(help="The file that reveals a committed entry (its opening), to include in the bundle."),
@@ -85,6 +84,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
 
     The bundle and a trust policy are enough to verify the entry offline.
     """
+    config, url = split_location(node_location)
     entry = _resolve_latest(entry, log, kind, subject)
     submission, _, position = entry.partition("/")
     if entry.isdigit():

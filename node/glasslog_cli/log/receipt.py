@@ -32,7 +32,7 @@ SOURCES_MAX = 256
 
 T = TypeVar("T")
 _ENTRY = "The file of a Signed Statement, its SHA-256, or a log index."
-_FROM = "A validator's address: http://HOST:PORT or unix:PATH."
+_NODE_HELP = "A validator's address: http://HOST:PORT or unix:PATH."
 _OUTPUT = "Write the Signed Statement together with its receipts, as a Transparent Statement."
 
 
@@ -146,7 +146,7 @@ def _read_pause(text: str) -> float:
 
 def command(
     entry: Annotated[str, typer.Argument(metavar="ENTRY", help=_ENTRY)],
-    validators: Annotated[list[str], typer.Option("--from", metavar="ADDRESS", help=_FROM)],
+    validators: Annotated[list[str], typer.Option("--node", metavar="ADDRESS", help=_NODE_HELP)],
     policy: Annotated[Path, typer.Option(help="The trust policy, which lists the validators and the quorum.")],
     keys: Annotated[
         Path | None,

@@ -12,8 +12,8 @@ import typer
 
 from glasslog.gate.rejections_and_waivers import format_query, read_waivers
 from glasslog.text.plurals import count_of
-from glasslog_cli.node.client import NodeClient, connect_to_submit, locate
-from glasslog_cli.options import AsIs, AuthorName, DryRun, JsonFlag, OptionalConfig, TokenOption, UrlOption, Waivers
+from glasslog_cli.node.client import NodeClient, connect_to_submit, locate, split_location
+from glasslog_cli.options import AsIs, AuthorName, DryRun, JsonFlag, NodeLocation, TokenOption, Waivers
 from glasslog_cli.output import print_error, print_json, print_line, print_result
 from glasslog_host.contexts import resolve_publisher
 from glasslog_host.entry_preview import AS_IS_ENDING, describe_item, show_entry
@@ -35,8 +35,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
             "a spool folder; or - for standard input."
         ),
     ],
-    config: OptionalConfig = None,
-    url: UrlOption = None,
+    node_location: NodeLocation = None,
     token_file: TokenOption = None,
     key: Annotated[
         str | None,
@@ -52,6 +51,7 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
     author: AuthorName = None,
 ) -> None:
     """Submit attestations (in-toto statements) to your node, from a file or a spool folder."""
+    config, url = split_location(node_location)
     with as_operating():
         waivers = read_waivers(waive)
     if Path(file).is_dir():

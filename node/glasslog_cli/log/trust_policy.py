@@ -35,8 +35,10 @@ class EarlierEpochs(StrEnum):
 
 
 def update(
-    policy: Annotated[Path, typer.Argument(help="Your current trust policy.")],
-    log: Annotated[str, typer.Argument(metavar="LOG", help="The log: a node's or mirror's URL, or a mirror's folder.")],
+    policy: Annotated[Path, typer.Option(help="Your current trust policy.")],
+    log: Annotated[
+        str, typer.Option(metavar="PATH|URL", help="The log: a node's or mirror's URL, or a mirror's folder.")
+    ],
     output: Annotated[
         Path | None, typer.Option("--output", "-o", help="Write the new policy here instead of replacing yours.")
     ] = None,
@@ -118,7 +120,7 @@ def _describe_transition(step: dict[str, object]) -> str:
     return f"{counts}; {'; '.join(changes) or 'the same validators'}"
 
 
-def show(policy: Annotated[Path, typer.Argument(help="The trust policy's file.")], json: JsonFlag = False) -> None:
+def show(policy: Annotated[Path, typer.Option(help="The trust policy's file.")], json: JsonFlag = False) -> None:
     """Show a trust policy's validators, jurisdictions, key fingerprints, witnesses and quorum."""
     trusted = Policy.parse(read_policy_file(policy))
     bft = select_validators(trusted).bft()
@@ -171,12 +173,10 @@ def show(policy: Annotated[Path, typer.Argument(help="The trust policy's file.")
 
 
 def export_policy(
-    given: Annotated[Path, typer.Argument(metavar="POLICY", help="The trust policy's file.")],
-    log: Annotated[
+    given: Annotated[Path, typer.Option("--policy", help="The trust policy's file.")],
+    validator: Annotated[
         str | None,
         typer.Option(
-            "--validator",
-            "--log",
             metavar="MEMBER",
             help="Keep only this validator's `log` line, as the torchwood tools require.",
         ),

@@ -36,7 +36,7 @@ def feed(
     source: Annotated[
         str | None,
         typer.Option(
-            "--from", metavar="URL|PATH", help="Read checkpoints from this mirror or node instead of your own node."
+            "--log", metavar="URL|PATH", help="Read checkpoints from this mirror or node instead of your own node."
         ),
     ] = None,
     output: Annotated[
@@ -121,7 +121,7 @@ def policy(
 
 def check(
     target: Annotated[
-        str, typer.Argument(metavar="URL|PATH|NOTE", help="The log, or a file with a signed checkpoint.")
+        str, typer.Option("--log", metavar="PATH|URL", help="The log, or a file with a signed checkpoint.")
     ],
     trusted: Annotated[Path, typer.Option("--policy", help="A trust policy that names witnesses.")],
     json: JsonFlag = False,

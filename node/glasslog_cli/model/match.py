@@ -138,7 +138,7 @@ _RebuiltOption = Annotated[
 ]
 _OpenedOption = Annotated[
     list[Path] | None,
-    typer.Option("--revealed", "--opened", metavar="BUNDLE", help="A proof bundle that reveals a sealed fingerprint."),
+    typer.Option("--revealed", metavar="BUNDLE", help="A proof bundle that reveals a sealed fingerprint."),
 ]
 
 

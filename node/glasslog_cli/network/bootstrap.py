@@ -16,17 +16,15 @@ from glasslog.reconfiguration.bootstrap import list_founders
 from glasslog.text.plurals import count_of
 from glasslog_cli.network.review_change import WaiverFlag, count_validators
 from glasslog_cli.network.rules_option import RulesOption, require_newest
-from glasslog_cli.options import ConfigOption, JsonFlag
-from glasslog_cli.output import print_json, print_line, print_lines, print_result
+from glasslog_cli.options import JsonFlag
+from glasslog_cli.output import print_json, print_line, print_lines
 from glasslog_host.errors import OperatingError, as_operating, refuse
 from glasslog_host.files.file_io import write_atomically
 from glasslog_host.files.genesis_file import NetworkGenesis, print_genesis
 from glasslog_host.files.output_files import write_output
 from glasslog_host.keys.checkpoint_keys import open_for_new_keys, parse_token_uri
 from glasslog_host.keys.governance_key import describe_token_key, open_governance
-from glasslog_host.keys.pkcs11_uri import is_uri
 from glasslog_host.shell_commands import format_command
-from glasslog_node.config import load_config
 from glasslog_node.member_cards import (
     BootstrapFiles,
     check_addresses,
@@ -43,7 +41,6 @@ from glasslog_node.operations.bootstrap import (
     create_member,
     create_node,
     make_genesis,
-    move_governance_key,
     sign_genesis,
 )
 
@@ -257,26 +254,6 @@ def _join(node: NewcomerNode, log: str, policy: Path, *, json: bool) -> None:
     print_lines(filter(None, [members.independence.caution]))
     request = ("network", "change", "propose", "--self", f"{name}.card", "-o", f"{name}.candidate")
     print_line(f"Next: {format_command(*request, node=config)}")
-
-
-def move_key(
-    folder: Annotated[
-        Path, typer.Argument(metavar="DIR", help="A new folder for the key. Take it offline afterwards.")
-    ],
-    config: ConfigOption,
-    json: JsonFlag = False,
-) -> None:
-    """Move the governance key out of a node's folder, where testnets of earlier releases stored it."""
-    if is_uri(str(folder)):
-        step = (
-            "give a folder. To use a hardware token, request a new key in the next reconfiguration, with "
-            "`--new-key governance`"
-        )
-        refuse("PKCS11-10", "a key that was stored in a file cannot be moved into a token", step)
-    settings = load_config(config)
-    path = move_governance_key(settings.keys, folder, settings.name)
-    line = f"{path}: the governance key. Take this folder offline; the node does not need it"
-    print_result({"governance": str(path)}, [line], json=json)
 
 
 def _read_genesis(files: list[Path]) -> tuple[BootstrapFiles, NetworkGenesis]:

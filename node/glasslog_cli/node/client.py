@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
 from glasslog.errors import ProtocolError
+from glasslog_host.contexts import ADDRESS_PREFIXES
 from glasslog_host.http.admin_socket import prefers_admin_socket
 from glasslog_host.http.client_errors import (
     NO_ANSWER,
@@ -198,6 +199,15 @@ def _advise(config: Path | None) -> str:
     return f"read its log to see why it stopped, or start it again: {run}"
 
 
+def split_location(location: str | None) -> tuple[Path | None, str | None]:
+    """Return the configuration file and the address in a value of ``--node``. At most one of them is set."""
+    if location is None:
+        return None, None
+    if location.startswith(ADDRESS_PREFIXES):
+        return None, location
+    return Path(location), None
+
+
 def connect(
     config: Path | None, url: str | None, token_file: Path | None, *, write: bool = False, starts: bool = False
 ) -> NodeClient:
@@ -232,12 +242,11 @@ def locate(
     The token in a configuration is read only if ``write`` is set.
 
     Raises:
-        ClientError: CLIENT-03 if the options name no node, or two.
+        ClientError: CLIENT-03 if the options name no node.
         OperatingError: the configuration or the token cannot be read.
     """
-    if (config is None) == (url is None):
-        fact = "no node was given" if url is None else "two nodes were given"
-        raise ClientError("CLIENT-03", fact)
+    if config is None and url is None:
+        raise ClientError("CLIENT-03", "no node was given")
     if config is not None:
         node = ConfiguredNode.read(config)
         url, token_file = node.url, node.token_file if write else None

@@ -13,7 +13,7 @@ from glasslog.encoding.statement import Statement, encode_statement
 from glasslog.scitt.receipt_keys import TYPES, declare, format_keyring, read_attestation, read_receipt_keys
 from glasslog.trust.policy import Policy, select_validators
 from glasslog_cli.node.client import connect_admin
-from glasslog_cli.options import LOG_HELP, ConfigOption, JsonFlag
+from glasslog_cli.options import ConfigOption, JsonFlag, LogOption
 from glasslog_cli.output import print_error, print_json, print_line, print_text
 from glasslog_host.errors import OperatingError, RequestError, refuse
 from glasslog_host.files.output_files import write_output
@@ -77,7 +77,7 @@ def _declare(path: Path, settings: NodeConfig, signers: list[ReceiptSigner]) -> 
 
 
 def collect_receipt_keys(
-    log: Annotated[str, typer.Argument(metavar="LOG", help=LOG_HELP)],
+    log: LogOption,
     policy: Annotated[Path, typer.Option(help="The trust policy.")],
     output: Annotated[Path | None, typer.Option("--output", "-o", help="Write the keys to this file.")] = None,
     json: JsonFlag = False,

@@ -37,7 +37,7 @@ def restore(
     ] = None,
     ledger_only: Annotated[
         bool,
-        typer.Option("--log-only", "--ledger-only", help="Do not restore the unpublished entries of a full backup."),
+        typer.Option("--log-only", help="Do not restore the unpublished entries of a full backup."),
     ] = False,
     witnesses: Annotated[Path | None, typer.Option(metavar="FILE", help=_WITNESSES_HELP)] = None,
     yes: Annotated[bool, typer.Option("--yes", help=_YES_HELP)] = False,

@@ -1,4 +1,4 @@
-"""Run a node or its public read-only server, check a node, and prepare it for a downgrade.
+"""Run a node or its public read-only server, and check a node.
 
 The exit status tells a service manager what to do: 75 means restart, 2 needs an operator (exit-codes.md).
 """
@@ -11,7 +11,6 @@ import signal
 import socket
 import threading
 from collections.abc import Awaitable, Callable
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -20,8 +19,7 @@ import trio
 import typer
 
 from glasslog.codes import list_families
-from glasslog.encoding.statement import encode_statement
-from glasslog_cli.node.client import connect, connect_admin
+from glasslog_cli.node.client import connect
 from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import (
     EXIT_AGAIN,
@@ -38,7 +36,6 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.http.client_errors import ClientError
 from glasslog_host.install_command_hints import read_version
 from glasslog_host.on_demand_node import running_as_service, wait_until_unused
-from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
 from glasslog_node.operations.telemetry import capture_python_errors, configure_logging
 from glasslog_node.repair.fatal_signals import (
@@ -58,6 +55,12 @@ WithParent = Annotated[bool, typer.Option("--with-parent", help="Stop when the p
 ScrubFlag = Annotated[
     bool,
     typer.Option("--scrub", help="Also read the whole store to find damage. A running node repairs what it finds."),
+]
+ServiceConfig = Annotated[
+    Path,
+    typer.Option(
+        "--node", "--config", metavar="FILE", help="The node's configuration file. This option is also called --config."
+    ),
 ]
 OnDemand = Annotated[bool, typer.Option("--on-demand", hidden=True, help="Stop when no command uses the node.")]
 
@@ -86,34 +89,6 @@ _TRANSIENT_CODES = {
     "STORE-05",  # LMDB gives no errno: its commit failed, most often on a full disk
     "STORE-08",  # a process that is still stopping owns the store
 }
-
-
-def prepare_downgrade(config: ConfigOption, json: JsonFlag = False) -> None:
-    """Prepare a validator for running an older release.
-
-    The running node withdraws its declaration that it votes by the clock rule, which older releases do not follow.
-    """
-    from glasslog_host.files.genesis_file import load_genesis
-    from glasslog_node.submission.voting_rules_declaration import withdrawal_of_rules
-
-    settings = load_config(config)
-    member = load_genesis(settings.genesis).member(settings.name)
-    if member.vote_key is None or member.author_key is None:
-        fact = f"{settings.name} is not a validator with an author key, so it has declared no voting rules"
-        step = (
-            "stop the node; if it lost its state, first wait until its status shows a new height: "
-            f"{format_command('node', 'status', node=config)}"
-        )
-        raise OperatingError("CONFIG-21", fact, step)
-    body = encode_statement(withdrawal_of_rules(member.name, member.vote_key, datetime.now(UTC).date().isoformat()))
-    with connect_admin(config) as node:
-        answer = node.submit(body, "application/cbor")
-        node.wait_published(str(answer["submission"]))
-    if json:
-        print_json({"name": settings.name, "submission": answer["submission"]})
-        return
-    print_line(f"{settings.name} has withdrawn its declaration that it votes by the clock rule.")
-    print_line("Next: stop the node and start the older release. This release declares the rule again at every start.")
 
 
 def check(config: ConfigOption, json: JsonFlag = False, scrub: ScrubFlag = False) -> None:
@@ -175,7 +150,7 @@ def _fetch_own_status(config: Path, settings: NodeConfig) -> dict[str, Any] | No
     return status if status.get("name") == settings.name else None
 
 
-def run(config: ConfigOption, with_parent: WithParent = False, on_demand: OnDemand = False) -> None:
+def run(config: ServiceConfig, with_parent: WithParent = False, on_demand: OnDemand = False) -> None:
     """Run a node in the foreground until Ctrl-C or SIGTERM. The network's membership determines its role.
 
     Exit status: 0 stopped, 2 an operator must act, 75 a temporary failure: start it again.

@@ -10,8 +10,8 @@ from typing import Annotated, Any
 import typer
 
 from glasslog.text.durations import format_duration
-from glasslog_cli.node.client import NodeClient, ask_status, connect
-from glasslog_cli.options import ConfigOption, JsonFlag, OptionalConfig, UrlOption
+from glasslog_cli.node.client import NodeClient, ask_status, connect, split_location
+from glasslog_cli.options import ConfigOption, JsonFlag, NodeLocation
 from glasslog_cli.output import print_json, print_line, print_lines
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.http.client_errors import ClientError
@@ -133,8 +133,7 @@ def _beyond_repair(status: dict[str, Any]) -> OperatingError:
 
 
 def command(
-    config: OptionalConfig = None,
-    url: UrlOption = None,
+    node_location: NodeLocation = None,
     why: Annotated[
         bool, typer.Option("--why", help="Explain why nothing is being finalized, or confirm that nothing is wrong.")
     ] = False,
@@ -151,6 +150,7 @@ def command(
     ] = None,
 ) -> None:
     """Show a node's height, log size, disk space and peers, and any problem."""
+    config, url = split_location(node_location)
     _check_waiting(wait_for, wait_while, wait=wait)
     try:
         with connect(config, url, None, starts=why) as node:

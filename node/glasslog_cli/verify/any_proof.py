@@ -97,13 +97,11 @@ def command(  # noqa: PLR0913  one parameter for each option
     ] = None,
     root: Annotated[
         str | None,
-        typer.Option("--root", "--steps-root", metavar="HEX", help="Instead of --statement: the attested Merkle root."),
+        typer.Option(metavar="HEX", help="Instead of --statement: the attested Merkle root."),
     ] = None,
     content: Annotated[
         str | None,
-        location_option(
-            "The content that the proof is about: a tensor, record, text, weights or log entry.", "--content", "--model"
-        ),
+        location_option("The content that the proof is about: a tensor, record, text, weights or log entry."),
     ] = None,
     text_url: Annotated[str | None, typer.Option(help="For an answer about a text: the URL in question.")] = None,
     record_options: _RecordOptions,

@@ -260,7 +260,6 @@ _OpenedOption = Annotated[
     Path,
     typer.Option(
         "--case",
-        "--opened",
         metavar="CASE",
         help="The case file with the revealed secret, from the owner's `glasslog watermark reveal`.",
     ),
@@ -284,7 +283,9 @@ def run_test(  # noqa: PLR0913 - a command's options
     policy: PolicyPath,
     log: Annotated[
         str | None,
-        typer.Option("--in", metavar="PATH|URL", help=f"{LOG_HELP} Without it the number of attempts is not verified."),
+        typer.Option(
+            "--log", metavar="PATH|URL", help=f"{LOG_HELP} Without it the number of attempts is not verified."
+        ),
     ] = None,
     at: Annotated[int | None, typer.Option(metavar="SIZE", help="With --log: use the log as of this size.")] = None,
     pending: Annotated[

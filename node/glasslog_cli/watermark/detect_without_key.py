@@ -134,7 +134,6 @@ def run_keyless_test(  # noqa: PLR0913 - a command's options
         int,
         typer.Option(
             "--attempts",
-            "--tries",
             min=1,
             help="How many groups and suspects you tested in all. The p-value is multiplied by this.",
         ),

@@ -58,7 +58,6 @@ NewSecretOption = Annotated[
     bool,
     typer.Option(
         "--new-secret",
-        "--anew",
         help="Make a new secret even if these options made one before. Each extra secret weakens later tests' "
         "p-values.",
     ),

@@ -40,7 +40,6 @@ _LogOption = Annotated[
     bool,
     typer.Option(
         "--attest",
-        "--log",
         help="Attest the measurement. Only a measurement logged before the secret is revealed counts.",
     ),
 ]
@@ -48,7 +47,6 @@ _WatermarkIdOption = Annotated[
     str | None,
     typer.Option(
         "--watermark",
-        "--coins",
         metavar="ID",
         help="With --attest: the id of the attestation that announced the watermark.",
     ),

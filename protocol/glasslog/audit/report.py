@@ -271,7 +271,7 @@ class Report:
     labels: EpochLabels = field(default_factory=EpochLabels)
     outdated: bool = False
     advice: str | None = None  # the next step, if the trust policy's witnesses do not confirm the log
-    renewal: str = "glasslog log policy update POLICY LOG"
+    renewal: str = "glasslog log policy update --policy POLICY --log LOG"
     is_audited: bool = True  # False if only the checkpoint was verified, and the entries that the index found
 
     @property

@@ -17,11 +17,10 @@ class Code(NamedTuple):
 
 
 class Family(NamedTuple):
-    """The error codes that share a prefix. ``former`` maps each retired code to its replacement."""
+    """The error codes that share a prefix."""
 
     about: str
     codes: Mapping[str, Code]
-    former: Mapping[str, str]
 
 
 @cache
@@ -35,8 +34,7 @@ def list_families() -> Mapping[str, Family]:
 
 
 def _read_family(about: str, fields: Mapping[str, Any]) -> Family:
-    codes = {code: Code(*value) for code, value in fields.items() if isinstance(value, list)}
-    return Family(about, codes, {code: value for code, value in fields.items() if code not in codes})
+    return Family(about, {code: Code(*value) for code, value in fields.items()})
 
 
 def find_next_step(code: str) -> str:

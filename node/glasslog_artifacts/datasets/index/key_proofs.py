@@ -118,7 +118,7 @@ class KeyProver(ABC):
         if not self._is_at(place, self._key_of(digest, blinding)):
             records = count_of(self.roots.total, "record")
             fact = f"this record is not at position {place} of {self._path}, which has {records}"
-            refuse("DATA-26", fact, "give the record's position, from 0, or leave --place out")
+            refuse("DATA-26", fact, "give the record's position, from 0, or leave --position out")
         path = merkle.inclusion_proof(place, self.roots.total, self._subtree)
         opening = None if blinding is None else blinding.open_bucket(digest)
         proof = Placement(opening, self.roots.total, place, self.roots.order_tree, b"".join(path))

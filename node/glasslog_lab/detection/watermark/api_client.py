@@ -227,7 +227,7 @@ def _explain(shown: str, status: int, text: str, response: HttpResponse) -> Oper
     if status in {400, 413, 422, 451} or is_about_request:
         return _RefusedError("COINS-23", f"{shown} rejected the request: {detail}")
     if status in {401, 403}:
-        step = "give the file with an API key that may use this model: --interface-token FILE"
+        step = "give the file with an API key that may use this model: --api-token-file FILE"
         return OperatingError("COINS-23", f"{shown} requires a valid API key: {detail}", step)
     if status not in {408, 409, 425, 429} and status < 500:
         step = "check the URL and the model name; chat models are at …/v1/chat/completions"
