@@ -66,7 +66,7 @@ COMMANDS: Words = {
             ),
             "fingerprint": (
                 "Attest a weight fingerprint, which also matches modified copies.",
-                ".model.match:attest_fingerprint",
+                ".attest.fingerprint:attest_fingerprint",
             ),
             "withdrawal": ("Withdraw an earlier attestation.", ".attest.generated_commands:attest_withdrawal"),
             "audit-report": (
@@ -154,8 +154,8 @@ COMMANDS: Words = {
                 "Match a model against the weight fingerprints in a log.",
                 ".model.match:match_model",
             ),
-            "diff": ("Compare two models tensor by tensor.", ".attest.model:diff"),
-            "prove": ("Prove that a tensor is part of a model.", ".attest.model:prove_tensor"),
+            "diff": ("Compare two models tensor by tensor.", ".model.diff:diff"),
+            "prove": ("Prove that a tensor is part of a model.", ".model.prove:prove_tensor"),
         },
     ),
     "dataset": (
@@ -282,7 +282,7 @@ COMMANDS: Words = {
                     ),
                     "receipt-keys": (
                         "Collect the receipt keys that validators declared in the log.",
-                        ".node.keys:collect_receipt_keys",
+                        ".log.receipt_keys:collect_receipt_keys",
                     ),
                 },
             ),

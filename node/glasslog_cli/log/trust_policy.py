@@ -192,12 +192,12 @@ def export_policy(
     trusted = Policy.parse(read_policy_file(given))
     names = [member.name for member in select_validators(trusted).bft().members]
     addresses = dict([_read_address(text) for text in address or []])
-    for name in (*addresses, *([log] if log is not None else [])):
+    for name in (*addresses, *([validator] if validator is not None else [])):
         if name not in names:
             refuse("TRUST-02", f"{given} has no validator {name!r}", f"name one of {', '.join(names)}")
     written = write_addresses(trusted, addresses)
-    if log is not None:  # for tools that require every listed log to sign
-        written = replace(written, logs=(written.logs[names.index(log)],))
+    if validator is not None:  # for tools that require every listed log to sign
+        written = replace(written, logs=(written.logs[names.index(validator)],))
     print_document(written.format().decode())
 
 

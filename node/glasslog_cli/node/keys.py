@@ -1,4 +1,4 @@
-"""Commands that encrypt a node's keys, manage its receipt key, and collect all validators' receipt keys."""
+"""``glasslog node keys``: encrypt a node's keys, and manage its receipt key."""
 
 from __future__ import annotations
 
@@ -7,21 +7,16 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from glasslog.audit import Listener, Verdict
-from glasslog.audit.listeners import AuditedBlock
-from glasslog.encoding.statement import Statement, encode_statement
-from glasslog.scitt.receipt_keys import TYPES, declare, format_keyring, read_attestation, read_receipt_keys
-from glasslog.trust.policy import Policy, select_validators
+from glasslog.encoding.statement import encode_statement
+from glasslog.scitt.receipt_keys import declare, format_keyring
 from glasslog_cli.node.client import connect_admin
-from glasslog_cli.options import ConfigOption, JsonFlag, LogOption
+from glasslog_cli.options import ConfigOption, JsonFlag
 from glasslog_cli.output import print_error, print_json, print_line, print_text
-from glasslog_host.errors import OperatingError, RequestError, refuse
-from glasslog_host.files.output_files import write_output
+from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.keys.key_files import KeyEncryption, Purpose, check_private_folder, reencrypt_keys
 from glasslog_host.keys.passphrases import FILE_VARIABLE, ask_new_passphrase, read_passphrase
 from glasslog_host.shell_commands import format_command
 from glasslog_node.config import NodeConfig, load_config
-from glasslog_reader.trust_files import read_policy_file
 
 if TYPE_CHECKING:
     from glasslog.scitt.receipt_keys import ReceiptSigner
@@ -74,76 +69,6 @@ def _declare(path: Path, settings: NodeConfig, signers: list[ReceiptSigner]) -> 
             body = encode_statement(declare(signer, origin, settings.name))
             # The idempotency key is the key's id, so repeating the command declares it only once.
             node.submit(body, "application/cbor", f"receipt-{signer.public.kid.hex()[:48]}")
-
-
-def collect_receipt_keys(
-    log: LogOption,
-    policy: Annotated[Path, typer.Option(help="The trust policy.")],
-    output: Annotated[Path | None, typer.Option("--output", "-o", help="Write the keys to this file.")] = None,
-    json: JsonFlag = False,
-) -> None:
-    """Collect the receipt keys that validators declared in a log. This audits the whole log.
-
-    The result is a keys file for `glasslog log receipt` and `glasslog verify`.
-    """
-    from glasslog_cli.audit.command import show_audit_progress
-    from glasslog_reader.log_view import LogView
-
-    declared = ReceiptKeyListener()
-    with LogView(log, policy, progress=show_audit_progress) as view:
-        report = view.audit(declared)
-    if report.verdict is not Verdict.INTACT:
-        fact = f"{log} failed the audit against {policy}, so its keys may be forged or incomplete"
-        raise RequestError("KEY-12", fact, format_command("audit", log=log, policy=policy), status=0)
-    bft = select_validators(Policy.parse(read_policy_file(policy))).bft()
-    names = [member.name for member in bft.members]
-    keys = {
-        name: own_keys
-        for name, own_keys in read_receipt_keys(declared.attestations, bft.origin).items()
-        if name in names
-    }
-    if not keys:
-        raise OperatingError("KEY-11", f"no validator of {policy} declared a receipt key in {log}")
-    text = format_keyring(keys)
-    if output is not None:
-        write_output(output, text)
-    missing = [name for name in names if name not in keys]
-    if json:
-        print_json(
-            {"keys": {name: [key.kid.hex() for key in own_keys] for name, own_keys in keys.items()}, "without": missing}
-        )
-        return
-    if output is None:
-        print_text(text.decode())
-    else:
-        print_line(f"{output}: the keys of {len(keys)} of {len(names)} validators")
-    if missing:
-        print_error(f"these validators have declared no receipt key: {', '.join(missing)}")
-
-
-class ReceiptKeyListener(Listener):
-    """An audit listener that collects the attestations about receipt keys."""
-
-    def __init__(self) -> None:
-        self.attestations: list[tuple[str, Statement]] = []
-
-    def take_block(self, block: AuditedBlock) -> None:
-        """Collect the receipt-key attestations of a block."""
-        if any(kind.encode() in entry for entry in block.entries for kind in TYPES):
-            found = map(read_attestation, block.entries)
-            self.attestations += [
-                attestation
-                for attestation in found
-                if attestation is not None and attestation[1]["predicateType"] in TYPES
-            ]
-
-    def part(self) -> ReceiptKeyListener:
-        """Return an empty listener for another range of the log."""
-        return ReceiptKeyListener()
-
-    def join(self, part: ReceiptKeyListener) -> None:
-        """Append the attestations that another listener collected from the next range of the log."""
-        self.attestations += part.attestations
 
 
 def encrypt_keys(

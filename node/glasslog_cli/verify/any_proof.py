@@ -329,17 +329,17 @@ class _ProofInput:
         return self.policy
 
 
-def _delegate(command: Callable[_P, None], *arguments: _P.args, **options: _P.kwargs) -> None:
-    """Call the command for one type of proof, and turn an invalid proof into exit status 1.
+def _delegate(verifier: Callable[_P, None], *arguments: _P.args, **options: _P.kwargs) -> None:
+    """Call the verifier for one type of proof, and turn an invalid proof into exit status 1.
 
     The caller has already read the other inputs, so their errors are not blamed on the proof.
     """
     if isinstance(arguments[0], Path) and not (
         arguments[0].is_file() or arguments[0].is_dir()
-    ):  # the command reads the file again
+    ):  # the verifier reads the file again
         refuse("FILE-03", f"{arguments[0]} can be read only once", "save it as a file first")
     try:
-        command(*arguments, **options)
+        verifier(*arguments, **options)
     except OperatingError as error:
         if isinstance(error.__cause__, ProtocolError) or error.code in _INVALID_PROOF_CODES:
             raise ProtocolError(error.code, error.fact, error.next_step) from error
@@ -348,23 +348,24 @@ def _delegate(command: Callable[_P, None], *arguments: _P.args, **options: _P.kw
 
 def _verify_tensor(given: _ProofInput) -> None:
     from glasslog_artifacts.weights.model_identity import read_root
-    from glasslog_cli.attest.model import verify_tensor
+    from glasslog_cli.verify.tensor_proof import verify_tensor
 
     given.need(given.statement or given.root, "add --statement with the model's attestation")
-    read_root(given.root, given.statement)
-    _delegate(verify_tensor, given.file, given.root, given.statement, given.content, json=given.json)
+    root = read_root(given.root, given.statement)
+    _delegate(verify_tensor, given.file, root, given.content, json=given.json)
 
 
 def _verify_step(given: _ProofInput) -> None:
     from glasslog_cli.verify.step_proof import read_steps_roots, verify_step
 
     given.need(given.statement or given.root, "add --statement with the run's attestations")
-    read_steps_roots(given.root, given.statement)
-    _delegate(verify_step, given.file, given.root, given.statement, given.content, json=given.json)
+    roots = read_steps_roots(given.root, given.statement)
+    _delegate(verify_step, given.file, roots, given.content, json=given.json)
 
 
 def _verify_record(given: _ProofInput) -> None:
-    from glasslog_cli.dataset.prove import check_attestation, is_exclusion_proof, verify_record
+    from glasslog_cli.dataset.record_query import RecordQuery, read_record
+    from glasslog_cli.verify.record_proof import check_attestation, is_exclusion_proof, verify_record
 
     given.need(given.statement or given.root, "add --statement with the dataset's attestation")
     query, sources = given.record, {"statement": given.statement, "root": given.root}
@@ -372,25 +373,15 @@ def _verify_record(given: _ProofInput) -> None:
     by_text = format_command("verify", given.file, value="TEXT", **sources)
     given.need(files or query.digest or query.value, f"add --content with the record's file, or its text: {by_text}")
 
-    def verify() -> None:
-        _delegate(
-            verify_record,
-            given.file,
-            files,
-            given.statement,
-            given.root,
-            query.kind or "bytes",
-            query.value,
-            query.digest,
-            query.normal,
-            query.normal_field,
-            json=given.json,
-        )
+    def verify(proof: Path) -> None:
+        record = read_record(files, query.kind or "bytes", query.value, query.digest)
+        asked = RecordQuery(record, files, query.normal, tuple(query.normal_field or ()))
+        verify_record(proof, asked, given.statement, given.root, json=given.json)
 
     if given.list_record_options():
         if given.statement is not None:
             check_attestation(given.statement)
-        verify()
+        _delegate(verify, given.file)
         return
     # --content alone does not say how the record was read, and only a valid inclusion proof settles that.
     by_form = format_command("verify", given.file, given.content, "--as", "KIND", **sources)
@@ -398,17 +389,17 @@ def _verify_record(given: _ProofInput) -> None:
     if is_exclusion_proof(given.data):
         given.need(None, step)
     try:
-        verify()
+        _delegate(verify, given.file)
     except ProtocolError:
         given.need(None, step)
 
 
 def _verify_journal(given: _ProofInput) -> None:
-    from glasslog_cli.attest.run import show_journal
+    from glasslog_cli.verify.journal import verify_journals
 
     if not given.json and given.file.is_dir():
         print_line(f"{given.file} is a folder of run journals. No model is verified.")
-    _delegate(show_journal, given.file, json=given.json, step=[*given.step])
+    _delegate(verify_journals, given.file, given.step, json=given.json)
 
 
 def _verify_answer(given: _ProofInput) -> None:

@@ -5,11 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING
 
-import typer
-
-from glasslog_cli.options import JsonFlag, location_option
 from glasslog_cli.output import print_result
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import read_small
@@ -19,22 +16,13 @@ if TYPE_CHECKING:
     from glasslog.custody import Record, StepProof
 
 
-def verify_step(
-    proof: Annotated[Path, typer.Argument(help="The proof that `attest model --step-proof` wrote.")],
-    steps_root: Annotated[
-        str | None, typer.Option(help="The segment's Merkle root over its steps, in hexadecimal.")
-    ] = None,
-    statement: Annotated[Path | None, typer.Option(help="The run's attestations, as written by `attest run`.")] = None,
-    model: Annotated[str | None, location_option("Weights to compare with the step's recorded state.")] = None,
-    json: JsonFlag = False,
-) -> None:
+def verify_step(proof: Path, roots: Sequence[bytes], model: str | None, *, json: bool) -> None:
     """Verify offline that a run recorded a step, and optionally that given weights are its result."""
     from glasslog.custody import StepProof
     from glasslog.custody import verify_step as verify
     from glasslog.custody.hash_chain import PROOF_BYTES_MAX
     from glasslog.errors import ProtocolError
 
-    roots = read_steps_roots(steps_root, statement)
     try:
         read = StepProof.decode(read_small(proof, PROOF_BYTES_MAX))
         record = _verify_any(verify, read, roots)
@@ -101,7 +89,7 @@ def _check_model(model: str, proof: StepProof, params: bytes | None) -> str:
 
     if params is None:
         fact = "the proved record has no weight commitment, so no weights can be compared with it"
-        refuse("STEP-14", fact, "leave out --model, or ask for the proof of a step whose weights were hashed")
+        refuse("STEP-14", fact, "leave out --content, or ask for the proof of a step whose weights were hashed")
     location = resolve(model, weights_only=True)
     if not is_state(measure(location, digests=["tensors"], follow=True), proof.ties, params):
         refuse("STEP-14", f"{quote(location.text)} differs from the weights that the run recorded after this step")

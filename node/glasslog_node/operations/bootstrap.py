@@ -24,7 +24,7 @@ from glasslog.reconfiguration.validation import check_governed, list_new_keys
 from glasslog.rule_versions import NEWEST
 from glasslog.trust.policy import Policy, make_policy, select_validators, write_addresses
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.files.file_io import destroy, make_private_folder, write_atomically, write_private
+from glasslog_host.files.file_io import write_atomically, write_private
 from glasslog_host.files.genesis_file import NetworkGenesis, found_network, print_genesis
 from glasslog_host.keys.checkpoint_keys import NewTokenKeys
 from glasslog_host.keys.governance_approval import has_approved, sign_approval
@@ -32,7 +32,6 @@ from glasslog_host.keys.governance_key import Governance
 from glasslog_host.keys.key_files import (
     Purpose,
     SecretKey,
-    check_private_folder,
     create_key,
     key_path,
     read_key,
@@ -513,24 +512,6 @@ def _listen_everywhere(address: str | None) -> str:
     """Return the wildcard listen address for the port of ``address``."""
     host, port = split_address(address) if address is not None else ("", PORT)
     return f"[::]:{port}" if ":" in host else f"0.0.0.0:{port}"
-
-
-def move_governance_key(keys: Path, target: Path, owner: str) -> Path:
-    """Move a governance key and its approval records out of a node's folder; return the key's new path.
-
-    Files are moved unchanged, so an encrypted key stays encrypted. Running this again completes an interrupted move.
-
-    Raises:
-        OperatingError: FILE-01 no key, KEY-nn it is unusable, FILE-10 the target exists, FILE-08 not writable.
-    """
-    source = key_path(keys, Purpose.GOVERNANCE)
-    read_key(keys, Purpose.GOVERNANCE, owner)
-    make_private_folder(target)
-    check_private_folder(target)
-    for path in (*sorted(keys.glob("approved-*")), source):
-        _copy_private(path, target / path.name)
-    destroy(source)
-    return key_path(target, Purpose.GOVERNANCE)
 
 
 def _copy_private(source: Path, path: Path) -> None:

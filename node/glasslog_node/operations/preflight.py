@@ -26,7 +26,7 @@ from glasslog_host.files.genesis_file import NetworkGenesis, load_genesis
 from glasslog_host.keys.key_files import Purpose, key_path
 from glasslog_host.native_extension import describe_native_extension, has_native_extension
 from glasslog_host.node_address import UNIX_PREFIX, split_address
-from glasslog_host.shell_commands import format_command
+from glasslog_host.shell_commands import format_command, join_words
 from glasslog_node.api.app import open_listener
 from glasslog_node.api.token_store import load_tokens
 from glasslog_node.config import NodeConfig
@@ -88,7 +88,7 @@ async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] |
             yield finding
         if config.checkpoint_keys is not None and keys.code is None:
             yield await _check_checkpoint_keys(config, member, network)
-    yield _run_check("governance key", partial(_check_governance_key, path, config))
+    yield _run_check("governance key", partial(_check_governance_key, config))
     yield _run_check("token", partial(_check_token, config))
     if config.explorer.copies is not None:
         yield _run_check("copies", partial(_check_copies, Path(config.explorer.copies)))
@@ -174,10 +174,15 @@ def _list_key_digests(config: NodeConfig, member: Member) -> Iterator[CheckResul
         yield CheckResult("receipt key", f"sha256:{signer.public.kid.hex()}")
 
 
-def _check_governance_key(path: Path, config: NodeConfig) -> str:
-    if key_path(config.keys, Purpose.GOVERNANCE).exists():
-        step = format_command("node", "keys", "move-governance", Path(f"{config.name}.governance"), node=path)
-        refuse("KEY-13", f"it is stored in {config.keys}, on the node's machine", f"take it offline: {step}")
+def _check_governance_key(config: NodeConfig) -> str:
+    key = key_path(config.keys, Purpose.GOVERNANCE)
+    if key.exists():
+        folder = f"{config.name}.governance"
+        approvals = sorted(config.keys.glob("approved-*"))  # they keep the key from approving two rival changes
+        create = join_words(["mkdir", "-m", "700", folder])
+        move = join_words(["mv", *map(str, approvals), str(key), folder])
+        step = f"move it to a new folder, and take that folder offline: {create} && {move}"
+        refuse("KEY-13", f"it is stored in {config.keys}, on the node's machine", step)
     return "not stored with the node's keys"
 
 

@@ -1,7 +1,7 @@
 """Declare in the log, once, which voting rules this validator follows (specs/protocol/times.md, O5).
 
-The log itself is searched for an existing declaration, because the store may have been lost, and because an operator
-withdraws the declaration before a downgrade.
+The log itself is searched for an existing declaration, because the store may have been lost, and because the log may have
+a withdrawal of the declaration.
 """
 
 from __future__ import annotations
@@ -12,13 +12,10 @@ from hashlib import sha256
 import structlog
 import trio
 
-from glasslog.encoding.statement import Statement, encode_statement
+from glasslog.encoding.statement import encode_statement
 from glasslog.ledger.clock_rule import ClockRuleTracker
 from glasslog.ledger.timestamps import read_clock_declaration
-from glasslog.predicates.base import Subject
-from glasslog.predicates.field_types import STATEMENT, Resource
 from glasslog.predicates.network_members import state_rules
-from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_host.errors import RequestError
 from glasslog_node.submission.request_body_parser import batch_of
 from glasslog_node.submission.service import Author
@@ -60,13 +57,6 @@ async def declare_rules(name: str, vote_key: bytes, author: Author, store: Store
         if not receipt.repeated:
             log.info("submitted this validator's rules declaration", submission=key)
         return
-
-
-def withdrawal_of_rules(name: str, vote_key: bytes, day: str) -> Statement:
-    """Return an attestation that withdraws a validator's voting-rules declaration from ``day`` on, for a downgrade."""
-    digests = {STATEMENT: sha256(encode_statement(state_rules(name, vote_key))).digest()}
-    withdrawal = Withdrawal(target=Resource(digest=digests), reason="other", since=day)
-    return withdrawal.statement(Subject(name, digests))
 
 
 async def _wait_for_own_entries(name: str, store: Store, index: SearchIndex) -> None:
