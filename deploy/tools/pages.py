@@ -79,17 +79,12 @@ def _render_schemas() -> dict[str, str]:
 
 
 def _render_errors() -> str:
-    """Return the page of error codes, by family, followed by the codes of earlier releases."""
-    parts, former = [ERRORS_HEAD], dict[str, str]()
+    """Return the page of error codes, by family."""
+    parts = [ERRORS_HEAD]
     for name, family in list_all().items():
-        former |= family.former
-        if family.codes:
-            rows = [(code, escape(entry.meaning), escape(entry.next_step)) for code, entry in family.codes.items()]
-            about = f"{family.about[:1].upper()}{family.about[1:]}.\n\n" if family.about else ""
-            parts.append(f"## {name}\n\n{about}{write_table(('code', 'what it means', 'what to do next'), rows)}")
-    if former:
-        table = write_table(("code", "replaced by"), sorted(former.items()))
-        parts.append(f"## Former codes\n\nEarlier releases reported these codes.\n\n{table}")
+        rows = [(code, escape(entry.meaning), escape(entry.next_step)) for code, entry in family.codes.items()]
+        about = f"{family.about[:1].upper()}{family.about[1:]}.\n\n" if family.about else ""
+        parts.append(f"## {name}\n\n{about}{write_table(('code', 'what it means', 'what to do next'), rows)}")
     return "\n".join(parts)
 
 

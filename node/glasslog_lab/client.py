@@ -55,7 +55,6 @@ if TYPE_CHECKING:
 __all__ = [
     "PATIENCE_SECONDS",
     "POLL_SECONDS",
-    "ArtifactError",
     "Client",
     "ClientError",
     "Combiner",
@@ -67,7 +66,6 @@ __all__ = [
     "Submitted",
 ]
 
-ArtifactError = OperatingError  # the name in 0.1.0, which programs import from here
 
 PATIENCE_SECONDS = 5.0
 POLL_SECONDS = 30

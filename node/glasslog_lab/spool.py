@@ -53,8 +53,6 @@ from glasslog_lab.submission.spool_files import (
 from glasslog_lab.submission.spool_imports import Imports
 from glasslog_lab.submission.spool_refusals import list_refusals, set_aside
 
-ArtifactError = OperatingError  # the name in 0.1.0, which programs import from here
-
 FILE_BYTES_MAX = spool_files.FILE_BYTES_MAX
 BATCH_BYTES_MAX = 1 << 20
 BATCH_STATEMENTS_MAX = 1_000

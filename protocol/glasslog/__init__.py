@@ -30,7 +30,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from glasslog._moved_modules import keep_old_paths
 from glasslog.lazy_exports import export_lazily
 
 if TYPE_CHECKING:
@@ -73,8 +72,6 @@ __all__ = [
     "verify",
     "withdraw",
 ]
-
-keep_old_paths()
 
 if not TYPE_CHECKING:  # type checkers use the imports above, and so still report a misspelt name
     __getattr__ = export_lazily(

@@ -8,16 +8,12 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from importlib import import_module
 
-from glasslog._moved_modules import CURRENT_PATHS
-
 
 def export_lazily(package: str, names_by_module: Mapping[str, Sequence[str]]) -> Callable[[str], object]:
     """Return the ``__getattr__`` function for a package that exports these names."""
     modules = {name: module for module, names in names_by_module.items() for name in names}
 
     def find_export(name: str) -> object:
-        if f"{package}.{name}" in CURRENT_PATHS:  # a submodule was an attribute as soon as any code had imported it
-            return import_module(f"{package}.{name}")
         if name not in modules:
             raise AttributeError(f"module {package!r} has no attribute {name!r}")
         return getattr(import_module(modules[name]), name)

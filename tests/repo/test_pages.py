@@ -62,13 +62,8 @@ def test_every_promised_module_is_documented_under_its_current_name() -> None:
 def test_every_code_has_its_row(written: dict[str, str]) -> None:
     listed = re.findall(r"^\| ([A-Z0-9]+-\d+) \|", written["reference/errors.md"], re.MULTILINE)
     assert len(listed) == len(set(listed))
-    known = {code for family in list_families().values() for code in (*family.codes, *family.former)}
+    known = {code for family in list_families().values() for code in family.codes}
     assert known <= set(listed)
-
-
-def test_every_former_code_leads_to_one_of_today() -> None:
-    families = list_families().values()
-    assert {now for one in families for now in one.former.values()} <= {code for one in families for code in one.codes}
 
 
 def test_every_code_that_is_raised_is_explained(written: dict[str, str]) -> None:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 import typer
 
-from glasslog_cli.model.match import require_numpy
+from glasslog_cli.attest.fingerprint import require_numpy
 from glasslog_cli.options import JsonFlag, location_option
 from glasslog_cli.output import print_error, print_json, print_line, print_lines
 from glasslog_host.files.temporary_files import temporary_folder

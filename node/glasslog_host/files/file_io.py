@@ -11,7 +11,7 @@ import stat
 import sys
 import time
 from collections.abc import Iterable
-from contextlib import AbstractContextManager, suppress
+from contextlib import suppress
 from hashlib import file_digest
 from io import BufferedReader
 from pathlib import Path
@@ -257,17 +257,3 @@ def read_into(descriptor: int, target: memoryview, offset: int) -> int:
     data = read_at(descriptor, len(target), offset)
     target[: len(data)] = data
     return len(data)
-
-
-def hold_lock(path: Path, *, wait: bool) -> AbstractContextManager[None]:
-    """Call ``locks.hold_lock``, which earlier releases had in this module."""
-    from glasslog_host.files import locks
-
-    return locks.hold_lock(path, wait=wait)
-
-
-def is_held(path: Path) -> bool:
-    """Call ``locks.is_held``, which earlier releases had in this module."""
-    from glasslog_host.files import locks
-
-    return locks.is_held(path)

@@ -35,7 +35,6 @@ from glasslog_host.keys.key_files import (
     create_key,
     key_path,
     read_key,
-    read_private_file,
 )
 from glasslog_host.keys.membership_requests import KEYS_OF_ROLE, MEMBER_KEYS, list_folders, read_owner, signing_key
 from glasslog_host.node_address import split_address
@@ -512,10 +511,3 @@ def _listen_everywhere(address: str | None) -> str:
     """Return the wildcard listen address for the port of ``address``."""
     host, port = split_address(address) if address is not None else ("", PORT)
     return f"[::]:{port}" if ":" in host else f"0.0.0.0:{port}"
-
-
-def _copy_private(source: Path, path: Path) -> None:
-    text = read_private_file(source)
-    if path.exists() and not path.samefile(source) and read_private_file(path) == text:
-        return
-    write_private(path, text.encode("ascii"))

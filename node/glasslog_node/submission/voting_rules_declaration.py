@@ -1,7 +1,7 @@
 """Declare in the log, once, which voting rules this validator follows (specs/protocol/times.md, O5).
 
-The log itself is searched for an existing declaration, because the store may have been lost, and because the log may have
-a withdrawal of the declaration.
+The log itself is searched for an existing declaration, because the store may have been lost, and because the
+declaration may have been withdrawn.
 """
 
 from __future__ import annotations

@@ -2,7 +2,3 @@
 
 The docstring of ``glasslog.consensus`` follows an attestation from its submission into the store.
 """
-
-from glasslog._moved_modules import keep_old_names
-
-keep_old_names(__name__)

@@ -44,7 +44,6 @@ class LeafKind(IntEnum):
     STATEMENT = 0
     SEALED = 1
     ENDING = 2
-    SEAL = ENDING  # its name in 0.1.0; programs get this enumeration from the light client's results
     HEADER = 3
     GENESIS = 4
     MEMBERSHIP = 5

@@ -1,1 +1,0 @@
-"""Import paths of release 0.2.0, kept for compatibility. New code uses ``glasslog_lab.watermark``."""
