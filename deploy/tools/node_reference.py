@@ -24,7 +24,7 @@ A node's settings are the keys of its TOML configuration file, usually `config.t
 - The node reads the file once, at start-up, so restart it after a change.
   Only [tokens](../guides/operators/keys.md) are read again, and `checkpoint_keys` for a reconfiguration.
 - It reports all errors in the file together, each with its key. An unknown key is an error.
-- A host name may end in a dot or have an underscore. Release 0.7.0 rejects such a name, also on a card.
+- A host name may end in a dot or have an underscore.
 - Relative paths are relative to the file, and times are in milliseconds.
 - A member's role, such as validator, comes from the network's membership and is not a setting.
 

@@ -291,7 +291,7 @@ COMMANDS: Words = {
     "node": (
         "Run and repair a node.",
         {
-            "init": ("Write a new node's configuration, token and trust policy.", ".network.bootstrap:init"),
+            "init": ("Write a new node's configuration, token and trust policy.", ".node.init:init"),
             "check": ("Check keys, ports, clock, disk and peers.", ".node.run_and_check:check"),
             "run": ("Run a node in the foreground.", ".node.run_and_check:run"),
             "status": ("Show a node's state, and why it is not finalizing.", ".node.status:command"),
@@ -340,15 +340,15 @@ COMMANDS: Words = {
                 {
                     "new": (
                         "Create a member's keys, and a card to send to the other members.",
-                        ".network.bootstrap:new_member",
+                        ".network.member:new_member",
                     ),
                 },
             ),
             "genesis": (
                 "Bootstrap a network with other members.",
                 {
-                    "create": ("Create the genesis from all members' cards.", ".network.bootstrap:create_genesis"),
-                    "sign": ("Sign the genesis as a founder, offline.", ".network.bootstrap:sign_as_founder"),
+                    "create": ("Create the genesis from all members' cards.", ".network.genesis:create_genesis"),
+                    "sign": ("Sign the genesis as a founder, offline.", ".network.genesis:sign_as_founder"),
                 },
             ),
             "change": (

@@ -10,7 +10,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from explorer.mirrors import write_mirror
-from glasslog.claims.verdict.release_status import list_confirming, release_status
+from glasslog.claims.verdict.pin_checks import list_confirming
+from glasslog.claims.verdict.release_status import release_status
 from glasslog_reader.log_view import open_lookup
 from glasslog_reader.verdict_claims import VerdictStore
 from verdict import readers

@@ -1,4 +1,4 @@
-"""Cite a publisher's attestation by its envelope, so that verifiers that know no publishers can follow it (PB10)."""
+"""Cite a publisher's attestation by its envelope, because anybody can log a copy of its content (PB10)."""
 
 from __future__ import annotations
 
@@ -8,33 +8,24 @@ from dataclasses import replace
 from pathlib import Path
 
 from glasslog.claims.index.typed_attestation import digest_of, list_mentions, read_entry
-from glasslog.claims.index.weights_attribution import Basis
-from glasslog.claims.lineage.lineage import Derivation, Lineage, follow
-from glasslog.claims.lineage.lineage_parts import PartKind
 from glasslog.encoding.statement import Statement
 from glasslog.errors import ProtocolError
-from glasslog.predicates.base import Subject, list_subjects, statement_id
+from glasslog.predicates.base import list_subjects, statement_id
 from glasslog.predicates.examiner_results import Replay
-from glasslog.predicates.field_types import HEAD, STATEMENT, TENSORS, Commitment, Resource
-from glasslog.predicates.model import Model, pin_base
+from glasslog.predicates.field_types import HEAD, STATEMENT, Commitment, Resource
 from glasslog.predicates.registry import read_statement
-from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun, TrainingSegment
-from glasslog.publishers.statements import RESTATED_FORMAT, sponsor_of
+from glasslog.publishers.statements import sponsor_of
 from glasslog.search_index.search_keys import Role
 from glasslog_api.arguments import OnNote
 from glasslog_host.contexts import ADDRESS_PREFIXES, URL_PREFIXES, resolve_log, resolve_node, resolve_policy
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.node_address import read_config
 from glasslog_lab.client import Client
-from glasslog_reader.lineage_rules_precheck import make_pending_claims
 from glasslog_reader.log_view import open_lookup
 from glasslog_reader.lookup import Entry, Lookup
 from glasslog_reader.searching.log_entry import select
 from glasslog_reader.searching.query import Query
-
-RESTATED_MAX = 64
-_RESTATES = "Repeats the origin that the cited publishers declare, for verifiers that know no publishers."
 
 
 def identify(node: str) -> tuple[str, bytes | None]:
@@ -142,25 +133,23 @@ def cite_replayed(statement: Statement, node: str | None, publisher: str | None,
     return replace(replay, sampled=sampled).statement(*list_subjects(statement))
 
 
-def check_references(statements: Sequence[Statement], node: str, on_note: OnNote) -> list[Statement]:
-    """Check attestations' references before they go to a node, and return what a member must attest beside them.
+def check_references(statements: Sequence[Statement], node: str) -> None:
+    """Check attestations' references before they go to a node.
 
     An unreadable log stops nothing: ``list_warnings`` reports it.
 
     Raises:
         OperatingError: ATTEST-05, a reference reaches another publisher's attestation only by its inner ID or a head.
     """
-    hidden, restated = list[Entry](), list[Statement]()
+    hidden = list[Entry]()
     with suppress(OperatingError, ProtocolError):
         if wanted := _list_cited(statements):
             with open_own_log(node) as opened:
                 hidden = _find_hidden(wanted, *opened, node)
-                restated = [] if hidden else restate_bases(statements, *opened, on_note)
     if hidden:
         fact = f"a reference names an attestation that only a publisher has logged: {list_places(hidden)}"
         step = "cite it by that log index, which names its envelope; or, if it is your own, submit it first with --wait"
         refuse("ATTEST-05", fact, step)
-    return restated
 
 
 def _list_cited(statements: Sequence[Statement]) -> set[bytes]:
@@ -184,77 +173,6 @@ def _find_hidden(wanted: set[bytes], lookup: Lookup, author: str, node: str) -> 
                 if client.state(digest.hex(), 0) is None:  # else the user's own copy is about to be published
                     return entries
     return []
-
-
-def restate_bases(statements: Sequence[Statement], lookup: Lookup, author: str, on_note: OnNote) -> list[Statement]:
-    """Return, for each model or release of a member, an attestation of the ancestors that only envelopes declare.
-
-    It is about the weights that the member attests anyway, so the member claims no others. Current readers ignore it.
-    """
-    works = {
-        root: predicate
-        for statement in statements
-        if isinstance(predicate := read_statement(statement), Model | Release)
-        and getattr(predicate, "format", "") != "memory"  # a run's initial weights
-        and (root := digest_of(list_subjects(statement)[0], TENSORS)) is not None
-    }
-    if not works or sponsor_of(author) is not None:
-        return []
-    own, restated = make_pending_claims(statements, author, lookup).effective().by(author), list[Statement]()
-    for root, predicate in works.items():
-        lineage = follow(own, root)
-        if bases := _list_hidden_bases(lineage):
-            first = lineage.models[root][0]
-            known = first.predicate
-            model = Model(
-                name=known.name,
-                version=known.version,
-                format=RESTATED_FORMAT,
-                content_root=known.content_root,
-                tensors=known.tensors,
-                parameters=known.parameters,
-                base_model=bases[:RESTATED_MAX],
-                license=known.license if first.author == author else predicate.license,
-                description=_RESTATES,
-            )
-            restated.append(model.statement(Subject(known.name, {TENSORS: root})))
-            on_note("One more attestation repeats the origin that publishers declare, for glasslog 0.2.0 and earlier.")
-    return restated
-
-
-def _list_hidden_bases(lineage: Lineage) -> tuple[Resource, ...]:
-    """Return the models above a root that only envelopes lead to, or else the envelope of a publisher's own weights."""
-    visible, models = _reach(lineage, members_only=True), lineage.models.get(lineage.root)
-    hidden = [edge for source, edge in _reach(lineage, members_only=False).items() if source not in visible]
-    if not hidden or not models:
-        return ()
-    bases = tuple(_cite(edge) for edge in hidden if lineage.nodes[edge.source].kind is PartKind.MODEL)
-    if bases or visible or models[0].envelope is None:
-        return bases
-    return (Resource(digest={STATEMENT: models[0].envelope}),)  # the publisher trained them from scratch
-
-
-def _reach(lineage: Lineage, *, members_only: bool) -> dict[bytes, Derivation]:
-    """Return the models and runs above a lineage's root, nearest first, each with the edge that leads to it."""
-    found: dict[bytes, Derivation] = {}
-    reached = [lineage.root]
-    for digest in reached:  # grows during the loop
-        for edge in lineage.edges:
-            is_new = edge.target == digest and edge.source != lineage.root and edge.source not in found
-            source = lineage.nodes[edge.source]  # a member's reference shows a base, but not a publisher's run
-            is_hidden = sponsor_of(edge.author) or (source.kind is PartKind.RUN and sponsor_of(source.author))
-            if is_new and not (members_only and is_hidden) and source.kind is not PartKind.DATASET:
-                found[edge.source] = edge
-                reached.append(edge.source)
-    return found
-
-
-def _cite(edge: Derivation) -> Resource:
-    """Return a reference to an edge's source that binds the same author as the edge does."""
-    reference = Resource(digest={TENSORS: edge.source}) if edge.pin is None else pin_base(*edge.pin)
-    if edge.attestation is None or edge.basis not in (Basis.ID, Basis.OWN):
-        return reference
-    return add_id(reference, edge.attestation.envelope or edge.attestation.id)
 
 
 def add_id(reference: Resource, identifier: bytes) -> Resource:

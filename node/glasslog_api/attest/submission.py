@@ -17,7 +17,6 @@ from glasslog.encoding.statement import Statement, encode_statement, to_json
 from glasslog.errors import ProtocolError
 from glasslog.gate.rejections_and_waivers import Waive, read_waivers
 from glasslog.predicates.field_types import STATEMENT
-from glasslog_api.arguments import OnNote
 from glasslog_api.attest.attestation_lookup import LookupSources
 from glasslog_host.contexts import resolve_node
 from glasslog_host.errors import OperatingError, as_operating, refuse
@@ -119,17 +118,17 @@ def _check_against_log(
         return precheck(statements, author, lookup), lookup.size
 
 
-def check_citations(statements: Sequence[Statement], node: str | None, on_note: OnNote) -> list[Statement]:
-    """Check references to publishers' attestations, and return what to submit to ``node`` beside these (PB10).
+def check_citations(statements: Sequence[Statement], node: str | None) -> None:
+    """Check references to publishers' attestations before they go to ``node`` (PB10).
 
     Raises:
         OperatingError: ATTEST-05.
     """
     if node is None:
-        return []
+        return
     from glasslog_api.attest.publisher_references import check_references
 
-    return check_references(statements, node, on_note)
+    check_references(statements, node)
 
 
 def _describe(problem: Problem, size: int | None, statements: Sequence[Statement], node: str | None) -> str:
@@ -241,11 +240,9 @@ class Submitter:
             return None
         from glasslog_lab.client import Client
 
-        restated = check_citations([statement], places.node, places.on_note)
+        check_citations([statement], places.node)
         for warning in list_warnings([statement], places.node):
             places.on_note(warning)
         with Client(places.node, token_file=places.token_file, spool=places.spool) as client:
             (receipt,) = client.submit([statement], wait=self.wait, as_is=self.as_is, waive=self.waive)
-            if restated:
-                client.submit(restated, wait=self.wait, as_is=self.as_is, waive=self.waive)
         return receipt

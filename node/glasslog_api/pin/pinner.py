@@ -16,7 +16,8 @@ from glasslog.claims.index.typed_attestation import Claim, digest_of
 from glasslog.claims.index.withdrawals import identify_weights, list_lasting_causes
 from glasslog.claims.verdict.ancestor_licences import list_ancestors
 from glasslog.claims.verdict.objections import Level
-from glasslog.claims.verdict.release_status import list_confirming, release_status
+from glasslog.claims.verdict.pin_checks import list_confirming
+from glasslog.claims.verdict.release_status import release_status
 from glasslog.encoding.statement import encode_statement, to_json
 from glasslog.gate.submission_check import GATE
 from glasslog.predicates.base import statement_id

@@ -24,7 +24,7 @@ from glasslog_api.arguments import (
 )
 from glasslog_api.attest.attestation_lookup import is_id
 from glasslog_api.attest.logged_runs import find_logged_run
-from glasslog_api.attest.publisher_references import add_author, restate_bases
+from glasslog_api.attest.publisher_references import add_author
 from glasslog_api.attest.submission import NOT_SENT, refuse_contradictions
 from glasslog_api.parts import runs
 from glasslog_api.parts.model_cards import cite_hub_base
@@ -313,8 +313,6 @@ def _assemble(
         plan.add_evaluation(result, dataset, request.harness)
     plan.add_release()
     plan.statements[:0] = inputs.datasets
-    if own.lookup is not None and plan.cites_base:
-        plan.statements[-1:-1] = restate_bases(plan.statements, own.lookup, own.author, plan.on_note)
     planned = compare_with_log(plan.statements, own)
     plan.check_is_corrected(any(item.logged is None and not item.retracted for item in planned[:-1]))
     problems, unasked = _check([item for item in planned if item.logged is None], own, request, tolerated)

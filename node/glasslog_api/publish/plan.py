@@ -21,7 +21,6 @@ from glasslog.predicates.base import Subject, list_subjects, statement_id
 from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.field_types import HEAD, RECORDS, STATEMENT, TENSORS, Resource
 from glasslog.predicates.model import Model, read_pin
-from glasslog.predicates.registry import read_statement
 from glasslog.predicates.release import Release
 from glasslog.predicates.training import TrainingRun
 from glasslog_api.arguments import OnNote
@@ -113,15 +112,6 @@ class ReleasePlan:
             self.history,
             self.node_options,
         )
-
-    @property
-    def cites_base(self) -> bool:
-        """Whether a planned model or run cites an attestation of its base."""
-        types = (*Model.type_uris(), *TrainingRun.type_uris())
-        found = [read_statement(statement) for statement in self.statements if statement["predicateType"] in types]
-        bases = [base for model in found if isinstance(model, Model) for base in model.base_model]
-        parents = [run.parent for run in found if isinstance(run, TrainingRun)]
-        return any(digest_of(base, STATEMENT) for base in (*bases, *parents))
 
     def check_version(self, description: str | None) -> None:
         """Refuse to publish a version that was withdrawn, or that is already released with other files or metadata.

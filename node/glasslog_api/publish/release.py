@@ -17,7 +17,6 @@ from glasslog.predicates.evaluation import Evaluation
 from glasslog.predicates.model import Model
 from glasslog.predicates.registry import read_statement
 from glasslog.predicates.release import Release
-from glasslog.publishers.statements import RESTATED_FORMAT
 from glasslog_api.arguments import (
     Ask,
     NoteCollector,
@@ -69,8 +68,7 @@ class PublishedAttestation:
     """One attestation of a publication.
 
     Attributes:
-        kind: ``dataset``, ``model``, ``run``, ``segment``, ``fingerprint``, ``evaluation`` or ``release``;
-            ``restated`` repeats a publisher's lineage for older verifiers.
+        kind: ``dataset``, ``model``, ``run``, ``segment``, ``fingerprint``, ``evaluation`` or ``release``.
         title: What it is about.
         id: Its id, in hexadecimal.
         log_index: Where it is in the log; None if a dry run would send it.
@@ -365,7 +363,7 @@ def _describe(planned: PlannedAttestation, *, is_new: bool) -> PublishedAttestat
     assert predicate is not None, "publish makes only attestations of its own types"
     kind = _KINDS.get(predicate.NAME, predicate.NAME)
     if isinstance(predicate, Model):
-        kind, title = RESTATED_FORMAT if predicate.format == RESTATED_FORMAT else kind, predicate.name
+        title = predicate.name
     elif isinstance(predicate, Evaluation):
         title = describe_evaluation(predicate)
     elif isinstance(predicate, Release):

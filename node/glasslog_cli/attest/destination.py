@@ -155,18 +155,18 @@ def emit(
         from glasslog_api.attest.withdrawal_targets import check_targets
 
         check_targets(statements, to.node, _read_waivers(to), to.spool)
-    restated = [encode_statement(each) for each in check_citations(statements, to.node, print_error)]
+    check_citations(statements, to.node)
     if to.show_public:
-        _show([*items, *restated], to, beside or {})
+        _show(items, to, beside or {})
         return
     for line in (check_rules or list_warnings)(statements, to.node):
         print_error(line)
     if to.output is not None:
         write_output(to.output, _format(to.output.suffix.lower(), statements, items))
-    receipts = [*_send(items, to, apart=apart), *(_send(restated, to, apart=True) if restated else ())]
+    receipts = _send(items, to, apart=apart)
     _report_implicit_destination(receipts, to)
     if to.as_json:
-        described = [describe_item(item) for item in (*items, *restated)]
+        described = [describe_item(item) for item in items]
         print_json({"statements": described, **_describe_sending(receipts, to), **(beside or {})})
         return
     is_printed = to.output is None and not receipts

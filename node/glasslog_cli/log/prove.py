@@ -12,7 +12,7 @@ from urllib.parse import quote
 import typer
 
 from glasslog.bundle.builder import export_tlog_proof
-from glasslog.bundle.encoding import PUBLISHER_HEAD, Bundle, PublisherBundle, entry_bundle, is_dated
+from glasslog.bundle.encoding import Bundle, PublisherBundle, entry_bundle, is_dated
 from glasslog.encoding.statement import ENVELOPE_TYPE
 from glasslog_api.proof_bundles import make_from_log, make_witnessed_tlog_proof
 from glasslog_cli.node.client import NodeClient, connect, find_policy, locate, split_location
@@ -31,11 +31,6 @@ _LOG_HELP = (
 )
 
 
-_DATED = "The bundle also proves the entry's date. Older releases reject it (BUNDLE-01): for them, add --format bundle"
-_PUBLISHER = (
-    "This is a publisher bundle, with the key set and the admission. Releases up to 0.2.0 reject it (BUNDLE-01)"
-)
-_UNDATED = "The node runs an older release: the bundle proves only a time by which the entry was logged, not its date"
 _LatestType = Annotated[
     str | None, typer.Option("--type", metavar="TYPE", help="With the ID latest: only this type, such as finding.")
 ]
@@ -118,8 +113,6 @@ def command(  # noqa: PLR0913, PLR0917 - a command's options
         step = format_command("verify", output, policy=policy or "POLICY")
         named = "" if policy else ", where POLICY is your trust policy file"
         print_line(f"{output}: {len(data)} bytes. Next: {step}{named}")
-        if (is_publishers := data.startswith(PUBLISHER_HEAD)) or dated:
-            print_line(_PUBLISHER if is_publishers else _DATED if is_dated(data) else _UNDATED)
 
 
 def _encode(bundle: bytes, form: ProofFormat, log: str) -> bytes:

@@ -46,7 +46,7 @@ def recover(
 ) -> None:
     """Show which validators a node with lost state needs to hear from, and which have answered."""
     with connect(config, None, None) as node:
-        status = _fetch_recovery(node, is_starting=wait)
+        status = ask_status(node, is_starting=wait)
         if waits := wait and status["recovery"] is not None:
             if not json:
                 print_lines(describe_recovery(status))
@@ -59,22 +59,13 @@ def recover(
         print_lines(describe_recovery(status))
 
 
-def _fetch_recovery(node: NodeClient, *, is_starting: bool = False) -> dict[str, Any]:
-    status = ask_status(node, is_starting=is_starting)
-    if "recovery" not in status:
-        raise OperatingError(
-            "CLIENT-02", "the node runs an older release, which does not report recovery", "restart the node"
-        )
-    return status
-
-
 def _wait_for_recovery(node: NodeClient) -> dict[str, Any]:
     """Poll until the node has recovered.
 
     Raises:
         OperatingError: QUORUM-03 or VOTE-12 if it can never recover by itself.
     """
-    while (recovery := (status := _fetch_recovery(node))["recovery"]) is not None:
+    while (recovery := (status := ask_status(node))["recovery"]) is not None:
         if not recovery["is_possible"]:
             raise _beyond_repair(status)
         time.sleep(1)
@@ -119,7 +110,7 @@ def _describe_answer(peer: dict[str, Any], answered: list[str]) -> str:
 
 
 def _find_lone_loss(status: dict[str, Any]) -> OperatingError | None:
-    causes = (cause for cause in status.get("causes", ()) if cause["code"] == "VOTE-12")
+    causes = (cause for cause in status["causes"] if cause["code"] == "VOTE-12")
     return next((OperatingError(cause["code"], cause["fact"], cause["next"]) for cause in causes), None)
 
 
@@ -200,7 +191,7 @@ def wait_until_ready(node: NodeClient) -> dict[str, Any]:
     status, height, size = ask_status(node, is_starting=True), None, None
     while True:
         if status["ready"]:
-            lag = status.get("lag") or 0
+            lag = status["lag"] or 0
             if height is None and not lag:
                 return status
             height = min(height or inf, status["height"] + lag)  # a goal does not grow with the log
@@ -216,21 +207,21 @@ def describe_status(status: dict[str, Any]) -> list[str]:
     """Return a node's status as lines of text: problems first, then figures, then peers."""
     peers: list[dict[str, Any]] = status["peers"]
     connected = sum(bool(peer["connected"]) for peer in peers)
-    label: dict[str, Any] = status.get("independence") or {}
+    label: dict[str, Any] = status["independence"] or {}
     return [
         f"{status['name']} ({_describe_role(status)}) in {status['network']}: {status['state']}",
         *status["why"],
         *([label["caution"]] if label.get("caution") else []),
         (
             f"height {status['height']}, log size {status['size']} ({status['published']} published), "
-            f"epoch {status['epoch']}, rules version {status.get('rules', 1)}, view {status['view']}, "
+            f"epoch {status['epoch']}, rules version {status['rules']}, view {status['view']}, "
             f"entries waiting: {status['spooled']}"
         ),
         *_describe_queue(status),
         *_describe_lag(status),
         f"root {status['root']}",
         *_describe_disk(status),
-        *map(_describe_evidence, status.get("evidence", ())),
+        *map(_describe_evidence, status["evidence"]),
         f"{connected} of {len(peers)} peers connected" if peers else "no peers",
         *map(describe_peer, peers),
     ]
@@ -246,18 +237,18 @@ def _describe_evidence(evidence: dict[str, Any]) -> str:
 def _describe_queue(status: dict[str, Any]) -> list[str]:
     """Return a line each on the waiting submissions and on rejected entries, if there are any."""
     lines = list[str]()
-    if seconds := status.get("budget_wait_seconds"):
+    if seconds := status["budget_wait_seconds"]:
         lines.append(f"the byte budget is spent: the last waiting entry fits in about {format_duration(seconds)}")
-    elif seconds := status.get("oldest_submission_seconds"):
+    elif seconds := status["oldest_submission_seconds"]:
         lines.append(f"the oldest waiting submission is {seconds:.0f} s old")
-    if rejected := status.get("rejected"):
+    if rejected := status["rejected"]:
         lines.append(f"entries rejected after they were acknowledged: {rejected}")
     return lines
 
 
 def _describe_lag(status: dict[str, Any]) -> list[str]:
     """Return a line on a lag that is too small to be reported as a problem."""
-    progress = status.get("catch_up")
+    progress = status["catch_up"]
     if progress is None or status["state"] == "catching-up":
         return []
     left = "" if progress["seconds_left"] is None else f", about {progress['seconds_left']} s left"
@@ -266,7 +257,7 @@ def _describe_lag(status: dict[str, Any]) -> list[str]:
 
 def _describe_disk(status: dict[str, Any]) -> list[str]:
     """Return a line on free disk space and how long it lasts, if the node reports it."""
-    free, growth, full = (status.get(name) for name in ("disk_free_bytes", "store_growth_bytes", "disk_full_ms"))
+    free, growth, full = (status[name] for name in ("disk_free_bytes", "store_growth_bytes", "disk_full_ms"))
     if free is None:
         return []
     if growth is None:

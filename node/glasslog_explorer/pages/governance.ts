@@ -32,13 +32,14 @@ export const showRecord: Page = async (screen) => {
   const opened = await visit();
   const { log } = opened;
   const [copies, witnesses] = [element("div"), element("div")];
+  const institutes = describeInstitutes(log, await log.countChanges());
   await screen.show(opened, {
     byline: paragraph(code(log.origin)),
     hero: drawInstitutes(log, null),
     lead: !isOperators(log) && describeThresholds(log),
     body: [
       describePower(log),
-      panel(say(isOperators(log) ? "site.record.operator" : "site.record.institutes"), describeInstitutes(log)),
+      panel(say(isOperators(log) ? "site.record.operator" : "site.record.institutes"), institutes),
       panel(say("site.record.page"), describePage(screen, log)),
       limits(say("limits.keys"), say("limits.later"), say("site.limits.audit")),
     ],
@@ -109,7 +110,7 @@ function linkToPower(): HTMLElement {
   return element("a", { href: href("record") }, say("site.record.power"));
 }
 
-function describeInstitutes(log: Log): Child {
+function describeInstitutes(log: Log, changes: number): Child {
   const rows = log.validators.map(({ name, jurisdiction }) => {
     const time = log.cosigners.find((cosigner) => cosigner.name === name)?.time;
     const signed = time === undefined ? tag(say("site.record.unsigned"), "missing") : { time, clock: true };
@@ -119,7 +120,7 @@ function describeInstitutes(log: Log): Child {
   return [
     table([who, say("site.record.place"), say("site.record.signed")], rows),
     log.cosigners.length < log.validators.length && aside(say("site.record.quorum-only")),
-    log.epoch > 1 && aside(say("site.record.changed", { count: log.epoch - 1 })),
+    changes > 0 && aside(say("site.record.changed", { count: changes })),
   ];
 }
 

@@ -1,8 +1,9 @@
 /** Read each epoch's membership from the verified leaves (specs/protocol/epochs.md, Y8 and Y16). */
 
 import { seek } from "./block-search.ts";
-import { sha256 } from "./bytes.ts";
+import { equal, sha256 } from "./bytes.ts";
 import { Cache } from "./cache.ts";
+import { decodeItem } from "./cbor.ts";
 import { type EpochTransition, HANDOVER_BYTES_MAX, readTransition } from "./epoch-transition.ts";
 import { BLOCK_ENTRIES_MAX, readHeader } from "./header.ts";
 import { kindOf, type LeafOf, readLeafOf } from "./leaves.ts";
@@ -23,6 +24,9 @@ import type { EpochLabel, Independence } from "./types.ts";
 import type { Validators } from "./validators.ts";
 
 const KEPT_MAX = 64;
+/** The positions of two fields in a reconfiguration (Y6). */
+const CHANGE_TIP = 6;
+const CHANGE_TOKENS = 8;
 
 export interface Epoch {
   number: number;
@@ -96,6 +100,17 @@ export class Epochs {
       epoch = next;
     }
     return labels;
+  }
+
+  /** Return whether the founders began epoch 2 with the log itself, so that to users nothing has changed (Y19). */
+  async hasFoundingChange(): Promise<boolean> {
+    if ((await this.newest()) === 1) return false;
+    const { first } = await this.get(2);
+    const fields = decodeItem(readLeafOf("change", await this.#tree.leaf(first - 1)).change);
+    if (!Array.isArray(fields)) return false;
+    const [tip, tokens] = [fields[CHANGE_TIP], fields[CHANGE_TOKENS]];
+    const { hash } = await this.genesis();
+    return tip instanceof Uint8Array && equal(tip, hash) && Array.isArray(tokens) && tokens.length === 0;
   }
 
   /** Fetch the transition proof that ends an epoch (P10). */

@@ -242,6 +242,13 @@ export class Log {
     return null;
   }
 
+  /** Return how often members, keys or rules were changed. The founding reconfiguration does not count. */
+  async countChanges(): Promise<number> {
+    const reconfigurations = this.epoch - 1;
+    if (reconfigurations > 0 && (await this.#served.epochs.hasFoundingChange())) return reconfigurations - 1;
+    return reconfigurations;
+  }
+
   /** Return the labels of all epochs that were not a consortium's, in log order (L17). */
   async controlledEpochs(): Promise<EpochLabel[]> {
     return (await this.#served.epochs.waived()).filter(({ independence }) => independence.kind !== "consortium");

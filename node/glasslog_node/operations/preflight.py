@@ -106,8 +106,8 @@ async def check_node(path: Path, config: NodeConfig, status: Mapping[str, Any] |
 
 
 async def check_by_scrub(config: NodeConfig, status: Mapping[str, Any] | None) -> list[CheckResult]:
-    """Scrub the node's store. A running node does that itself, unless its release is too old."""
-    findings = await scrub_store(config, check_site_files, is_by_node=status is not None and "scrub" in status)
+    """Scrub the node's store. A running node does that itself."""
+    findings = await scrub_store(config, check_site_files, is_by_node=status is not None)
     return [CheckResult("scrub", each) if isinstance(each, str) else _as_finding("scrub", each) for each in findings]
 
 
@@ -268,7 +268,7 @@ def _read_archive(archive: Archive, data: Path) -> str:
 
 def _check_clock(status: Mapping[str, Any] | None) -> str:
     """Compare the clock with the validators' if the node is running; otherwise check that NTP synchronizes it."""
-    ahead = None if status is None else status.get("clock_ms")
+    ahead = None if status is None else status["clock_ms"]
     if isinstance(ahead, int):
         if abs(ahead) > CLOCK_SKEW_MS_MAX:
             refuse(

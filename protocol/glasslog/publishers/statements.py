@@ -24,7 +24,7 @@ KEY_SET_DOMAIN = "glasslog/publisher-keys/v1"
 SEAL_DOMAIN = "glasslog/publisher-seal/v1"
 ID_BYTES = 32
 INNER_BYTES_MAX = 59_000
-RESTATED_FORMAT = "restated"  # marks a model attestation that is only for verifiers that know no publishers (PB10)
+RESTATED_FORMAT = "restated"  # marks a logged model attestation that is no claim and that readers ignore (PB10)
 ADMISSION_TYPE, KEY_SET_TYPE = Admission.type_uri(), KeySet.type_uri()
 OUTER_TYPES = frozenset((ADMISSION_TYPE, KEY_SET_TYPE, ENVELOPE_TYPE))
 

@@ -17,7 +17,7 @@ from glasslog.claims.index.weights_attribution import (
     resolve,
 )
 from glasslog.claims.index.withdrawals import stands
-from glasslog.claims.verdict.release_status import is_standing, list_confirming
+from glasslog.claims.verdict.pin_checks import is_standing, list_confirming
 from glasslog.ledger.independence import UNDECLARED
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.dataset import Dataset

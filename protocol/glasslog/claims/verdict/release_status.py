@@ -17,10 +17,8 @@ from glasslog.claims.verdict.pin_checks import (
     check_observations,
     check_pin_lineage,
     check_released_sources,
-    is_standing,
-    list_confirming,
 )
-from glasslog.claims.verdict.signer_checks import check_disowned, check_signer, is_signer_in_doubt
+from glasslog.claims.verdict.signer_checks import check_disowned, check_signer
 from glasslog.claims.verdict.version_check import check_version
 from glasslog.claims.verdict.withdrawal_checks import (
     check_other_authors,
@@ -33,9 +31,6 @@ from glasslog.claims.verdict.withdrawal_checks import (
 from glasslog.predicates.base import Predicate
 from glasslog.predicates.pin import Pin
 from glasslog.predicates.release import Release
-
-# Three of these are defined in other modules. Earlier releases had them here, so they stay importable from here.
-__all__ = ["ReleaseStatus", "is_signer_in_doubt", "is_standing", "list_confirming", "list_statuses", "release_status"]
 
 
 @dataclass(frozen=True, slots=True)
