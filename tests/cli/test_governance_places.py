@@ -400,10 +400,6 @@ def test_uri_is_read_as_it_is_printed() -> None:
     assert (read.path("module-path"), read.path("pin-source")) == (Path("/opt/a&b.so"), Path("/run/pin"))
 
 
-def test_key_file_is_not_moved_into_a_folder_that_is_called_like_a_token() -> None:
-    refused(f"node move-governance-key {shlex.quote(uri())} --node config.toml", "PKCS11-10")
-
-
 @pytest.mark.extended
 def test_without_the_extra_only_a_token_is_refused() -> None:
     program = "attest import sys; sys.modules['pkcs11'] = None; from glasslog_cli.__main__ import run; "

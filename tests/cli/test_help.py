@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from glasslog_cli.command_dispatch import load_command
-from glasslog_cli.command_table import ALIASES, SUPERSEDED, build_tree
+from glasslog_cli.command_table import build_tree
 from glasslog_cli.completion import list_candidates
 from glasslog_cli.help_format import list_spellings, read_examples
 from glasslog_cli.help_topics import VARIABLES
@@ -64,12 +64,11 @@ def test_every_parameter_is_explained_and_every_result_is_available_as_json() ->
     assert lacking == set[str]().union(*WITHOUT_JSON.values())
 
 
-def test_top_level_help_has_sections_and_hides_old_spellings() -> None:
+def test_top_level_help_has_sections() -> None:
     shown = run_command("--help")[1]
     users = ["Run a validator", "Submit as a lab", "Audit and investigate", "Load only approved models"]
     headings = ["Examples", "Get started", *users, "More", "Options"]
     assert re.findall(r"^(\w[\w ]*):$", shown, re.MULTILINE) == headings
-    assert not {*ALIASES, *SUPERSEDED} & {*re.findall(r"^  (\S+)  ", shown, re.MULTILINE)}
     assert run_command("help") == (0, shown, "")
     assert run_command("-V") == run_command("--version")
 

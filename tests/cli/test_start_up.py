@@ -8,12 +8,12 @@ import subprocess
 import sys
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler
+from importlib.util import find_spec
 from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
 
-from glasslog._moved_modules import CURRENT_PATHS
 from glasslog_cli.__main__ import run
 from glasslog_lab.client import Client, ClientError
 from glasslog_lab.submission.node_address import NodeAddress
@@ -28,7 +28,7 @@ NEVER = (
 )
 LOGS = "lmdb glasslog.audit glasslog.claims glasslog.consensus glasslog.predicates.examiner_results "
 KEYS = "cryptography nacl glasslog.bundle "
-HELP = LOGS + KEYS + "glasslog.codec http ssl tomllib importlib.metadata"
+HELP = LOGS + KEYS + "glasslog.encoding.codec http ssl tomllib importlib.metadata"
 PROGRAM = """
 import json, sys
 from glasslog_cli.__main__ import main
@@ -74,7 +74,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
         ("node status --help", HELP),
         ("verify --help", HELP),
         ("audit --help", HELP),
-        ("node status --json --node {address}", LOGS + KEYS + "glasslog.codec"),
+        ("node status --json --node {address}", LOGS + KEYS + "glasslog.encoding.codec"),
         ("log submit m.json --node {address}", LOGS + KEYS + "glasslog.predicates.dataset"),
         ("verify bundle --policy policy", LOGS + "http"),
         ("audit replica --policy policy", "glasslog_artifacts glasslog_lab glasslog_node.network"),
@@ -91,7 +91,8 @@ def test_command_loads_nothing_heavy_that_it_does_not_use(words: str, unused: st
     assert done.returncode == 0, done.stderr
     loaded, read = json.loads(done.stdout.splitlines()[-1])
     assert "glasslog_cli.command_dispatch" in loaded
-    forbidden = {CURRENT_PATHS.get(name, name) for name in (NEVER + unused).split()}
+    forbidden = set((NEVER + unused).split())
+    assert [name for name in forbidden if name.startswith("glasslog") and not find_spec(name)] == [], "a module moved"
     assert {*loaded} & forbidden == set()
     assert not any(name.endswith("codes.toml") for name in read), "the table of codes is for refusals"
 

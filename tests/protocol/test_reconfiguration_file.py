@@ -161,10 +161,9 @@ def test_approvals_of_terms_add_up_only_under_one_fingerprint():
             joined.join(approved_by(other, "v2"))
 
 
-def test_closing_statement_turns_terms_into_a_file_of_version_1():
+def test_closing_statement_ends_the_terms_and_their_approvals():
     closed = approved_by(ONLINE, "v1").join(replace(EMPTY, closings=(close("v0"),)))
     assert (closed.terms, closed.approvals, closed.candidates) == (None, (), ONLINE.candidates)
-    assert b"glasslog/change-file/v1" in closed.encode()
     with pytest.raises(ProtocolError, match="CHANGE-05"):
         closed.join(approved_by(ONLINE, "v2"))
     with pytest.raises(ProtocolError, match="CHANGE-01"):

@@ -43,12 +43,6 @@ OWN_FILES = {
 }
 OWN_FILES["protocol/glasslog/predicates/registry.py"] = ["import importlib"]  # its own modules, when they are needed
 OWN_FILES["protocol/glasslog/lazy_exports.py"] = ["import importlib"]
-OWN_FILES["protocol/glasslog/_moved_modules.py"] = [
-    "import sys",
-    "import importlib",
-    "import importlib.machinery",
-    "import importlib.util",
-]
 # The Python API: a lazy table of names from the layers above. One of them is also the name of a subpackage.
 OWN_FILES["protocol/glasslog/audit/__init__.py"] = ["import sys"]
 API_TABLE = "protocol/glasslog/__init__.py"

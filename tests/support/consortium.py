@@ -136,7 +136,7 @@ class Consortium:
         return [f"{file}.{name}" for name in names]
 
     def change_by_closing(self, file, *options):
-        """Reconfigure with the commands of 0.5.0."""
+        """Reconfigure by closing the epoch, as a repair or a log under rules version 1 or 2 must."""
         first = self.validators[0]
         self.change(first, "propose", *options, "-o", file)
         self.change(first, "check", file, "--wait")

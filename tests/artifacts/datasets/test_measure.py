@@ -37,7 +37,8 @@ from glasslog_artifacts.datasets.facts import size_band
 from glasslog_artifacts.datasets.index.index_file import RecordsIndex
 from glasslog_artifacts.datasets.options import ReadOptions
 from glasslog_cli.attest.dataset import attest_dataset
-from glasslog_cli.dataset.prove import prove_record, verify_record
+from glasslog_cli.dataset.prove import prove_record
+from glasslog_cli.verify.record_proof import verify_record
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.croissant_input import open_croissant, read_croissant_facts
 

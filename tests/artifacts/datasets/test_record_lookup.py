@@ -18,7 +18,8 @@ from glasslog_artifacts.datasets.croissant import DigestCheck
 from glasslog_artifacts.datasets.dataset_digests import load_measurement
 from glasslog_artifacts.datasets.record_digests import digest_normal
 from glasslog_cli.attest.dataset import attest_dataset
-from glasslog_cli.dataset.prove import prove_record, verify_record
+from glasslog_cli.dataset.prove import prove_record
+from glasslog_cli.verify.record_proof import verify_record
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.croissant_input import open_croissant
 from support.example_counts import few

@@ -45,11 +45,11 @@ def test_change_under_earlier_rules_has_no_expiry():
     assert propose("--expires", "7d").stderr.startswith("CHANGE-18")
 
 
-def test_lower_rules_version_is_reported_and_changes_nothing(online):
-    outcome = propose("--rules", "2")
-    assert (outcome.returncode, load_change(Path("change"))) == (0, online)
-    assert "keeps rules version 3" in outcome.stderr
-    assert propose("--rules", "3").stderr == ""
+@pytest.mark.parametrize("version", ["1", "2", "3"])
+def test_older_rules_are_refused_and_change_nothing(online, version):
+    outcome = propose("--rules", version)
+    assert (outcome.returncode, load_change(Path("change"))) == (2, online)
+    assert "--rules" in outcome.stderr
 
 
 def test_replaced_request_is_reported():

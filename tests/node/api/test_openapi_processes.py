@@ -263,7 +263,7 @@ def end_epoch(api: Api) -> None:
     assert api.call("GET /ready", "probe").status_code == 503
     assert api.call("GET /health", "probe").is_success
     first = ["--node", str(nodes[0].config_path)]
-    assert run([*change, "propose", *first, "--rules", "2", "-o", "change"]) == 0
+    assert run([*change, "propose", *first, "-o", "change"]) == 0
     assert run([*change, "propose", *first, "change", *(f"--closing={node.name}" for node in nodes)]) == 0
     file = load_change(Path("change"))
     approvals = [f"{node.name}.approval" for node in nodes]

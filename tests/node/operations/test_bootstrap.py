@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import socket
+import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import chdir
 from dataclasses import replace
@@ -19,11 +20,10 @@ from hypothesis import strategies as st
 from glasslog.errors import AdmissionError, DecodeError
 from glasslog.ledger.entry import Role
 from glasslog.reconfiguration.bootstrap import Card, list_founders
+from glasslog.rule_versions import NEWEST
 from glasslog_host.errors import OperatingError
-from glasslog_host.files.file_io import write_private
 from glasslog_host.files.genesis_file import NetworkGenesis, load_genesis, print_genesis
-from glasslog_host.keys.key_files import KeyEncryption, Purpose, create_key, key_path
-from glasslog_host.keys.passphrases import KdfParams
+from glasslog_host.keys.key_files import Purpose, key_path
 from glasslog_host.node_address import split_address
 from glasslog_node.config import load_config
 from glasslog_node.member_cards import (
@@ -41,7 +41,6 @@ from glasslog_node.operations.bootstrap import (
     create_member,
     create_node,
     make_genesis,
-    move_governance_key,
     sign_genesis,
 )
 from glasslog_store import Store
@@ -306,36 +305,17 @@ def test_check_reports_a_missing_native_extension_without_failing(node: testnets
 def test_governance_key_among_a_node_s_keys_is_moved_by_the_command_that_check_names(
     node: testnets.TestnetNode,
 ) -> None:
-    """As testnets of earlier releases have it."""
     assert not key_path(node.config.keys, Purpose.GOVERNANCE).exists()
     offline = node.folder.with_name(f"{node.name}.governance")
     key_path(offline, Purpose.GOVERNANCE).rename(key_path(node.config.keys, Purpose.GOVERNANCE))
     status, found = check(node)
     wrong = found["governance key"]
     assert (status, wrong["code"], wrong["well"]) == (2, "KEY-13", False)
-    assert run_command(str(wrong["next"]).partition("glasslog ")[2])[0] == 0
+    subprocess.run(["sh", "-c", str(wrong["next"]).partition("offline: ")[2]], check=True)
     status, found = check(node)
     assert (status, found["governance key"]["well"]) == (75, True)  # the others do not run
     assert not key_path(node.config.keys, Purpose.GOVERNANCE).exists()
     assert key_path(Path(f"{node.name}.governance"), Purpose.GOVERNANCE).exists()
-
-
-def test_moved_governance_key_stays_encrypted_and_keeps_what_it_approved(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    (tmp_path / "passphrase").write_text("secret")
-    monkeypatch.setenv("GLASSLOG_PASSPHRASE_FILE", str(tmp_path / "passphrase"))
-    keys, target = tmp_path / "keys", tmp_path / "offline"
-    create_key(keys, Purpose.GOVERNANCE, "a.example", KeyEncryption(b"secret", KdfParams(bytes(16), 1, 1)))
-    write_private(keys / "approved-00000000-epoch-1", b"digest\n")
-    before = {path.name: path.read_bytes() for path in keys.iterdir()}
-    with pytest.raises(OperatingError, match=r"^FILE-10 "):
-        move_governance_key(keys, keys, "a.example")
-    target.mkdir(0o700)
-    write_private(target / "governance.key", before["governance.key"])  # by a move that was cut off
-    move_governance_key(keys, target, "a.example")
-    assert {path.name: path.read_bytes() for path in target.iterdir()} == before
-    assert not key_path(keys, Purpose.GOVERNANCE).exists()
 
 
 def test_check_names_keys_as_a_notice_of_their_theft_has_to(node: testnets.TestnetNode) -> None:
@@ -373,34 +353,25 @@ def test_check_names_a_validator_without_an_address(node: testnets.TestnetNode) 
     assert (found[name]["well"], "has no address" in found[name]["fact"]) == (True, True)
 
 
-# --- beginning with later rules (Y19) -------------------------------------------------------------------
+# --- beginning with the newest rules (Y19) --------------------------------------------------------------
 
 
-def test_network_begins_with_later_rules_only_if_all_founders_approve(tmp_path: Path) -> None:
+def test_network_begins_with_the_newest_rules(tmp_path: Path) -> None:
     made = Institutes(tmp_path)
-    first, *others = (signed.name for signed in made.signatures)
-
-    def sign(name: str, rules: int) -> tuple[int, str, str]:
-        key = f"--governance {name}.governance"
-        return run_command(f"network genesis sign genesis {name}.card {key} --rules {rules} -o {name}.{rules}")
-
-    def init() -> tuple[int, str, str]:
-        return run_command(f"node init lab.example {' '.join(path.name for path in made.files)}")
-
+    first = made.signatures[0].name
     with chdir(tmp_path):
-        assert sign(first, 3)[0] == 0
-        status, _, error = init()
-        assert (status, error[:8]) == (2, "FOUND-13")
-        assert all(part in " ".join(error.split()) for part in (*others, "--rules 3", "different genesis"))
-        assert [sign(first, rules)[2][:8] for rules in (1, 2)] == ["FOUND-13", "FOUND-13"]
-        assert {sign(name, 3)[0] for name in (first, *others)} == {0}
-        assert init()[0] == 0
+        signing = f"network genesis sign genesis {first}.card --governance {first}.governance -o again --rules"
+        for older in range(1, NEWEST.version):
+            assert run_command(f"{signing} {older}")[0] == 2
+        assert not Path("again").exists()
+        assert run_command(f"{signing} {NEWEST.version}")[0] == 0
+        assert run_command(f"node init lab.example {' '.join(path.name for path in made.files)}")[0] == 0
     requests = OperatorRequests(tmp_path / "lab.example/data")
     stored = requests.founding(made.genesis.membership)
     assert stored is not None
-    assert (stored.decision.change.version, stored.decision.change.tip) == (3, made.genesis.hash)
+    assert (stored.decision.change.version, stored.decision.change.tip) == (NEWEST.version, made.genesis.hash)
     with pytest.raises(OperatingError, match=r"^FOUND-14 "):
         requests.founding(make_genesis("other.example", [*made.cards.values()]).membership)
-    stripped = [replace(signed, rules=1) for signed in read_bootstrap_files(tmp_path.glob("*.3")).signatures]
+    stripped = [replace(signed, rules=1) for signed in made.signatures]
     with pytest.raises(OperatingError, match=r"^FOUND-06 "):
         check_signatures(made.genesis, stripped)

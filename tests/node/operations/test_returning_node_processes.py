@@ -18,8 +18,8 @@ from support.waiting import PATIENCE, wait_until
 
 @pytest.fixture
 def network(tmp_path, monkeypatch):
-    """Four validators and a lab that begin with rules version 3. None is running."""
-    new_testnet(tmp_path / "net", validators=4, labs=1, time_ms=1_000, rules=3)
+    """Four validators and a lab. None is running."""
+    new_testnet(tmp_path / "net", validators=4, labs=1, time_ms=1_000)
     monkeypatch.chdir(tmp_path / "net")
     with Consortium(tmp_path / "net") as consortium:
         yield consortium

@@ -158,8 +158,6 @@ def test_a_validator_moves_to_a_token_under_load_and_outlasts_its_failures(tmp_p
         first, second, _, mover = network.validators
         for name in network.validators:
             network.start(name)
-        network.wait_for_epoch(1)
-        network.change_by_closing("adopt", "--rules", "3")
         network.wait_for_epoch(2)
 
         def rotate(file, epoch, *options):

@@ -24,6 +24,7 @@ from glasslog_trials.testnet import new_testnet
 from node.submission.test_rejection_processes import reconfigure
 from support.command_line import COMMAND, run_cli
 from support.consortium import Consortium, make_statement, succeed
+from support.older_rules import with_rules
 from support.published_models import save_model
 from support.waiting import PATIENCE, wait_until
 
@@ -32,7 +33,7 @@ QUOTA = 32_768  # a block has 28 items of the bulk, and the budget pays for one 
 
 @pytest.fixture
 def network(tmp_path, monkeypatch):
-    new_testnet(tmp_path / "net", validators=4, labs=1, time_ms=1_000, rules=4)
+    new_testnet(tmp_path / "net", validators=4, labs=1, time_ms=1_000)
     monkeypatch.chdir(tmp_path / "net")
     with Consortium(tmp_path / "net") as consortium:
         for name in (*consortium.validators, consortium.lab):
@@ -136,8 +137,11 @@ def test_withdrawals_pass_the_bulk_of_a_spent_budget_and_all_of_it_is_logged_onc
 
 
 @pytest.mark.parametrize("rules", [1, 3, 4])
-def test_node_check_tells_a_consortium_without_budgets_what_it_risks(tmp_path, rules):
-    testnet = new_testnet(tmp_path / "net", validators=4, labs=0, time_ms=1_000, rules=rules)
+def test_node_check_reports_older_rules_as_a_problem(tmp_path, rules):
+    testnet = with_rules(new_testnet(tmp_path / "net", validators=4, labs=0, time_ms=1_000), rules)
     checks = json.loads(run_cli("node", "check", "--json", "--node", testnet.nodes[0].config_path).stdout)["checks"]
-    found = [(check["well"], check["fact"][:28]) for check in checks if check["what"] == "rules"]
-    assert found == ([] if rules == 4 else [(True, f"version {rules} has no byte budget")])
+    [found] = [check for check in checks if check["what"] == "rules"]
+    assert found["well"] is (rules == 4)
+    if rules < 4:
+        assert (found["code"], "halt the log" in found["fact"]) == ("RULES-02", True)
+        assert "network change propose" in found["next"]

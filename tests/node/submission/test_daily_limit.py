@@ -7,12 +7,13 @@ import pytest
 import trio
 
 from glasslog.encoding.statement import encode_statement
+from glasslog.predicates.base import Subject
+from glasslog.predicates.field_types import STATEMENT, Resource
 from glasslog.predicates.network_members import CompromiseNotice
 from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_host.errors import RequestError
 from glasslog_node.submission.daily_limit import DailyLimit
 from glasslog_node.submission.request_body_parser import CBOR
-from glasslog_node.submission.voting_rules_declaration import withdrawal_of_rules
 from glasslog_store.spool import DailyUse
 from node.api_world import with_api
 from node.author_world import AUTHOR, LIMITS, Office
@@ -21,7 +22,10 @@ from node.scitt_world import open_scitt, signed_statement
 
 FIRST, SECOND = encode_statement(note(1)), encode_statement(note(2))
 ONE_A_DAY = replace(LIMITS, bytes_per_day=len(FIRST))
-WITHDRAWAL = encode_statement(withdrawal_of_rules(AUTHOR, b"k" * 32, "2027-01-01"))
+TARGET = {STATEMENT: b"k" * 32}
+WITHDRAWAL = encode_statement(
+    Withdrawal(target=Resource(digest=TARGET), reason="other").statement(Subject(AUTHOR, TARGET))
+)
 
 
 def test_limit_applies_to_both_routes_and_survives_a_restart(tmp_path):

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from hashlib import sha256
 from pathlib import Path
 
 import trio
 
 from glasslog.encoding.statement import encode_statement
 from glasslog.ledger.clock_rule import ClockRuleTracker
+from glasslog.predicates.base import Subject
+from glasslog.predicates.field_types import STATEMENT, Resource
+from glasslog.predicates.withdrawal import Withdrawal
 from glasslog_node.submission.request_body_parser import batch_of
-from glasslog_node.submission.voting_rules_declaration import declare_rules, withdrawal_of_rules
+from glasslog_node.submission.voting_rules_declaration import declare_rules, state_rules
 from glasslog_store.search_index import SearchIndex
 from node.author_world import AUTHOR, Office, until
 from support.waiting import PATIENCE
@@ -51,7 +55,9 @@ def test_it_is_said_once_and_again_only_after_it_was_withdrawn(tmp_path: Path) -
         office = Office.open(office.path, office.world)
         run(office, index)
     assert times_said(office) == 1
-    run(office, index, encode_statement(withdrawal_of_rules(AUTHOR, VOTE_KEY, "2026-01-01")))
+    declaration = {STATEMENT: sha256(encode_statement(state_rules(AUTHOR, VOTE_KEY))).digest()}
+    withdrawal = Withdrawal(target=Resource(digest=declaration), reason="other", since="2026-01-01")
+    run(office, index, encode_statement(withdrawal.statement(Subject(AUTHOR, declaration))))
     assert times_said(office) == 1
     run(office, index)
     run(office, index)

@@ -20,7 +20,6 @@ import trio
 from glasslog.crypto.merkle import hash_leaves, root
 from glasslog.encoding.statement import STATEMENT_TYPE, encode_statement
 from glasslog.ledger.timestamps import read_clock_declarer
-from glasslog.rule_versions import FIRST
 from glasslog_host.keys.key_files import read_token
 from glasslog_store.store import Store
 from glasslog_trials.testnet import Testnet, TestnetNode, new_testnet
@@ -37,8 +36,8 @@ def report(line: str) -> None:
     print(f"  [chaos] {line}", flush=True)  # noqa: T201 - a test's report
 
 
-def found(folder: Path, *, validators: int = 4, labs: int = 1, rules: int = FIRST.version) -> Testnet:
-    return new_testnet(folder, validators=validators, labs=labs, time_ms=time.time_ns() // 1_000_000, rules=rules)
+def found(folder: Path, *, validators: int = 4, labs: int = 1) -> Testnet:
+    return new_testnet(folder, validators=validators, labs=labs, time_ms=time.time_ns() // 1_000_000)
 
 
 def run(test: Callable[..., Awaitable[None]], *args: Any, seconds: float = 5 * PATIENCE) -> None:

@@ -28,7 +28,6 @@ from system.chaos.rig import Node, found, kill, report, run, settle, statement_o
 from system.chaos.test_chaos_namespaces import check_hosts
 from system.chaos.world import HostFleet, settle_in
 
-RULES = 4
 SWITCH = "10.78.0"
 LINK_BITS_PER_SECOND = 10_000_000
 QUOTA_BYTES = 1 << 20  # a validator's default
@@ -126,7 +125,7 @@ async def measure_pause(fleet: HostFleet, lab: Node) -> float:
 @asynccontextmanager
 async def open_network(folder: Path) -> AsyncIterator[tuple[HostFleet, Hosts]]:
     """Run four validators and a lab, each on its own host. The first validator has the slow link."""
-    testnet = found(folder, rules=RULES)
+    testnet = found(folder)
     host_of = {node.name: index for index, node in enumerate(testnet.nodes)}
     with tempfile.TemporaryDirectory(prefix="glc-") as sockets, open_hosts(len(host_of)) as hosts:
         hosts.join(SWITCH)

@@ -9,8 +9,11 @@ from io import StringIO
 from pathlib import Path
 from random import Random
 
+from glasslog.rule_versions import FIRST
 from glasslog_store import Store
+from glasslog_trials.testnet import load_testnet
 from support.consortium import Consortium
+from support.older_rules import with_rules
 from support.published_models import save_model
 from support.waiting import PATIENCE
 from system.lives.journal import Journal, Promise, describe
@@ -41,7 +44,9 @@ def run_life(folder: Path, seed: int, changes: int, patience: float = PATIENCE) 
 
 
 def _found(stack: ExitStack, journal: Journal, folder: Path, *, by_closing: bool) -> Consortium:
-    journal.succeed("network", "testnet", "new", folder, *([] if by_closing else ["--rules", "3"]))
+    journal.succeed("network", "testnet", "new", folder)
+    if by_closing:
+        with_rules(load_testnet(folder), FIRST.version)
     stack.enter_context(chdir(folder))
     network = stack.enter_context(Consortium(folder))
     for name in (*FOUNDERS, LAB):
@@ -49,7 +54,7 @@ def _found(stack: ExitStack, journal: Journal, folder: Path, *, by_closing: bool
     if by_closing:
         network.wait_for_epoch(1)
         with redirect_stdout(StringIO()):
-            network.change_by_closing("1.change", "--rules", "3")
+            network.change_by_closing("1.change")
     return network
 
 

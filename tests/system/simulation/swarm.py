@@ -9,7 +9,7 @@ from random import Random
 
 from glasslog.consensus.config import Timing
 from glasslog.ledger import budget
-from glasslog.rule_versions import BUDGETS_FROM
+from glasslog.rule_versions import BUDGETS_FROM, NEWEST
 from system.simulation.byzantine import registry
 from system.simulation.links import DISTRIBUTIONS, SPLITS
 from system.simulation.suite import QUOTA_BYTES
@@ -60,7 +60,7 @@ class Swarm:
     chance: int = 0  # which of many runs with this configuration
     heal_at: int = 6_000
     deadline: int = 45_000  # after healing, until all is final and published; see longest_way
-    rules: int = 1  # the version; a closing adopts at least 2, and an online reconfiguration needs at least 3
+    rules: int = NEWEST.version  # a closing adopts at least 2, and an online reconfiguration needs at least 3
     spent: bool = False  # the authors begin without savings, so that a few blocks reach their byte budgets (L18)
     # Links. Each directed one has these, or, where uneven, multiples of its own.
     uneven: bool = False
