@@ -155,7 +155,6 @@ def evaluate(  # noqa: PLR0913, PLR0917  Typer's manner: an option is an argumen
 
 def _print_notes(notes: ReaderNotes) -> None:
     """Print the file formats that the dataset reader guessed."""
-    notes.new = True  # these files were never read with reading version 1
     for line in notes.lines():
         print_error(line)
 
