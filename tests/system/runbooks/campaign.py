@@ -1,7 +1,7 @@
 """Runs every runbook of ``specs/guides/runbooks/`` as it stands, on the machines of a real network under load.
 
 What has to hold after each: the node votes, every validator's own entries are published, every acknowledged entry is
-on every replica once, and no key is convicted. From rules version 3 on, two key rotations precede each runbook.
+on every replica once, and no key is convicted. Two key rotations precede each runbook.
 """
 
 from __future__ import annotations
@@ -16,16 +16,16 @@ from pathlib import Path
 
 import trio
 
-from glasslog.rule_versions import FIRST, NEWEST, THIRD
+from glasslog.ledger.entry import QUOTA_MAX
 from glasslog_store.store import Store
 from glasslog_trials.testnet import Testnet, load_testnet, new_testnet
 from support.paths import ROOT
 from support.waiting import PATIENCE
 from system.chaos.campaign import write_report
 from system.chaos.rig import Load, Node, check_exactly_once, log_of, settle, until, until_declared, wait_for_growth
-from system.chaos.test_clocks import DAY, running, unpack_release
+from system.chaos.test_clocks import DAY, running
 from system.chaos.world import MixedFleet, copy_sources, faketime, set_clock
-from system.runbooks.machine import COMMITS, NEW, OLD
+from system.runbooks.machine import NEW, OLD
 from system.runbooks.plots import DAYS_AWAY, PLOTS, follow_alone, make_history
 from system.runbooks.runbook import list_drills
 from system.runbooks.stage import Stage
@@ -33,8 +33,8 @@ from system.runbooks.stage import Stage
 WITH_CLOCKS = ("away", "wrong-clock")
 # What the node or a command says only if the drill did its work: a network may get well without it, by luck.
 SAID = {
-    "away": "policy: the policy of epoch 2",
-    "stolen-keys": "Destroyed /srv/glasslog/keys/network.key",
+    "away": "policy: the policy of epoch 5",
+    "stolen-keys": "Destroyed /srv/glasslog/keys/epoch-3/network.key",
     "two-disks": "Light clients cannot follow this transition",
     "lost-disk": "The copy passed the audit",
     "machine-image": "TWIN-02 this node's key voted in view ",
@@ -42,17 +42,13 @@ SAID = {
     "upgrade": "systemctl restart glasslog",
     "wrong-clock": "CLOCK-01 this machine's clock is ",
 }
-SAID_AFTER_HISTORY = SAID | {
-    "away": "policy: the policy of epoch 5",
-    "stolen-keys": "Destroyed /srv/glasslog/keys/epoch-3/network.key",
-}
 
 
-def prepare(folder: Path, days_ago: int, rules: int) -> Testnet:
+def prepare(folder: Path, days_ago: int) -> Testnet:
     """A network whose validators have all that is their own in their own folders, as on machines of their own."""
-    testnet = new_testnet(
-        folder / "net", validators=4, labs=1, time_ms=int(time.time() - days_ago * DAY) * 1000, rules=rules
-    )
+    began = int(time.time() - days_ago * DAY) * 1000
+    # The load is unlimited, so with the default quota it would wait for its byte budget.
+    testnet = new_testnet(folder / "net", validators=4, labs=1, time_ms=began, lab_quota_bytes=QUOTA_MAX)
     for node in testnet.validators:
         for name in ("genesis", "policy"):
             shutil.copy2(testnet.folder / name, node.folder)
@@ -72,32 +68,25 @@ async def submit_through(node: Node, load: Load) -> None:
     load.acknowledged |= own.acknowledged
 
 
-async def run_drill(drill: Path, folder: Path, releases: dict[str, Path], rules: int) -> Mapping[str, object]:
+async def run_drill(drill: Path, folder: Path, releases: dict[str, Path]) -> Mapping[str, object]:
     """Run one drill; return its figures.
 
     Raises:
         AssertionError: a command failed, or afterwards something does not hold.
     """
-    if drill.stem == "upgrade":
-        rules = min(rules, THIRD.version)  # the old release knows no later rules
-    testnet = prepare(folder, DAYS_AWAY if drill.stem == "away" else 0, rules)
+    testnet = prepare(folder, DAYS_AWAY if drill.stem == "away" else 0)
     fleet, load, node = MixedFleet(testnet, releases[NEW]), Load(testnet.labs[0], batch=10), testnet.validators[0]
     stage = Stage(folder, fleet, load, releases, OLD if drill.stem == "upgrade" else NEW)
-    has_history = rules != FIRST.version
-    said = (SAID_AFTER_HISTORY if has_history else SAID)[drill.stem]
-    if drill.stem == "upgrade" and not has_history:  # the old release cannot found a network with later rules
-        fleet._sources_of = {node.name: releases[OLD]}
     async with running(fleet):
         await until_declared(testnet)
-        if has_history:
-            await make_history(stage, drill)
-            if drill.stem == "upgrade":
-                await stage.run(stage.machines[0], "systemctl restart glasslog")  # with the old release
-                stage.transcript.unlink()
+        await make_history(stage, drill)
+        if drill.stem == "upgrade":
+            await stage.run(stage.machines[0], "systemctl restart glasslog")  # from the folder OLD
+            stage.transcript.unlink()
         async with load.running():
             await wait_for_growth(fleet, testnet.nodes)
             figures = await PLOTS.get(drill.stem, follow_alone)(stage, drill)
-            assert said in stage.transcript.read_text() + log_of(node), "the drill did nothing"
+            assert SAID[drill.stem] in stage.transcript.read_text() + log_of(node), "the drill did nothing"
             await wait_for_growth(fleet, testnet.nodes)
         for one in testnet.validators:
             await submit_through(one, load)
@@ -122,25 +111,21 @@ async def run_drill(drill: Path, folder: Path, releases: dict[str, Path], rules:
     return figures
 
 
-def run_all(folder: Path, only: str | None, rules: int) -> dict[str, object]:
+def run_all(folder: Path, only: str | None) -> dict[str, object]:
     """Run the drills one after another; return the report."""
     begun, failures, rows = time.monotonic(), list[str](), [["drill", "seconds", "outcome"]]
     figures = dict[str, object]()
-    releases = {NEW: copy_sources(ROOT, folder / NEW)}
-    releases |= {name: found for name, commit in COMMITS.items() if (found := unpack_release(folder / name, commit))}
-    has_history = COMMITS.keys() <= releases.keys()
+    releases = {name: copy_sources(ROOT, folder / name) for name in (OLD, NEW)}
     for drill in list_drills():
         if only not in (None, drill.stem):
             continue
-        lacks = "this checkout has no released commit" if drill.stem == "upgrade" and not has_history else None
-        lacks = "libfaketime is not installed" if drill.stem in WITH_CLOCKS and faketime() is None else lacks
-        if lacks is not None:
-            rows.append([drill.stem, "0", f"not run: {lacks}"])
+        if drill.stem in WITH_CLOCKS and faketime() is None:
+            rows.append([drill.stem, "0", "not run: libfaketime is not installed"])
             continue
         sys.stderr.write(f"drills: {drill.stem}\n")
         at, outcome = time.monotonic(), "held"
         try:
-            found = trio.run(run_drill, drill, folder / drill.stem, releases, rules)
+            found = trio.run(run_drill, drill, folder / drill.stem, releases)
             figures |= {f"{drill.stem}: {name}": value for name, value in found.items()}
         except Exception as error:  # noqa: BLE001 - whatever it is, it is this drill's, and the next one is run
             failures.append(f"{drill.stem}: {_tell(error)}")
@@ -167,18 +152,11 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="system.runbooks.campaign", description=__doc__)
     parser.add_argument("--minutes", type=float, help="taken and ignored: a drill takes as long as it takes")
     parser.add_argument("--only", help="one drill, by its file's name without .md")
-    parser.add_argument(
-        "--rules",
-        type=int,
-        choices=(FIRST.version, THIRD.version, NEWEST.version),
-        default=THIRD.version,
-        help="the rules version with which each network begins",
-    )
     parser.add_argument("--keep", action="store_true", help="keep each drill's transcript and folders, also if it held")
     parser.add_argument("--json", type=Path, required=True)
     arguments = parser.parse_args()
     folder = Path(tempfile.mkdtemp(prefix="glasslog-drills-"))
-    report = run_all(folder, arguments.only, arguments.rules)
+    report = run_all(folder, arguments.only)
     write_report(arguments.json, report)
     if not report["passed"]:
         sys.stderr.write(f"drills: failed, see {arguments.json}\n")

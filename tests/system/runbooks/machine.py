@@ -19,8 +19,9 @@ import trio
 from system.chaos.rig import Node, stop
 from system.chaos.world import MixedFleet, set_clock
 
-OLD, NEW = "glasslog-0.8.0", "glasslog-0.9.0"  # the runbook for upgrades switches between them; NEW is this checkout
-COMMITS = {OLD: "cbe8cbc0"}
+# The runbook for upgrades switches between these folders. Both are copies of this checkout, so the drill tests the
+# switch. The stored samples in tests/vectors/released test what the new release does with the old one's data.
+OLD, NEW = "glasslog-0.8.0", "glasslog-0.9.0"
 _EXPORT = "glasslog-export.*"  # these machines have no such units, and systemctl accepts a pattern that matches none
 _ASK = """#!{python} -I
 import json, os, socket, sys
@@ -32,7 +33,7 @@ link.sendall(json.dumps([os.path.basename(sys.argv[0]), *sys.argv[1:]]).encode()
 sys.exit(int(link.makefile().read()))
 """
 _PROGRAM = """#!/bin/sh
-PYTHONPATH={sources}/protocol:{sources}/node exec {python} -m glasslog_node "$@"
+PYTHONPATH={sources}/protocol:{sources}/node exec {python} -m glasslog_cli "$@"
 """
 _AS_USER = '#!/bin/sh\nshift 2\nexec "$@"\n'  # sudo -u glasslog: the trial's files are its own
 _PLACE = """mount --make-rprivate /
@@ -94,7 +95,7 @@ class Machine(Computer):
         (self.folder / "opt" / "glasslog").symlink_to(release)
 
     async def start(self) -> None:
-        self.fleet._sources_of = {self.node.name: self._releases[str((self.folder / "opt" / "glasslog").readlink())]}
+        self.fleet.sources = self._releases[str((self.folder / "opt" / "glasslog").readlink())]
         await self.fleet.start(self.node)
 
     async def run(self, script: str, variables: Mapping[str, str]) -> tuple[int, str]:

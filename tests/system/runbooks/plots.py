@@ -16,7 +16,6 @@ import trio
 
 from glasslog.crypto.merkle import hash_leaves, root
 from glasslog.light.errors import LightError
-from glasslog.rule_versions import ONLINE_CHANGES_FROM
 from glasslog_host.free_ports import find_free_ports
 from glasslog_node.config import load_config
 from glasslog_reader.light import LightClient
@@ -25,13 +24,14 @@ from glasslog_store.store import Store
 from system.chaos.rig import Node, log_of, status_of, stop, until, wait_for_growth
 from system.chaos.test_clocks import DAY
 from system.chaos.world import MixedFleet, set_clock
-from system.runbooks.machine import NEW, OLD, Machine
+from system.runbooks.machine import NEW, Machine
 from system.runbooks.runbook import STRICT, read_script, read_steps
 from system.runbooks.stage import Cast, Stage
 
 DAYS_AWAY, ENTRIES_MEANWHILE = 30, 100_000
 REHEARSE, RECOVER = "Rehearse", "Recover"
-ROTATE, ROTATE_BY_CLOSING, CLEAN_UP = "Rotate the keys", "Rotate by a closing", "Clean up"
+ROTATE, CLEAN_UP = "Rotate the keys", "Clean up"
+OLD_BACKUP = "/srv/backup/old"  # of the first validator, from before its key rotation
 
 Figures = Mapping[str, object]
 
@@ -45,8 +45,7 @@ async def follow_alone(stage: Stage, drill: Path) -> Figures:
 async def make_history(stage: Stage, drill: Path) -> None:
     """Back up the first validator. Then let it and the last one rotate their keys, and destroy the old ones."""
     first, *_, last = stage.machines
-    await stage.run(first, "glasslog node backup /srv/backup/old --node config.toml")
-    stage.old_backup = Path("/srv/backup/old")
+    await stage.run(first, f"glasslog node backup {OLD_BACKUP} --node config.toml")
     for machine in (first, last):
         await _renew_keys(stage, drill.with_stem("stolen-keys"), stage.machines, machine)
         destroy = "glasslog network change status --destroy-old-keys"
@@ -56,11 +55,10 @@ async def make_history(stage: Stage, drill: Path) -> None:
 
 
 async def lose_disk(stage: Stage, drill: Path) -> Figures:
-    """If the network has a history, only the backup from before the key rotations survives."""
+    """Only the backup from before the key rotations survives."""
     machine = stage.machines[0]
     await stage.follow(drill, "Prepare", {"": [machine]})
-    if stage.old_backup is not None:
-        await stage.run(machine, f"rm -r /srv/backup/glasslog && mv {stage.old_backup} /srv/backup/glasslog")
+    await stage.run(machine, f"rm -r /srv/backup/glasslog && mv {OLD_BACKUP} /srv/backup/glasslog")
     for heading in (REHEARSE, RECOVER):
         await stage.follow(drill, heading, {"": [machine]})
     return {}
@@ -85,8 +83,7 @@ async def lose_two_disks(stage: Stage, drill: Path) -> Figures:
     await stage.follow(drill, REHEARSE, cast)
     stage.load.slow_down()
     held = [_read_checkpoint(reader / "checkpoint"), *map(_read_published, remains)]
-    if stage.old_backup is not None:
-        await stage.run(first, f"glasslog node restore {stage.old_backup} --node config.toml")
+    await stage.run(first, f"glasslog node restore {OLD_BACKUP} --node config.toml")
 
     begun = time.monotonic()
     await stage.follow(drill, RECOVER, cast)
@@ -143,11 +140,10 @@ async def steal_keys(stage: Stage, drill: Path) -> Figures:
 
         await until("the second process is refused as a twin", is_refused)
         begun = time.monotonic()
-        rotation = await _choose_rotation(stage, robbed)
-        for heading in (RECOVER, rotation, CLEAN_UP):
+        for heading in (RECOVER, ROTATE, CLEAN_UP):
             await stage.follow(drill, heading, cast)
         seconds = time.monotonic() - begun
-    assert ("closed the epoch" in log_of(other.node)) == (rotation == ROTATE_BY_CLOSING)
+    assert "closed the epoch" not in log_of(other.node)
     assert "Multiselect" not in stage.transcript.read_text(), "`node check` lets a library talk"
     assert "NET-06" in stage.transcript.read_text().partition("check --node /srv/thief/config.toml")[2]
     assert not old & _read_keys(robbed.node), "an old key lies on the node"
@@ -171,11 +167,6 @@ async def steal_keys(stage: Stage, drill: Path) -> Figures:
         await until("every member has turned the old keys away", is_turned_away)
     await robbed.start()
     return {"seconds to recover": round(seconds)}
-
-
-async def _choose_rotation(stage: Stage, robbed: Machine) -> str:
-    rules = (await status_of(stage.fleet, robbed.node))["rules"]
-    return ROTATE if rules >= ONLINE_CHANGES_FROM else ROTATE_BY_CLOSING
 
 
 def _cast_theft(stage: Stage, institutes: list[Machine], robbed: Machine) -> Cast:
@@ -256,20 +247,19 @@ async def _renew_keys(stage: Stage, drill: Path, institutes: list[Machine], rota
     """The change of that other drill: from asking for new keys to updating the trust policy."""
     cast = _cast_theft(stage, institutes, rotating)
     await stage.take(drill, read_steps(drill, RECOVER)[-1], cast)
-    await stage.follow(drill, await _choose_rotation(stage, rotating), cast)
+    await stage.follow(drill, ROTATE, cast)
 
 
-# --- an upgrade, and back -------------------------------------------------------------------------------
+# --- an upgrade -----------------------------------------------------------------------------------------
 
 
 async def switch_releases(stage: Stage, drill: Path) -> Figures:
-    """After each half of the page, the node runs the release that it names, and its log grows."""
+    """Afterwards the node runs from the folder that the page names, and its log grows."""
     machine = stage.machines[0]
-    for heading, release in (("Upgrade", NEW), ("Roll back", OLD)):
-        await stage.follow(drill, heading, {"": [machine]})
-        environment = trio.Path(f"/proc/{stage.fleet.processes[machine.name].pid}/environ")
-        assert release.encode() in await environment.read_bytes()
-        await wait_for_growth(stage.fleet, [machine.node])
+    await stage.follow(drill, "Upgrade", {"": [machine]})
+    environment = trio.Path(f"/proc/{stage.fleet.processes[machine.name].pid}/environ")
+    assert NEW.encode() in await environment.read_bytes()
+    await wait_for_growth(stage.fleet, [machine.node])
     return {}
 
 

@@ -27,8 +27,8 @@ class Step:
 
 
 def list_drills() -> list[Path]:
-    """Return the runbooks that the campaign runs. tests/node/operations and the manual's tests run the others."""
-    others = ("closing.md", "damaged-disk.md", "looping-pipeline.md")
+    """Return the runbooks that the campaign runs. The others each have an ordinary test."""
+    others = ("adopt-rules.md", "closing.md", "damaged-disk.md", "looping-pipeline.md")
     return sorted(page for page in DRILLS.glob("*.md") if page.name not in others)
 
 

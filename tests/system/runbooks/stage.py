@@ -44,7 +44,6 @@ class Stage:
         shutil.copy2(self.testnet.policy_path, folder / "read")
         self.reader = Computer(folder / "reader", "reader", folder / "read", releases[NEW])
         self.variables = {"LOG": address_of(self.testnet.labs[0])}  # what a page leaves to people
-        self.old_backup: Path | None = None  # of the first validator, from before its key rotation
         self._begun = time.monotonic()
 
     def cast(self, institutes: Sequence[Machine]) -> Cast:
