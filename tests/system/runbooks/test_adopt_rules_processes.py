@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from glasslog.rule_versions import NEWEST
+from glasslog_node.config import load_config
 from glasslog_node.operations.single_operator import NewLog, create_log
 from glasslog_trials.testnet import new_testnet
 from support.command_line import COMMAND, run_process
@@ -101,7 +102,7 @@ def check_logs_provenance(config, policy, folder):
     assert f"rules: version {NEWEST.version}, the newest" in checked.stdout
     accepted = submit_provenance(config, folder)
     assert accepted.returncode == 0, accepted
-    succeed("log", "mirror", "export", folder / "site", "--node", config, "--policy", policy)
+    succeed("log", "mirror", "export", folder / "site", "--log", load_config(config).data, "--policy", policy)
     succeed("audit", "--log", folder / "site", "--policy", policy)
     assert PROVENANCE["predicateType"] in succeed("log", "list", "--log", folder / "site", "--policy", policy, "--json")
 
