@@ -27,6 +27,7 @@ RELEASED_PAGES = {
     "0.5.0": "1d9db772dacbffe42eedd6a36eb4e6ee24db34fbadc7b0bac6acdd8087cc90b7",
     "0.6.0": "b8da9c8f58b0b1dab083581d21dde88bdc399eaf4e443c772604a670d82738ac",
     "0.7.0": "7516b9e4a6f1b585e28e81ffb79cef972ccaa9791e819f92adddd76e72b6b625",
+    "0.8.0": "a7670d9d1863bf014569729d0db4495da6dc3fc1f6445c69d51699c2e01ba3db",
 }
 """The SHA-256 of each release's ``built/explorer.html``, oldest first. Sites keep serving the page they exported."""
 

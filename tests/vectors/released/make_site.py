@@ -2,7 +2,7 @@
 
 From a checkout, with RELEASE a checkout of the released commit:
 
-    PYTHONPATH=deploy python tests/vectors/released/make_site.py RELEASE tests/vectors/released/COMMIT
+    PYTHONPATH=deploy/tools python tests/vectors/released/make_site.py RELEASE tests/vectors/released/COMMIT
 
 The log is the one that 0.1.0 stored. No validator has attested an explorer page in it, so a check can accept the
 site's page only by recognising it.
