@@ -16,7 +16,6 @@ from dataclasses import dataclass, field
 from hashlib import sha1, sha256
 from http.server import BaseHTTPRequestHandler
 from importlib import import_module
-from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 from urllib.parse import unquote, urlsplit
@@ -228,9 +227,8 @@ def serve_hub(cache: Path) -> Generator[Hub]:
     with pytest.MonkeyPatch.context() as patch:
         hub = Hub(cache, patch)
         handler = type("Handler", (_Handler,), {"hub": hub})
-        if find_spec(_REQUESTS_MODULE):  # tests/vectors/released runs this with earlier releases
-            patch.setattr(f"{_REQUESTS_MODULE}.sleep", hub.pauses.append)
-            patch.setattr(f"{_REQUESTS_MODULE}._outages", {})
+        patch.setattr(f"{_REQUESTS_MODULE}.sleep", hub.pauses.append)
+        patch.setattr(f"{_REQUESTS_MODULE}._outages", {})
         with run_server(handler) as address:
             patch.setenv("NO_PROXY", "127.0.0.1")
             hub.configure(

@@ -1,4 +1,4 @@
-"""The Python that users import: names, signatures, errors, and the members of what it hands out."""
+"""The Python that users import: names, parameters, and the members of what it hands out."""
 
 from __future__ import annotations
 
@@ -10,17 +10,14 @@ from collections.abc import Callable, Iterable, Iterator
 from enum import Enum
 from functools import cached_property
 from importlib import import_module
-from pathlib import Path
 from types import ModuleType
 from typing import Any
 
 import glasslog
-import glasslog_lab
 
 # A package's entry does not cover its submodules: each one that users import is listed.
 MODULES = (
     "glasslog",
-    "glasslog_node.light",
     "glasslog_reader.light",
     "glasslog_lab.client",
     "glasslog_lab.spool",
@@ -30,17 +27,11 @@ MODULES = (
     "glasslog_lab.recorder.huggingface",
     "glasslog_lab.recorder.lightning",
 )
-# The packages in which every module is public, unless its path has a name that begins with an underscore.
-PUBLIC_PACKAGES = ("glasslog_lab", "glasslog_reader")
 # Modules of which only the documented names are promised.
 NAMES = {
     "glasslog_lab.watermark.huggingface": ("WatermarkProcessor",),
     "glasslog_lab.watermark.vllm": ("WatermarkProcessor",),
     "glasslog_lab.watermark.classifier_labels": ("ServingKey", "pick_candidate", "tabulate_choices"),
-    "glasslog_lab.coins.huggingface": ("CoinsProcessor",),
-    "glasslog_lab.coins.vllm": ("CoinsProcessor",),
-    "glasslog_lab.coins.picking": ("pick_candidate",),
-    "glasslog_lab.coins.choices": ("tabulate_choices",),
 }
 # Results have these classes in their attribute `details`, which the reference excludes from the promise.
 UNSTABLE_CLASSES = {"AuditDetails", "LineageDetails", "ListedWeights"}
@@ -59,52 +50,18 @@ SPECIAL_METHODS = {
 }
 
 
-def describe_modules() -> dict[str, Any]:
-    """Return each module's public names, and beside them what these hand out that is made elsewhere."""
-    modules = {name: module for name in (*MODULES, *NAMES) if (module := _import(name)) is not None}
-    promised = {name: dict(_list_public(module)) for name, module in modules.items()}
-    exported = [pair for names in promised.values() for pair in names.items()]
-    known = [value for name, value in exported if inspect.isclass(value) and value.__name__ == name]  # not aliases
-    # 0.3.0 recorded the results of `glasslog`'s functions only as handed out, so they stay there too.
-    elsewhere = _collect_handed_out(value for _, value in exported) - (set(known) - set(promised["glasslog"].values()))
-    value: dict[str, Any] = {
-        module: {name: describe_name(one) for name, one in names.items()} for module, names in promised.items()
-    }
-    # Programs import the results of `glasslog`'s functions to annotate types, and do not construct them.
-    for function in filter(inspect.isfunction, promised["glasslog"].values()):
-        for result in _list_handed_out(function):
-            value["glasslog"].get(result.__name__, {}).pop("made by", None)
-    return value | {"handed out": _describe_by_name(elsewhere)}
-
-
-def list_public_modules() -> list[str]:
-    """Return the modules whose names make them public, whether or not this file lists them."""
-    sources = Path(glasslog_lab.__file__).parents[1]
-    paths = [path.relative_to(sources) for package in PUBLIC_PACKAGES for path in (sources / package).rglob("*.py")]
-    names = [".".join(path.with_suffix("").parts).removesuffix(".__init__") for path in paths]
-    return sorted(name for name in names if "._" not in name)
-
-
-def _describe_by_name(classes: Iterable[type]) -> dict[str, Any]:
-    """Describe classes by name alone, so that they can move between internal modules."""
-    described = dict[str, Any]()
-    for one in sorted(classes, key=lambda one: one.__module__):
-        assert one.__name__ not in described, f"the API returns two classes that are named {one.__name__}"
-        described[one.__name__] = _describe_class(one)
-    return described
-
-
-def _import(name: str) -> ModuleType | None:
-    """Return a module, or None if this release lacks it. The comparison reports one that was released and is gone."""
-    package = name.partition(".")[0]
-    if package != "glasslog" and not (Path(glasslog_lab.__file__).parents[1] / package).is_dir():
-        return None  # otherwise an editable install would supply today's package in place of the release's
-    try:
-        return import_module(name)
-    except ModuleNotFoundError as error:
-        if not f"{name}.".startswith(f"{error.name}."):
-            raise
-        return None
+def describe_modules() -> Iterator[tuple[str, str, list[str]]]:
+    """Yield the kind, name and members of each promised module, class and function. A function's are its keywords."""
+    exported = []
+    for module in (*MODULES, *NAMES):
+        public = dict(_list_public(import_module(module)))
+        yield "module", module, list(public)
+        for name, one in public.items():
+            yield from describe_name(f"{module}.{name}", one)
+        exported += public.values()
+    # These go by name alone, so that they can move between internal modules.
+    for one in _collect_handed_out(exported) - set(filter(inspect.isclass, exported)):
+        yield from _describe_class(one.__name__, one)
 
 
 def _list_public(module: ModuleType) -> Iterator[tuple[str, Any]]:
@@ -145,22 +102,29 @@ def _list_constants(module: ModuleType) -> list[str]:
     return [target.id for target in targets if isinstance(target, ast.Name) and target.id.isupper()]
 
 
-def describe_name(one: Any) -> dict[str, Any]:
-    """Return what a user can do with a public name. ``made by`` is a class's constructor."""
-    if not inspect.isclass(one):
-        return _describe_call(one) if callable(one) else {"constant": type(one).__name__}
-    value = _describe_class(one)
-    has_builtin_constructor = issubclass(one, Exception) and not inspect.isfunction(one.__init__)
-    if has_builtin_constructor or issubclass(one, Enum):
-        return value
-    return value | {"made by": {**_describe_call(one), "gives": [one.__name__]}}
+def describe_name(name: str, one: Any) -> Iterator[tuple[str, str, list[str]]]:
+    """Yield what a program can use of a public name. A class's constructor is a function of the class's name."""
+    if inspect.isclass(one):
+        yield from _describe_class(name, one)
+        if inspect.isfunction(one.__init__) and not issubclass(one, Enum):
+            yield "function", name, _list_keywords(one.__init__)
+    elif callable(one):
+        yield "function", name, _list_keywords(one)
 
 
-def _describe_class(one: type) -> dict[str, Any]:
+def _describe_class(name: str, one: type) -> Iterator[tuple[str, str, list[str]]]:
     if issubclass(one, Enum):
-        return {"members": {name: {"value": member.value} for name, member in one.__members__.items()}}
-    members = {name: _describe_member(name, member) for name, member in _list_members(one).items()}
-    return {"is": sorted({base.__name__ for base in one.__mro__} - {"object"}), "members": members}
+        yield "class", name, list(one.__members__)
+        return
+    members = _list_members(one)
+    yield "class", name, list(members)
+    for member_name, member in members.items():
+        function = _find_function(member)
+        # Except in a call, Python itself passes the arguments of a special method, so their names do not matter.
+        if function is None or member_name in SPECIAL_METHODS - {"__call__"}:
+            continue
+        if keywords := _list_keywords(function):
+            yield "function", f"{name}.{member_name}", keywords
 
 
 def _list_members(owner: type) -> dict[str, Any]:
@@ -183,16 +147,6 @@ def _list_instance_attributes(owner: type) -> set[str]:
     return {node.attr for node in assigned if isinstance(node.value, ast.Name) and node.value.id == "self"}
 
 
-def _describe_member(name: str, member: Any) -> dict[str, Any]:
-    function = _find_function(member)
-    if function is not None:
-        call = _describe_call(function)
-        # Except in a call, Python itself passes the arguments of a special method, so their names do not matter.
-        is_implicit = isinstance(member, property | cached_property) or name in SPECIAL_METHODS - {"__call__"}
-        return {"gives": call["gives"]} if is_implicit else call
-    return {"gives": _split(member)} if isinstance(member, str) else {"constant": type(member).__name__}
-
-
 def _find_function(member: Any) -> Callable[..., Any] | None:
     match member:
         case property():
@@ -205,53 +159,15 @@ def _find_function(member: Any) -> Callable[..., Any] | None:
             return member if inspect.isfunction(member) else None
 
 
-def _describe_call(function: Callable[..., Any]) -> dict[str, Any]:
-    """Return the parameters by position (``order``), by keyword and without default (``needs``), and the result."""
-    signature = inspect.signature(function)
-    given = [each for each in signature.parameters.values() if each.name not in {"self", "cls"}]
-    named = [each for each in given if each.kind not in (each.VAR_POSITIONAL, each.VAR_KEYWORD)]
-    named += (unpacked := _unpack_keywords(function, given))
-    given += unpacked
-    return {
-        "order": [each.name for each in named if each.kind is not each.KEYWORD_ONLY],
-        "keywords": [each.name for each in named if each.kind is not each.POSITIONAL_ONLY],
-        "needs": [each.name for each in named if each.default is each.empty],
-        "parameters": {each.name: _describe_parameter(each) for each in given},
-        "gives": _split(signature.return_annotation),
-    }
-
-
-def _unpack_keywords(function: Callable[..., Any], parameters: list[inspect.Parameter]) -> list[inspect.Parameter]:
-    """Return the keywords that ``**options: Unpack[Options]`` stands for, as if the signature listed them."""
-    for parameter in parameters:
-        if found := re.fullmatch(r"Unpack\[(\w+)\]", str(parameter.annotation)):
-            options = getattr(import_module(function.__module__), found[1])
-            return [
-                inspect.Parameter(name, parameter.KEYWORD_ONLY, default=..., annotation=annotation.__forward_arg__)
-                for name, annotation in options.__annotations__.items()
-            ]
-    return []
-
-
-def _describe_parameter(parameter: inspect.Parameter) -> dict[str, Any]:
-    value: dict[str, Any] = {"takes": _split(parameter.annotation)}
-    if parameter.default is not parameter.empty:
-        default = getattr(parameter.default, "__name__", repr(parameter.default))
-        value["default"] = re.sub(" at 0x[0-9a-f]+", "", default)  # a sentinel's address differs from run to run
-    return value
-
-
-def _split(annotation: Any) -> list[str]:
-    """Return the alternatives of an annotation as it is written."""
-    text = annotation if isinstance(annotation, str) else getattr(annotation, "__name__", str(annotation))
-    parts, depth = [""], 0
-    for letter in text:
-        depth += (letter in "[(") - (letter in "])")
-        if letter == "|" and not depth:
-            parts.append("")
-        else:
-            parts[-1] += letter
-    return sorted(part.strip() for part in parts)
+def _list_keywords(function: Callable[..., Any]) -> list[str]:
+    """Return the names by which arguments can be given, with those that ``**options: Unpack[Options]`` stands for."""
+    keywords = list[str]()
+    for each in inspect.signature(function).parameters.values():
+        if found := re.fullmatch(r"Unpack\[(\w+)\]", str(each.annotation)):
+            keywords += getattr(import_module(function.__module__), found[1]).__annotations__
+        elif each.kind in (each.POSITIONAL_OR_KEYWORD, each.KEYWORD_ONLY) and each.name not in {"self", "cls"}:
+            keywords.append(each.name)
+    return keywords
 
 
 def _collect_handed_out(exported: Iterable[Any]) -> set[type]:

@@ -1,74 +1,128 @@
-"""What users can build on, as one value: commands, keys, names and codes, and what comes of using them."""
+"""The documented surface: the names of commands, options, keys, routes, codes and Python objects.
+
+Defaults, types and bounds are not recorded here. The generated reference has them, and its own test of equality.
+"""
 
 from __future__ import annotations
 
-import json
-from collections.abc import Mapping
+import re
+from collections.abc import Iterator
+from itertools import groupby
 from pathlib import Path
-from typing import Any
+from typing import NamedTuple
 
-import httpx
+import yaml
 
-from glasslog_trials.testnet import Testnet
-from support.waiting import PATIENCE, wait_until
-from surface.codes import list_codes
+import glasslog_node
+from glasslog.codes import list_families
 from surface.commands import describe_commands
-from surface.modules import describe_modules, list_public_modules
-from surface.outputs import ADDED, LIVE, OFFLINE, ask_node, run_commands, split_lines
-from surface.settings import describe_settings
+from surface.modules import describe_modules
 from surface.user_files import describe_user_files
 
-CODE = {
-    "commands": describe_commands,
-    "configuration": describe_settings,
-    "user files": describe_user_files,
-    "public modules": list_public_modules,
-    "modules": describe_modules,
-    "codes": list_codes,
-}
+RECORDING = Path(__file__).with_name("surface.txt")
+_HEADINGS = (
+    "# The documented surface. Regenerate it with: PYTHONPATH=tests .venv/bin/python -m surface",
+    "# Added since the last release",
+    "# Removed since the last release",
+)
+_PYTHON_OBJECTS = ("class", "function")
 
 
-def load_released(release: str) -> dict[str, Any]:
-    """Return the surface that was recorded of a release."""
-    value: dict[str, Any] = json.loads(Path(__file__).with_name(f"{release}.json").read_text())
-    return value
+class Name(NamedTuple):
+    """An owner, such as a command, with one of its members, such as an option. Without a member, the owner itself."""
+
+    kind: str
+    owner: str
+    member: str = ""
+
+    def __str__(self) -> str:
+        return " ".join(self).strip()
 
 
-def describe_ends(stored: Path, places: Mapping[str, int]) -> dict[str, Any]:
-    """Return how commands end over stored data, without a network; ``places`` are indexes of entries by name."""
-    return run_commands(stored, split_lines(OFFLINE), **places)
+class Recording(NamedTuple):
+    """Today's names, and how they differ from those of the last release."""
+
+    names: set[Name]
+    added: set[Name]
+    removed: set[Name]
+
+    def update(self, names: set[Name]) -> Recording:
+        released = (self.names - self.added) | self.removed
+        return Recording(names, added=names - released, removed=released - names)
+
+    def list_unannounced(self, notes: str) -> list[Name]:
+        """Return the removed names that the release notes do not show as code. A removed owner covers its members."""
+        shown = " ; ".join(re.findall(r"`([^`\n]+)`", notes))
+        gone = {name.owner for name in self.removed if not name.member and name.kind in {"module", "class"}}
+        missing = []
+        for name in sorted(self.removed):
+            if name.member and name.kind != "codes" and name._replace(member="") in self.removed:
+                continue
+            if name.kind in _PYTHON_OBJECTS and any(name.owner.startswith(f"{owner}.") for owner in gone):
+                continue
+            if name.kind == "codes" and not name.member:  # each of the family's codes has to be shown instead
+                continue
+            if not re.search(rf"(?<![\w-]){re.escape(_spell(name))}(?![\w-])", shown):
+                missing.append(name)
+        return missing
+
+    def format(self) -> str:
+        sections = ("\n".join([heading, *_format_names(names)]) for heading, names in zip(_HEADINGS, self, strict=True))
+        return "\n\n".join(sections) + "\n"
 
 
-def describe_added(stored: Path) -> dict[str, Any]:
-    """Return how commands end over the formats that 0.2.0 added."""
-    return run_commands(stored / "added", split_lines(ADDED))
+def _spell(name: Name) -> str:
+    if name.member:
+        return name.member
+    if name.kind in _PYTHON_OBJECTS:
+        return name.owner.rpartition(".")[2]
+    if name.kind == "route":
+        return name.owner.split()[1].partition("/{")[0]
+    return name.owner
 
 
-def describe_network(stored: Path, testnet: Testnet, places: Mapping[str, int]) -> dict[str, Any]:
-    """Return how commands end that ask a node, and how the lab's node answers requests."""
-    lab = testnet.labs[0].config
-    _await_peers(f"http://{lab.http.bind}")
-    validators = " ".join(f"--from http://{node.config.http.bind}" for node in testnet.validators)
-    ends = run_commands(stored, split_lines(LIVE), validators=validators)
-    statement = (stored / "signed.cose").read_bytes()
-    answers = ask_node(f"http://{lab.http.bind}", lab.token_path.read_text().strip(), statement, **places)
-    return {"commands": ends, "requests": answers}
+def _format_names(names: set[Name]) -> Iterator[str]:
+    """Yield a line for each owner. ``...`` marks an owner that is not itself among the names."""
+    for (kind, owner), group in groupby(sorted(names), key=lambda name: name[:2]):
+        members = [name.member for name in group]
+        if members[0]:
+            members.insert(0, "...")
+        yield " ".join([f"{kind} {owner}:", *filter(None, members)])
 
 
-def _await_peers(address: str) -> None:
-    """Wait until the node knows all that it can say of its peers; until then some of it is null."""
+def parse_recording(text: str) -> Recording:
+    sections = list[set[Name]]()
+    for section in text.split("\n\n"):
+        names = set[Name]()
+        for line in section.splitlines()[1:]:
+            head, _, tail = line.partition(":")
+            kind, owner = head.split(" ", 1)
+            members = tail.split()
+            if "..." not in members:
+                names.add(Name(kind, owner))
+            names.update(Name(kind, owner, member) for member in members if member != "...")
+        sections.append(names)
+    return Recording(*sections)
 
-    def knows_all_peers() -> bool:
-        peers = httpx.get(f"{address}/v1/status", timeout=PATIENCE, trust_env=False).json()["peers"]
-        return all(peer["height"] is not None and peer["round_trip_ms"] is not None for peer in peers)
 
-    wait_until(knows_all_peers)
+def list_names() -> set[Name]:
+    """Return the surface of today's code."""
+    names = set[Name]()
+    for kind, owner, members in _list_owners():
+        names.update(Name(kind, owner, member) for member in ("", *members))
+    return names
 
 
-def format_surface(surface: Any, indent: str = "") -> str:
-    """Return it as sorted JSON, a line for each thing that holds no other."""
-    if not isinstance(surface, dict) or not any(value and isinstance(value, dict) for value in surface.values()):
-        return json.dumps(surface, sort_keys=True)
-    inner = indent + " "
-    lines = [f"{inner}{json.dumps(name)}: {format_surface(surface[name], inner)}" for name in sorted(surface)]
-    return "{\n" + ",\n".join(lines) + f"\n{indent}}}"
+def _list_owners() -> Iterator[tuple[str, str, list[str]]]:
+    for command, described in describe_commands().items():
+        yield "command", command, described["options"]
+    for file, keys in describe_user_files().items():
+        yield "file", file, keys
+    api = yaml.safe_load((Path(glasslog_node.__file__).parent / "api/openapi.yaml").read_text())
+    for path, methods in api["paths"].items():
+        for method, operation in methods.items():
+            parameters = [each["name"] for each in operation.get("parameters", ()) if "name" in each]
+            yield "route", f"{method.upper()} {path}", parameters
+    for name, family in list_families().items():
+        yield "codes", name, list(family.codes)
+    yield from describe_modules()

@@ -1,4 +1,4 @@
-"""What users of a release have stored, unpacked; and its network, started again by today's commands."""
+"""Unpack the samples in ``tests/vectors/released/``, and start their networks again with today's commands."""
 
 from __future__ import annotations
 
@@ -6,87 +6,84 @@ import json
 import re
 import signal
 import subprocess
-import sys
 import tarfile
-from collections.abc import Generator, Iterable
+from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+import lmdb
+import pytest
 from tar_archives import extract_archive
 
 from glasslog_trials.testnet import Testnet, load_testnet
+from support.command_line import COMMAND
 from support.paths import TESTS
 from support.ports import free_ports
 from support.waiting import PATIENCE, wait_until
+from vectors.released.packing import STORED_ROOT, replace_root
 
-RELEASES = ("0c148d4", "ee276615", "c7b202f3", "669f0611", "1ad9c754", "b969210c", "cbe8cbc0")  # 0.1.0 to 0.7.0
-SINCE_0_2, SINCE_0_3, SINCE_0_4, SINCE_0_5 = RELEASES[1:], RELEASES[2:], RELEASES[3:], RELEASES[4:]
-SINCE_0_6 = RELEASES[5:]
-SINCE_0_7 = RELEASES[6:]
-RELEASE = RELEASES[0]
 FOLDER = TESTS / "vectors" / "released"
-ADDED_IN_0_3 = "added_0_3"
-"""The folder with the formats that 0.3.0 added. They belong to the network beside it."""
-ADDED_IN_0_4 = "added_0_4"
-"""The folder with the formats that 0.4.0 added. It has a single-operator log of its own, and an archive of its own."""
-STORED_ROOT = "/srv/glasslog"
-"""Stands for the folder of the data, in the files that glasslog writes with absolute paths."""
-FILES_WITH_PATHS = (
-    "added_*/home/glasslog/contexts.json",
-    "added_*/glasslog-records/*.inputs",
-    "**/data.exports/*.json",
-)
-FILES_WITH_PORTS = ("network/*/config.toml", f"{ADDED_IN_0_4}/log/config.toml", "**/publisher.json", "**/contexts.json")
+COMMITS = {
+    "0.1.0": "0c148d4",
+    "0.2.0": "ee276615",
+    "0.3.0": "c7b202f3",
+    "0.4.0": "669f0611",
+    "0.5.0": "1ad9c754",
+    "0.6.0": "b969210c",
+    "0.7.0": "cbe8cbc0",
+    "0.8.0": "e0ebf7c3c",
+}
+"""The name of each release's folder, oldest first."""
+RELEASES = tuple(COMMITS.values())
+FILES_WITH_PORTS = ("network/*/config.toml", "**/log/config.toml", "**/publisher.json", "**/contexts.json")
 
 
-def unpack_stored(release: str, folder: Path) -> dict[str, Any]:
-    """Unpack what the release's commands wrote; return what is to be found in it (``vectors/released/make.py``)."""
-    with tarfile.open(FOLDER / release / "stored.tar.xz") as archive:
+def find_releases(sample: str, *, since: str = "0.1.0") -> list[str]:
+    """Return the releases that have stored a sample of this name, oldest first."""
+    later = RELEASES[RELEASES.index(COMMITS[since]) :]
+    return [release for release in later if (FOLDER / release / f"{sample}.tar.xz").is_file()]
+
+
+def make_cases(releases: Sequence[str]) -> list[Any]:
+    """Return a test parameter for each release. Only 0.1.0 and the last of them are outside the extended tier."""
+    assert releases, "no release has this sample"
+    quick = (RELEASES[0], releases[-1])
+    return [pytest.param(release, marks=() if release in quick else pytest.mark.extended) for release in releases]
+
+
+def unpack_sample(release: str, sample: str, folder: Path) -> Path:
+    """Unpack a sample into a folder, and return that folder."""
+    with tarfile.open(FOLDER / release / f"{sample}.tar.xz") as archive:
         extract_archive(archive, folder)
     replace_root(folder, STORED_ROOT, str(folder))
-    expected: dict[str, Any] = json.loads((FOLDER / release / "expected.json").read_text())
-    return expected
+    return folder
 
 
-def unpack_single_operator(release: str, folder: Path) -> Path:
-    """Unpack what ``vectors/released/make_0_4.py`` stored, and return the operator's working folder."""
-    with tarfile.open(FOLDER / release / "single_operator.tar.xz") as archive:
-        extract_archive(archive, folder)
-    replace_root(folder, STORED_ROOT, str(folder))
-    move_ports(folder)
-    return folder / ADDED_IN_0_4
+def read_expected(folder: Path) -> Any:
+    """Return the results that the release itself gave for an unpacked sample."""
+    return json.loads((folder / "expected.json").read_text())
 
 
-def replace_root(folder: Path, old: str, new: str) -> None:
-    """Change the absolute paths in the data, as a user does who moves it to another folder."""
-    for path in _find_files(folder, FILES_WITH_PATHS):
-        path.write_text(path.read_text().replace(old, new))
+def read_results(release: str, name: str) -> Any:
+    """Return the results in a file beside a release's archives, where the releases up to 0.7.0 have them."""
+    return json.loads((FOLDER / release / f"{name}.json").read_text())
 
 
-def hide_working_folder(database: Path) -> None:
-    """Overwrite the working folder in a database's absolute paths. The length must stay, because it is stored too."""
-    folder = bytes(Path.cwd())
-    database.write_bytes(database.read_bytes().replace(folder, STORED_ROOT.encode().ljust(len(folder), b"/")))
+def unpack_stored(release: str, folder: Path) -> Any:
+    """Unpack the demo's network with its users' files, and return the results that the release gave for them."""
+    unpack_sample(release, "stored", folder)
+    return read_results(release, "expected")
 
 
 @contextmanager
 def run_network(folder: Path) -> Generator[Testnet]:
     """Start a stopped network again, on ports that are free here; it has stopped when this ends."""
     move_ports(folder.parent)
-    with run_network_in_place(folder) as testnet:
-        yield testnet
-
-
-@contextmanager
-def run_network_in_place(folder: Path) -> Generator[Testnet]:
-    """Run a network on the ports that its configurations name."""
     testnet = load_testnet(folder)
     log = folder / "up.log"
     with log.open("wb") as file:
-        process = subprocess.Popen(
-            [sys.executable, "-m", "glasslog_node", "testnet", "up", str(folder)], stdout=file, stderr=file
-        )
+        process = subprocess.Popen([*COMMAND, "network", "testnet", "up", str(folder)], stdout=file, stderr=file)
 
     def is_idle() -> bool:
         printed = log.read_text()
@@ -105,12 +102,16 @@ def run_network_in_place(folder: Path) -> Generator[Testnet]:
 
 def move_ports(folder: Path) -> None:
     """Give each port another number, in the nodes' and their clients' files: the stored ones may be in use here."""
-    paths = _find_files(folder, FILES_WITH_PORTS)
+    paths = [path for pattern in FILES_WITH_PORTS for path in folder.glob(pattern)]
     used = sorted({port for path in paths for port in re.findall(r"127\.0\.0\.1:(\d+)", path.read_text())})
     moved = dict(zip(used, free_ports(len(used)), strict=True))
     for path in paths:
         path.write_text(re.sub(r"(?<=127\.0\.0\.1:)\d+", lambda port: str(moved[port[0]]), path.read_text()))
 
 
-def _find_files(folder: Path, patterns: Iterable[str]) -> list[Path]:
-    return [path for pattern in patterns for path in folder.glob(pattern)]
+def read_store_version(folder: Path) -> int:
+    """Return a store's version as it is on the disk, without opening it as a store."""
+    with lmdb.open(str(folder), max_dbs=1, readonly=True) as store:
+        meta = store.open_db(b"meta", create=False)
+        with store.begin(meta) as transaction:
+            return int.from_bytes(transaction.get(b"schema"))

@@ -1,4 +1,4 @@
-"""Every command that a message names exists, has all that it needs, and is in its current spelling.
+"""Every command that a message names exists, and has all that it needs.
 
 A command is spelled by ``format_command``, or stands in a text: bare where it is to be typed, and then with all that it
 needs, or between backticks where it is only named.
@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 
 from glasslog_cli.command_dispatch import load_command
-from glasslog_cli.command_table import SUPERSEDED, build_tree
+from glasslog_cli.command_table import build_tree
 from glasslog_cli.help_format import list_spellings
 from glasslog_host.shell_commands import format_command
 from support.paths import ROOT
@@ -38,9 +38,6 @@ def load_parameters(name: str) -> list[Any]:
 def find_fault(words: Sequence[str], *, whole: bool) -> str | None:
     """Return what is wrong with a command; it lacks nothing where it is ``whole``."""
     entry, rest = ROOT_ENTRY.descend(words)
-    typed = " ".join(words[: len(words) - len(rest)])
-    if typed != entry.name or typed in SUPERSEDED:
-        return f"write {'verify' if typed in SUPERSEDED else entry.name}"
     if not entry.target:
         is_named = not whole or "--help" in words or entry.name == "help" or SOME in rest[:1]
         return None if is_named else "there is no such command"
@@ -50,8 +47,8 @@ def find_fault(words: Sequence[str], *, whole: bool) -> str | None:
     for name in sorted(given):
         if name not in by_name:
             return f"it has no {name}"
-        if by_name[name].hidden or name not in (*list_spellings(by_name[name]), *by_name[name].secondary_opts):
-            return f"{name} is an old spelling"
+        if name not in (*list_spellings(by_name[name]), *by_name[name].secondary_opts):
+            return f"{name} is not its first spelling"
     if not whole or "--help" in words:
         return None
     options = [by_name[name] for name in given]
@@ -82,7 +79,7 @@ def list_commands(source: str) -> Iterator[tuple[int, list[str], bool]]:
     tree = ast.parse(source)
     passed = {id(node.value) for node in ast.walk(tree) if isinstance(node, ast.Expr)}  # docstrings
     passed |= {id(part) for node in ast.walk(tree) if isinstance(node, ast.JoinedStr) for part in node.values}
-    firsts = {*ROOT_ENTRY.children, *ROOT_ENTRY.hidden}
+    firsts = set(ROOT_ENTRY.children)
     for node in ast.walk(tree):
         text = None if id(node) in passed else read_text(node)
         for quoted, said in NAMED.findall(text or ""):
@@ -125,13 +122,8 @@ def test_every_command_that_is_named_exists_and_lacks_nothing() -> None:
         ("x = 'glasslog vault escrow split --help'", None),
         ("format_command('audit', log=log)", None),
         ("format_command('audit', node=node)", "it has no --node"),
-        ("x = 'as `glasslog prove` writes it'", "write log prove"),
-        ("x = 'ask `glasslog coins` for it'", "write watermark"),
-        ("x = 'try `glasslog verify-tensor`'", "write verify"),
-        ("x = 'try `glasslog log list --in LOG`'", "--in is an old spelling"),
-        ("format_command('node', 'status', url=url)", "--url is an old spelling"),
-        ("format_command('node', 'run', config=config)", "--config is an old spelling"),
-        ("format_command('audit', policy=policy)", "it lacks argument 1"),
+        ("format_command('node', 'run', config=config)", "--config is not its first spelling"),
+        ("format_command('audit', policy=policy)", "it lacks --log"),
         ("format_command('node', 'run', node=config)", None),
         ("format_node_command('node', 'run')", None),
     ],

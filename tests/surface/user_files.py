@@ -78,7 +78,7 @@ def _list_facts_keys() -> dict[str, list[str]]:
     targets = {entry.target.rpartition(".")[2] for entry in build_tree().list_descendants()}
     files = {"dataset facts": [key for key in _list_fields(Dataset) if key.partition(".")[0] not in MEASURED]}
     for predicate in PREDICATES:
-        if f"generated_attest:attest_{predicate.label().replace('-', '_')}" in targets:
+        if f"generated_commands:attest_{predicate.label().replace('-', '_')}" in targets:
             files[f"{predicate.label()} facts"] = list(_list_fields(predicate))
     return files
 

@@ -1,4 +1,4 @@
-"""What the release's users have stored is whole with today's code: it opens, says what it said, and goes on."""
+"""The demo's log, training run, vault and spool, as each release stored them, open whole and continue today."""
 
 from __future__ import annotations
 
@@ -17,18 +17,13 @@ from glasslog_lab.recorder.journal import read_journal
 from glasslog_lab.spool import Spool
 from glasslog_reader.light import Claim, LightClient
 from support.command_line import run_command
-from surface.outputs import LAB, TRUST
-from surface.stored import RELEASES, unpack_stored
+from surface.stored import COMMITS, find_releases, make_cases, unpack_stored
+from surface.stored_commands import TRUST, run_on_demo
+from surface.stored_operator import LAB_NODE
 
-MODELS = {  # the content root of the demo's model, which is the same on any machine
-    "0c148d4": "a704d5d09c99bbc32ad3e637453ddd2f003ecb35b4ffc16648f269c3827b34ba",
-    "ee276615": "e82da634643c1b329b1eccf8a14e203dfcdb1abcde25c898bbd11eec32d2ba8e",
-    "c7b202f3": "e82da634643c1b329b1eccf8a14e203dfcdb1abcde25c898bbd11eec32d2ba8e",
-    "669f0611": "e82da634643c1b329b1eccf8a14e203dfcdb1abcde25c898bbd11eec32d2ba8e",
-    "1ad9c754": "e82da634643c1b329b1eccf8a14e203dfcdb1abcde25c898bbd11eec32d2ba8e",
-    "b969210c": "e82da634643c1b329b1eccf8a14e203dfcdb1abcde25c898bbd11eec32d2ba8e",
-    "cbe8cbc0": "e82da634643c1b329b1eccf8a14e203dfcdb1abcde25c898bbd11eec32d2ba8e",
-}
+# The content root of the demo's model, which is the same on any machine.
+MODEL_OF_0_1 = "a704d5d09c99bbc32ad3e637453ddd2f003ecb35b4ffc16648f269c3827b34ba"
+MODEL = "e82da634643c1b329b1eccf8a14e203dfcdb1abcde25c898bbd11eec32d2ba8e"
 ACCURACY = "/predicate/accuracy"
 
 
@@ -38,7 +33,7 @@ class Stored:
     def __init__(self, release: str, folder: Path) -> None:
         self.release, self.folder = release, folder
         self.expected = unpack_stored(release, folder)
-        self.model = MODELS[release]
+        self.model = MODEL_OF_0_1 if release == COMMITS["0.1.0"] else MODEL
         self.places = self.expected["places"]
 
     def ask(self, command: str) -> dict[str, Any]:
@@ -57,21 +52,21 @@ class Stored:
         return printed
 
 
-@pytest.fixture(scope="module", params=RELEASES)
+@pytest.fixture(scope="module", params=make_cases(find_releases("stored")))
 def stored(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Stored:
     return Stored(request.param, tmp_path_factory.mktemp("stored"))
 
 
 @pytest.mark.parametrize("log", ["replica", "mirror", "full", "network/institute-de.example/data"])
 def test_log_is_intact_and_the_same(stored: Stored, log: str) -> None:
-    audited = stored.ask(f"audit {log} {TRUST}")
+    audited = stored.ask(f"audit --log {log} {TRUST}")
     assert {name: audited[name] for name in stored.expected["audit"]} == stored.expected["audit"]
 
 
 def test_audit_goes_on_from_a_saved_state(stored: Stored) -> None:
-    audited = stored.ask(f"audit replica {TRUST} --state audit.state")
+    audited = stored.ask(f"audit --log replica {TRUST} --state audit.state")
     assert {name: audited[name] for name in stored.expected["audit"]} == stored.expected["audit"]
-    again = stored.ask(f"audit replica {TRUST} --state audit.state")
+    again = stored.ask(f"audit --log replica {TRUST} --state audit.state")
     assert any("not read again" in notice for notice in again["notices"])
 
 
@@ -90,18 +85,18 @@ def test_bundles_show_what_they_showed(stored: Stored) -> None:
 def test_vault_opens_what_it_sealed_and_seals_more(stored: Stored) -> None:
     entry = stored.expected["sealed"]
     assert stored.tell("vault list vault") == f"{entry} fields\n"
-    assert ACCURACY in stored.tell(f"opening {entry} --vault vault").split()
-    more = stored.ask("seal secret.json --vault vault -o more.sealed")["id"]
+    assert ACCURACY in stored.tell(f"vault reveal {entry} --vault vault").split()
+    more = stored.ask("vault seal secret.json --vault vault -o more.sealed")["id"]
     assert sorted(stored.tell("vault list vault").split()) == sorted([entry, more, "fields", "fields"])
 
 
 def test_auditor_decrypts_what_was_disclosed(stored: Stored) -> None:
-    opened = stored.ask(f"open disclosure --key auditor.key {TRUST}")
+    opened = stored.ask(f"vault decrypt disclosure --key auditor.key {TRUST}")
     assert opened["statement"] == json.loads((stored.folder / "secret.json").read_text())
 
 
 def test_journal_is_whole_and_its_run_goes_on(stored: Stored) -> None:
-    journal = stored.ask("journal training/digits.journal")
+    journal = stored.ask("verify training/digits.journal")
     assert (journal["counts"]["steps"], journal["counts"]["gaps"], journal["params"]) == (320, 0, stored.model)
     recorder = Recorder(stored.folder / "training", "digits", strict=True).begin(bytes.fromhex(stored.model))
     recorder.step(b"\x01" * 32, batch=b"\x02" * 32, gradients=b"\x03" * 32, optimizer=b"\x04" * 32)
@@ -125,10 +120,10 @@ def test_released_journal_gives_its_released_attestations(stored: Stored, tmp_pa
 
 def test_indexes_prove_records_and_tensors(stored: Stored) -> None:
     any_form = "--any-form" if "added" in stored.expected else ""  # since 0.2.0 an index knows its records' shapes
-    stored.ask(f"prove-record training/test.index --value none {any_form} -o record.proof")
-    checked = stored.ask("verify-record record.proof --value none --statement training/statements/02-dataset.json")
+    stored.ask(f"dataset prove training/test.index --value none {any_form} -o record.proof")
+    checked = stored.ask("verify record.proof --value none --statement training/statements/02-dataset.json")
     assert (checked["verdict"], checked["total"]) == ("not-in", 500)
-    found = stored.ask(f"find {stored.model} --in replica {TRUST}")
+    found = stored.ask(f"log search {stored.model} --log replica {TRUST}")
     assert stored.places["release"] in [each["index"] for each in found["found"]]
 
 
@@ -153,13 +148,20 @@ def test_light_client_goes_on(stored: Stored) -> None:
 
 
 def test_originals_and_reports_are_as_they_were(stored: Stored) -> None:
-    assert stored.ask("evidence verify --store originals") == {"whole": 1, "damaged": [], "foreign": []}
+    assert stored.ask("vault originals verify --store originals") == {"whole": 1, "damaged": [], "foreign": []}
     with chdir(stored.folder):
-        status, _, _ = run_command("report --replay report.zip -o again.json")
+        status, _, _ = run_command("log report --replay report.zip -o again.json")
         before, again = (json.loads(Path(name).read_text()) for name in ("report.json", "again.json"))
     assert status == 3  # it names the software that made it, which is another
     assert again["verdicts"] == before["verdicts"]
 
 
 def test_configuration_backs_up_its_replica(stored: Stored) -> None:
-    assert stored.ask(f"backup copy {LAB}")["size"] == stored.expected["audit"]["size"]
+    assert stored.ask(f"node backup copy {LAB_NODE}")["size"] == stored.expected["audit"]["size"]
+
+
+@pytest.mark.extended
+def test_commands_work_on_the_stored_files(stored: Stored, tmp_path: Path) -> None:
+    folder = tmp_path / "sample"
+    unpack_stored(stored.release, folder)  # other tests change the shared copy
+    run_on_demo(folder, stored.places["release"])

@@ -2,27 +2,24 @@
 
 from __future__ import annotations
 
+import json
 import shutil
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from surface.outputs import split_lines
-from surface.outputs_0_4 import ALLOWLIST, describe_verdict
-from surface.outputs_0_5 import (
-    EITHER_APPROVER,
-    MONITOR,
-    VERDICTS,
-    describe_alerts,
-    describe_team,
-    load_team_verdicts,
-    unpack_team,
-)
-from surface.stored import SINCE_0_5
+from surface.stored import find_releases, make_cases, read_results, unpack_sample
+from surface.stored_operator import ALLOWLIST, ANY_AGE, MIRROR, OPERATOR, POLICY, describe_verdict, run_as_operator
 
 Verdicts = dict[str, dict[str, Any]]
-FROM_OLD_MIRROR = split_lines(VERDICTS)[0]
+RELEASES = find_releases("team")
+# Their order matters. The old mirror is read first, when only the stored state shows that it lacks a veto.
+COMMANDS = list(read_results(RELEASES[-1], "team_verdicts"))
+ALICE, BOB = (f"{name}@{OPERATOR}" for name in ("alice", "bob"))
+MONITOR = f"monitor --state monitor-state {ALLOWLIST} {ANY_AGE} --once --json"
+EITHER_APPROVER = f"--pinned-by {ALICE} --pinned-by {BOB} --strict {MIRROR} {ANY_AGE}"
+FROM_OLD_MIRROR = f"verify models/vetoed-late --pinned-by {BOB} --log old-mirror {POLICY} {ANY_AGE}"
 # In 0.5.0, pinning the good commit again also lifted the veto of the commit with the bad chat template.
 VETOED = {"exit code": 1, "reasons[0].code": "other-publisher-withdrew"}
 CORRECTED_REASONS = {
@@ -32,7 +29,19 @@ CORRECTED_REASONS = {
 CORRECTED_VERDICTS = {f"verify models/bad-template {EITHER_APPROVER}": VETOED}
 
 
-@pytest.fixture(scope="module", params=SINCE_0_5)
+def unpack_team(release: str, folder: Path) -> Path:
+    return unpack_sample(release, "team", folder) / "added_0_5"
+
+
+def describe_alerts(folder: Path) -> dict[str, Any]:
+    """Resume the monitor, and return its exit code and the kind and model of each new alert."""
+    outcome = run_as_operator(folder, MONITOR, status=None)
+    alerts = [json.loads(line) for line in outcome.stdout.splitlines()]
+    subjects = [[alert["kind"], alert["details"].get("model")] for alert in alerts]
+    return {"exit code": outcome.returncode, "alerts": subjects}
+
+
+@pytest.fixture(scope="module", params=make_cases(RELEASES))
 def release(request: pytest.FixtureRequest) -> str:
     return request.param
 
@@ -44,15 +53,16 @@ def folder(release: str, tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="module")
 def released(release: str) -> Verdicts:
-    return load_team_verdicts(release)
+    return read_results(release, "team_verdicts")
 
 
 @pytest.fixture(scope="module")
 def today(folder: Path) -> Verdicts:
-    return describe_team(folder)
+    verdicts = {command: describe_verdict(folder, command) for command in COMMANDS if command != MONITOR}
+    return verdicts | {MONITOR: describe_alerts(folder)}
 
 
-@pytest.mark.parametrize("command", [*split_lines(VERDICTS), MONITOR])
+@pytest.mark.parametrize("command", COMMANDS)
 def test_verdict_is_the_released_one_unless_it_was_corrected(released: Verdicts, today: Verdicts, command: str) -> None:
     expected = CORRECTED_VERDICTS.get(command) or released[command] | CORRECTED_REASONS.get(command, {})
     assert {path: today[command].get(path, "absent") for path in expected} == expected

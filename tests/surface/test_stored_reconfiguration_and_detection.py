@@ -1,4 +1,4 @@
-"""The formats that 0.2.0 added open with today's code, and give the results that they gave."""
+"""A reconfigured log, founders' files, fingerprints, watermarks and overlap tests give their released results."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from typing import Any
 
 import pytest
 
+from glasslog.records.text_lookup_messages import parse_answer
 from glasslog_host.keys.key_files import Purpose, read_key
-from glasslog_node.network.link import Hello, decode_hello
 from support.command_line import run_command
-from surface.outputs import VALIDATOR, WATERMARK_TEST
-from surface.stored import SINCE_0_2, SINCE_0_6, SINCE_0_7, unpack_stored
+from surface.stored import find_releases, make_cases, unpack_stored
+from surface.stored_commands import TEXT_WATERMARK_TEST, VALIDATOR, run_on_detection
 
 
-@pytest.fixture(scope="module", params=SINCE_0_2)
+@pytest.fixture(scope="module", params=make_cases(find_releases("stored", since="0.2.0")))
 def release(request: pytest.FixtureRequest) -> str:
     return request.param
 
@@ -53,7 +53,7 @@ def read_predicate(printed: dict[str, Any]) -> dict[str, Any]:
 
 @pytest.mark.parametrize("log", ["changed", "site"])
 def test_reconfigured_log_is_intact_in_a_store_and_a_mirror(expected: dict[str, Any], log: str) -> None:
-    audited = ask(f"audit {log} --policy policy")
+    audited = ask(f"audit --log {log} --policy policy")
     assert {name: audited[name] for name in expected} == expected
     assert (audited["epoch"], audited["epochs"][0]["version"]) == (2, 2)
 
@@ -61,7 +61,7 @@ def test_reconfigured_log_is_intact_in_a_store_and_a_mirror(expected: dict[str, 
 def test_store_with_an_archive_is_intact_at_a_new_path(expected: dict[str, Any]) -> None:
     moved = ask(f"node archive archive --below 0 {VALIDATOR}")
     assert (moved["size"], moved["tiles_written"]) == (512, 0)
-    audited = ask("audit network/institute-de.example/data --policy policy")
+    audited = ask("audit --log network/institute-de.example/data --policy policy")
     assert {name: audited[name] for name in expected} == expected
 
 
@@ -72,7 +72,7 @@ def test_dated_bundle_proves_an_attestation_that_needs_rules_2() -> None:
 
 
 def test_search_index_is_the_one_that_the_log_gives() -> None:
-    checked = ask("mirror check site --policy policy")
+    checked = ask("log mirror check --log site --policy policy")
     assert (checked["verdict"], checked["indexed"], len(checked["stated"])) == ("sound", 4096, 4)
 
 
@@ -96,44 +96,43 @@ def test_encrypted_keys_open_with_their_passphrase(monkeypatch: pytest.MonkeyPat
     assert seed.hex() not in (keys / "author.key").read_text()
 
 
-def test_link_hello_is_the_same_bytes(release: str) -> None:
-    newest_rules = 3 if release in SINCE_0_6 else 2
-    link = 3 if release in SINCE_0_7 else 2
-    hello = Hello(b"g" * 32, "lab-1.example", b"r" * 16, link, (1, newest_rules), "glasslog")
-    assert decode_hello(Path("hello").read_bytes(), link) == hello
-    assert hello.encode() == Path("hello").read_bytes()
-
-
 def test_fingerprint_links_a_changed_copy() -> None:
-    finding = read_predicate(ask("trace suspect.safetensors --in site --policy policy --examiner House"))
+    finding = read_predicate(ask("model match suspect.safetensors --log site --policy policy --examiner House"))
     assert (finding["outcome"], finding["grade"]) == ("linked", "lead")
     assert (
-        read_predicate(ask("attest imprint owner.safetensors"))
+        read_predicate(ask("attest fingerprint owner.safetensors"))
         == json.loads(Path("fingerprint.json").read_text())["predicate"]
     )
 
 
 def test_watermark_key_table_and_case_give_evidence() -> None:
-    assert ask("coins look watermark/lab-2.table --key watermark/coins.key")["would_be"] == "evidence"
-    assert ask(WATERMARK_TEST)["grade"] == "evidence"
-    assert ask(WATERMARK_TEST.replace("lab-2", "lab-3"), 4)["outcome"] == "not-linked"
+    assert ask("watermark precheck watermark/lab-2.table --key watermark/coins.key")["would_be"] == "evidence"
+    assert ask(TEXT_WATERMARK_TEST)["grade"] == "evidence"
+    assert ask(TEXT_WATERMARK_TEST.replace("lab-2", "lab-3"), 4)["outcome"] == "not-linked"
 
 
 def test_overlap_index_questions_and_answers_verify() -> None:
-    counted = ask("overlap count ours.jsonl --index theirs.jsonl.records.overlap")
+    counted = ask("dataset overlap count ours.jsonl --index theirs.jsonl.records.overlap")
     assert (counted["sequences"], counted["found"]) == (340, 170)
-    assert "Of 20 " in read_predicate(ask("overlap verify overlap.questions overlap.answers --case case"))["says"]
+    verified = read_predicate(ask("dataset overlap verify overlap.questions overlap.answers --case case"))
+    assert "Of 20 " in verified["says"]
 
 
 def test_record_index_proves_a_normal_form_and_answers_as_before() -> None:
     Path("record").write_text(Path("ours.jsonl").read_text().splitlines()[0].replace(" ", "  "))
-    run("prove-record ours.jsonl.records record --as json --normal -o normal.proof")
-    assert ask("verify-record normal.proof record --as json --normal --statement case/ours.json")["verdict"] == "in"
-    run("prove-record ours.jsonl.records --question question.txt -o again.txt")
-    assert Path("again.txt").read_text().partition("glasslog/text-answer")[2] in Path("answer.txt").read_text()
+    run("dataset prove ours.jsonl.records record --as json --normal -o normal.proof")
+    assert ask("verify normal.proof record --as json --normal --statement case/ours.json")["verdict"] == "in"
+    run("dataset prove ours.jsonl.records --question question.txt -o again.txt")
+    assert parse_answer(Path("again.txt").read_bytes()) == parse_answer(Path("answer.txt").read_bytes())
 
 
 def test_table_has_the_root_that_reading_rules_2_gave() -> None:
     options = "--source public-dataset --decimal , --secret table.csv.records.secret --index again.records"
     again = ask(f"attest dataset table.csv {options}")["statements"][0]["statement"]
     assert again["subject"] == json.loads(Path("table.json").read_text())["subject"]
+
+
+@pytest.mark.extended
+def test_commands_work_on_the_stored_files(release: str, tmp_path: Path) -> None:
+    unpack_stored(release, tmp_path)  # other tests change the shared copy
+    run_on_detection(tmp_path / "added")

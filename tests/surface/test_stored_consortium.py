@@ -1,4 +1,4 @@
-"""A released network under rules version 3 continues its work today, and the other formats of 0.6.0 stay readable."""
+"""A network under rules version 3 completes its waiting change, and its audit state and report stay readable."""
 
 from __future__ import annotations
 
@@ -9,32 +9,35 @@ from pathlib import Path
 from typing import Any
 from zipfile import ZipFile
 
-import lmdb
 import pytest
 
 from glasslog_lab.recorder.artifact_locations import read_inputs
-from glasslog_store.schema import META_SCHEMA
 from support.consortium import Consortium
-from surface.outputs import split_lines
-from surface.outputs_0_4 import ALLOWLIST, ANY_AGE, PUBLISH, describe_verdict, run_as_operator
-from surface.outputs_0_6 import (
-    AUDIT,
+from surface.stored import find_releases, make_cases, move_ports, read_results, read_store_version, unpack_sample
+from surface.stored_operator import (
+    ALLOWLIST,
+    ANY_AGE,
     LAB,
     LAB_NODE,
-    LATE_INPUT,
     NETWORK_POLICY,
-    STORED_EPOCH,
-    VERDICTS,
-    load_consortium_verdicts,
-    unpack_consortium,
+    PUBLISH,
+    ask,
+    check_verdict,
+    run_as_operator,
 )
-from surface.stored import SINCE_0_6, move_ports
 
 Verdicts = dict[str, dict[str, Any]]
+RELEASES = find_releases("consortium")
+AUDIT = f"audit --log network-mirror {NETWORK_POLICY}"
+STORED_EPOCH = 3
 AUDIT_WITH_STATE = f"{AUDIT} --state audit.state"
 
 
-@pytest.fixture(scope="module", params=SINCE_0_6)
+def unpack_consortium(release: str, folder: Path) -> Path:
+    return unpack_sample(release, "consortium", folder) / "added_0_6"
+
+
+@pytest.fixture(scope="module", params=make_cases(RELEASES))
 def release(request: pytest.FixtureRequest) -> str:
     return request.param
 
@@ -46,18 +49,12 @@ def folder(release: str, tmp_path: Path) -> Path:
 
 @pytest.fixture(scope="module")
 def released(release: str) -> Verdicts:
-    return load_consortium_verdicts(release)
+    return read_results(release, "consortium_verdicts")
 
 
-def ask(folder: Path, command: str) -> Any:
-    """Return the JSON output of a command, which has to succeed."""
-    return run_as_operator(folder, f"{command} --json", context="none").json
-
-
-@pytest.mark.parametrize("command", split_lines(VERDICTS))
+@pytest.mark.parametrize("command", list(read_results(RELEASES[-1], "consortium_verdicts")))
 def test_verdict_is_the_released_one(folder: Path, released: Verdicts, command: str) -> None:
-    today = describe_verdict(folder, command)
-    assert {path: today.get(path, "absent") for path in released[command]} == released[command]
+    check_verdict(folder, command, released[command])
 
 
 def test_recording_has_the_intended_verdicts(released: Verdicts) -> None:
@@ -71,10 +68,7 @@ def test_recording_has_the_intended_verdicts(released: Verdicts) -> None:
 
 
 def test_stored_network_has_store_version_4(folder: Path) -> None:
-    with lmdb.open(str(folder / "network" / LAB / "data"), max_dbs=1, readonly=True) as store:
-        meta = store.open_db(b"meta", create=False)
-        with store.begin(meta) as transaction:
-            assert int.from_bytes(transaction.get(META_SCHEMA)) == 4
+    assert read_store_version(folder / "network" / LAB / "data") == 4
 
 
 def test_audit_with_saved_results_agrees_with_a_new_audit(folder: Path) -> None:
@@ -106,7 +100,7 @@ def test_waiting_change_completes_and_the_log_continues(folder: Path) -> None:
         network.wait_for_epoch(STORED_EPOCH + 1)
         assert ask(folder, f"network change status --wait {LAB_NODE}")["approved"] == []
         # The stored trust policy lacks the rotated keys.
-        run_as_operator(folder, f"log policy update {store} {NETWORK_POLICY} -o updated.policy", context="none")
+        run_as_operator(folder, f"log policy update {store} {NETWORK_POLICY} -o updated.policy")
         (folder / "updated.policy").replace(folder / "network/policy")
         options = f"--no-run --no-fingerprint {PUBLISH} {LAB_NODE} {NETWORK_POLICY}"
         ask(folder, f"publish models/next --name next@1 {options}")
@@ -124,7 +118,7 @@ def test_report_with_cosignatures_replays_to_the_same_conclusion(folder: Path) -
     with ZipFile(folder / "report.zip") as bundle:
         assert "cosignatures" in bundle.namelist()
     # The status is 3, because a report names the software that made it.
-    run_as_operator(folder, "log report --replay report.zip -o again.json", context="none", status=3)
+    run_as_operator(folder, "log report --replay report.zip -o again.json", status=3)
     before = json.loads((folder / "report.json").read_text())
     again = json.loads((folder / "again.json").read_text())
     assert again["verdicts"] == before["verdicts"]
@@ -133,4 +127,4 @@ def test_report_with_cosignatures_replays_to_the_same_conclusion(folder: Path) -
 
 
 def test_run_lists_its_late_input(folder: Path) -> None:
-    assert read_inputs(folder / "glasslog-records/tune.journal").late == (LATE_INPUT,)
+    assert read_inputs(folder / "glasslog-records/tune.journal").late == (str(folder.parent / "validation.jsonl"),)

@@ -1,4 +1,4 @@
-"""The formats that 0.3.0 added open with today's code, and give the results that they gave. No network runs."""
+"""Model proofs, recipes, contexts, a run's files and a monitor's state give their released results. No network runs."""
 
 from __future__ import annotations
 
@@ -15,14 +15,26 @@ from glasslog_lab.recorder.checkpoint_files import verify_checkpoint
 from glasslog_lab.recorder.journal import read_start
 from glasslog_lab.recorder.kit import read_kit
 from glasslog_lab.recorder.tensor_lists import read_states
-from surface.outputs_0_3 import LOG, MONITOR, POLICY, PUBLISHER, QUESTION, REPLAY, WATERMARK_TEST, read_alerts
-from surface.stored import SINCE_0_3, STORED_ROOT
-from surface.stored_user import StoredUser
+from surface.stored import find_releases, make_cases
+from surface.stored_commands import run_on_publishing
+from surface.stored_user import (
+    LOG,
+    MONITOR,
+    POLICY,
+    PUBLISHER,
+    QUESTION,
+    REPLAY,
+    WATERMARK_TEST,
+    StoredUser,
+    read_alerts,
+)
+from vectors.released.packing import STORED_ROOT
 
+CASES = make_cases(find_releases("stored", since="0.3.0"))
 PROOFS = [("tuned", "lab-1.example", "member"), ("sponsored", PUBLISHER, "publisher")]
 
 
-@pytest.fixture(scope="module", params=SINCE_0_3)
+@pytest.fixture(scope="module", params=CASES)
 def user(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> StoredUser:
     return StoredUser(request.param, tmp_path_factory.mktemp("stored"))
 
@@ -156,3 +168,9 @@ def test_new_monitor_gives_the_same_alert_ids(user: StoredUser) -> None:
     """Users deduplicate alerts by id, also across state folders."""
     recorded = user.expected["monitor"]["before"] + user.expected["monitor"]["after"]
     assert read_alerts(user.run(f"{MONITOR} --state new-monitor", status=5).stdout) == sorted(recorded)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("release", CASES)
+def test_commands_work_on_the_stored_files(release: str, tmp_path: Path) -> None:
+    run_on_publishing(StoredUser(release, tmp_path))

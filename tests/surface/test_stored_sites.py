@@ -1,20 +1,17 @@
-"""``mirror check`` recognises the explorer page of every release, and no altered one (mirror.md, P13)."""
+"""``log mirror check`` recognises the explorer page of every release, and no altered one (mirror.md, P13)."""
 
 from __future__ import annotations
 
-import tarfile
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from tar_archives import extract_archive
 
 from glasslog_explorer.page import RELEASED_PAGES
 from support.command_line import run_cli
-from surface.stored import FOLDER, RELEASES
+from surface.stored import COMMITS, find_releases, make_cases, unpack_sample
 
-# 0.1.0 has no explorer. The strict zip fails if a release is recorded, but its page is not.
-VERSIONS = dict(zip(RELEASES[1:], RELEASED_PAGES, strict=True))
+VERSIONS = {commit: version for version, commit in COMMITS.items()}
 FIRST_COPY = b" https://log.institute-de.example/"
 ALTERATIONS: dict[str, Callable[[bytes], bytes]] = {
     "a script is appended": lambda page: page + b"<script></script>",
@@ -28,16 +25,19 @@ ALTERATIONS: dict[str, Callable[[bytes], bytes]] = {
 }
 
 
-@pytest.fixture(params=VERSIONS)
+@pytest.fixture(params=make_cases(find_releases("site")))
 def release(request: pytest.FixtureRequest, tmp_path: Path) -> str:
-    """Unpack the site that a release exported (``vectors/released/make_site.py``) into ``tmp_path``."""
-    with tarfile.open(FOLDER / request.param / "site.tar.xz") as archive:
-        extract_archive(archive, tmp_path)
+    """Unpack the site that a release exported into ``tmp_path``."""
+    unpack_sample(request.param, "site", tmp_path)
     return request.param
 
 
+def test_page_of_every_release_is_known() -> None:
+    assert list(RELEASED_PAGES) == list(COMMITS)[1:]  # 0.1.0 has no explorer
+
+
 def test_intact_site_is_sound(release: str, tmp_path: Path) -> None:
-    check = ("mirror", "check", "site", "--policy", "site/policy", "--copies", "copies")
+    check = ("log", "mirror", "check", "--log", "site", "--policy", "site/policy", "--copies", "copies")
     outcome = run_cli(*check, "--json", cwd=tmp_path)
     assert (outcome.returncode, outcome.json["faults"]) == (0, [])
     assert outcome.json["page_stated_by"] == []  # otherwise a quorum's attestation could be why it passes
@@ -52,6 +52,6 @@ def test_intact_site_is_sound(release: str, tmp_path: Path) -> None:
 def test_altered_page_is_not_recognised(release: str, tmp_path: Path, alteration: str) -> None:
     page = tmp_path / "site" / "index.html"
     page.write_bytes(ALTERATIONS[alteration](page.read_bytes()))
-    outcome = run_cli("mirror", "check", "site", "--json", cwd=tmp_path)
+    outcome = run_cli("log", "mirror", "check", "--log", "site", "--json", cwd=tmp_path)
     assert (outcome.returncode, [fault["code"] for fault in outcome.json["faults"]]) == (3, ["SITE-06"])
     assert (outcome.json["page_made_again"], outcome.json["page_release"]) == (False, None)

@@ -16,26 +16,30 @@ from glasslog_lab.recorder.journal import read_journal
 from glasslog_reader.light import LightClient
 from glasslog_store import SearchIndex, Store
 from support.web_server import Reply, serve
-from surface.outputs import split_lines
-from surface.outputs_0_4 import (
+from surface.stored import find_releases, make_cases, read_results
+from surface.stored_commands import run_on_single_operator
+from surface.stored_operator import (
     ALLOWLIST,
     ANY_AGE,
-    PINNED,
+    MIRROR,
+    OPERATOR,
     POLICY,
-    RECIPE,
-    RELEASED,
-    VERDICTS,
+    check_verdict,
     describe_verdict,
-    load_verdicts,
     run_as_operator,
+    unpack_single_operator,
 )
-from surface.stored import SINCE_0_4, unpack_single_operator
 
-AUDIT = split_lines(VERDICTS)[0]
+RELEASES = find_releases("single_operator")
+RELEASED, PINNED = f"--publisher {OPERATOR}", f"--pinned-by {OPERATOR}"
+RECIPE = "attest model models/exported --made-from models/trained"
+AUDIT = f"audit {MIRROR}"
+# The verdicts are stored under the words that the release was given.
+RESPELLED = {"log mirror check mirror --policy log/policy": f"log mirror check {MIRROR}"}
 AUDIT_WITH_FIRST_POLICY = "audit --log mirror --policy first.policy"
 
 
-@pytest.fixture(scope="module", params=SINCE_0_4)
+@pytest.fixture(scope="module", params=make_cases(RELEASES))
 def release(request: pytest.FixtureRequest) -> str:
     return request.param
 
@@ -47,16 +51,16 @@ def folder(release: str, tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="module")
 def verdicts(release: str) -> dict[str, Any]:
-    return load_verdicts(release)
+    return read_results(release, "verdicts")
 
 
-@pytest.mark.parametrize("command", split_lines(VERDICTS))
+@pytest.mark.parametrize("command", list(read_results(RELEASES[-1], "verdicts")))
 def test_verdict_is_the_released_one(folder: Path, verdicts: dict[str, Any], command: str) -> None:
-    released, today = verdicts[command], describe_verdict(folder, command)
+    released = verdicts[command]
     if command == AUDIT_WITH_FIRST_POLICY:  # it now follows the transition, and gives the current policy's verdict
         policy = {path: value for path, value in released.items() if path.startswith("trust_policy")}
         released = verdicts[AUDIT] | policy
-    assert {path: today.get(path, "absent") for path in released} == released
+    check_verdict(folder, RESPELLED.get(command, command), released)
 
 
 @pytest.mark.parametrize(
@@ -126,7 +130,28 @@ def test_run_has_its_cast_and_its_average(folder: Path) -> None:
 
 
 def test_recipe_of_version_2_is_the_one_that_the_same_models_give(folder: Path) -> None:
-    run_as_operator(folder, f"{RECIPE} --recipe again.recipe -o again.json", context="none")
+    run_as_operator(folder, f"{RECIPE} --recipe again.recipe -o again.json")
     stored = (folder / "exported.recipe").read_bytes()
     assert b"glasslog/recipe/v2" in stored
     assert (folder / "again.recipe").read_bytes() == stored
+
+
+@pytest.mark.processes
+def test_log_continues_and_readers_see_the_changes(release: str, tmp_path: Path) -> None:
+    folder = unpack_single_operator(release, tmp_path)
+    shutil.copytree(folder / "mirror", folder / "stored-mirror", symlinks=True)
+
+    run_on_single_operator(folder)
+
+    def verify(model: str, options: str = ALLOWLIST) -> tuple[int, str | None]:
+        verdict = describe_verdict(folder, f"verify models/{model} {options}")
+        return verdict["exit code"], verdict.get("reasons[0].code")
+
+    assert verify("next") == (0, None)
+    assert verify("base") == verify("unsafe") == (1, "withdrawn")
+    assert verify("tuned") == (1, "source-withdrawn")
+    assert verify("pinned-again") == (0, None)
+    assert verify("without-root-unsafe", f"{PINNED} {MIRROR} {ANY_AGE}") == (0, None)
+
+    audited = describe_verdict(folder, f"audit {MIRROR} --against stored-mirror")
+    assert (audited["verdict"], audited["comparisons[0].contradicts"]) == ("intact", False)

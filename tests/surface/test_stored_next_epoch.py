@@ -22,8 +22,8 @@ from glasslog_reader.light import LightClient
 from glasslog_reader.sources import open_source
 from support.audit_ledger import Keys, World, make_keys, write_tiles_folder
 from support.command_line import run_command
-from surface.outputs import TRUST
-from surface.stored import RELEASE, unpack_stored
+from surface.stored import COMMITS, unpack_stored
+from surface.stored_commands import TRUST
 
 LAB, INSTITUTE = "lab-1.example", "institute-de.example"
 
@@ -77,7 +77,7 @@ class Continued(World):
 def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The released data, and beside it ``later``: a mirror of its log, changed, with a height more."""
     folder = tmp_path_factory.mktemp("stored")
-    unpack_stored(RELEASE, folder)
+    unpack_stored(COMMITS["0.1.0"], folder)
     world, later = Continued(folder), folder / "later"
     world.change(renew=[INSTITUTE, LAB])
     world.add_height(world.make_blocks(LAB, (2,)))
@@ -112,25 +112,25 @@ def test_light_client_follows_from_what_it_remembers(folder: Path) -> None:
 def test_audit_goes_on_with_the_policy_that_follows(folder: Path) -> None:
     """From the state that the released auditor kept, too: it is read anew."""
     (folder / "mine").write_bytes((folder / "network" / "policy").read_bytes())
-    assert ask(folder, "audit later --policy mine --state audit.state")["verdict"] == "intact"
+    assert ask(folder, "audit --log later --policy mine --state audit.state")["verdict"] == "intact"
     updated = ask(folder, "log policy update --log later --policy mine")
     assert (updated["epoch"], updated["steps"][0]["renewed"]) == (2, [INSTITUTE])
     assert (folder / "mine").read_bytes().startswith((folder / "newest").read_bytes())
     assert "verified with the keys of epoch 1" in ask(folder, "verify public.bundle --policy mine")["sentence"]
     for more in ("--state audit.state", "--since public.bundle"):
-        audited = ask(folder, f"audit later --policy mine {more}")
+        audited = ask(folder, f"audit --log later --policy mine {more}")
         assert (audited["verdict"], audited["epoch"]) == ("intact", 2)
         assert audited["epochs"][0]["renewed"] == [INSTITUTE, LAB]
 
 
 def test_proofs_of_before_verify_by_their_policy_and_new_ones_by_the_newest(folder: Path) -> None:
     old = ask(folder, f"verify public.bundle {TRUST}")
-    ask(folder, f"prove {old['index']} --in later -o again.bundle")
+    ask(folder, f"log prove {old['index']} --log later -o again.bundle")
     again = ask(folder, "verify again.bundle --policy newest")
     assert (again["leaf"], again["date"], again["date_basis"]) == (old["leaf"], again["date"], "claimed by the leader")
 
 
 def test_mirror_of_before_goes_on(folder: Path) -> None:
-    synced = ask(folder, "mirror sync later mirror --policy newest")
+    synced = ask(folder, "log mirror sync mirror --log later --policy newest")
     assert synced["size"] > synced["before"] > 0
     assert (folder / "mirror" / "handover" / "1").read_bytes() == (folder / "later" / "handover" / "1").read_bytes()

@@ -1,4 +1,4 @@
-"""The formats that 0.7.0 added open with today's code, and its stored network and training run continue."""
+"""A run of two jobs, its packed proof, and a network that was founded with rules version 3 open and continue."""
 
 from __future__ import annotations
 
@@ -8,14 +8,13 @@ from pathlib import Path
 from typing import Any
 from zipfile import ZipFile
 
-import lmdb
 import pytest
 
 from glasslog.bundle.model_proof import ModelProof
+from glasslog.consensus.messages import StoredTransitions, TransitionCheckpoint, TransitionRequest
 from glasslog.consensus.wire import decode_message, encode_message
 from glasslog.custody import Chain
 from glasslog.encoding import codec
-from glasslog.errors import DecodeError
 from glasslog.reconfiguration.approvals import decode_decision
 from glasslog_host.errors import OperatingError
 from glasslog_lab.recorder import Recorder
@@ -24,33 +23,46 @@ from glasslog_lab.recorder.artifact_locations import read_inputs
 from glasslog_lab.recorder.journal import read_journal
 from glasslog_lab.recorder.replay.job_kits import JobKits
 from glasslog_lab.spool import Spool
-from glasslog_store.schema import META_SCHEMA
+from glasslog_node.network.link import Hello, decode_hello
 from node.submission.test_rejection_processes import reconfigure, submit
 from support.consortium import Consortium, make_statement
-from surface.outputs import split_lines
-from surface.outputs_0_4 import describe_verdict, run_as_operator
-from surface.outputs_0_6 import AUDIT, LAB, NETWORK_POLICY
-from surface.outputs_0_7 import (
-    EXAMINER,
-    FIRST_JOB_STEPS,
-    JOURNAL,
-    LINK_3_MESSAGES,
-    REJECTED_KEY,
-    REJECTED_SIZES,
-    STEPS,
-    STORED_EPOCH,
-    VERDICTS,
-    VERIFY_OFFLINE,
-    load_pretraining_verdicts,
-    unpack_pretraining,
+from surface.stored import find_releases, make_cases, move_ports, read_results, read_store_version, unpack_sample
+from surface.stored_operator import (
+    LAB,
+    NETWORK_POLICY,
+    ask,
+    check_verdict,
+    describe_verdict,
+    run_as_operator,
 )
-from surface.stored import SINCE_0_7, move_ports
 
 Verdicts = dict[str, dict[str, Any]]
+RELEASES = find_releases("pretraining")
+AUDIT = f"audit --log network-mirror {NETWORK_POLICY}"
+STORED_EPOCH = 4  # after the founding reconfiguration, a change of the lab's quota, and a key rotation
+EXAMINER = "institute-jp.example"
+
+JOURNAL = "glasslog-records/run.journal"
+FIRST_JOB_STEPS = 130  # enough records for a resume cache, and enough segments for a packed proof
+STEPS = 134
+VERIFY_OFFLINE = f"verify trained --publisher {LAB} {NETWORK_POLICY} --offline --require run"
+
+REJECTED_KEY = "mixed"
+REJECTED_SIZES = [1, 6_000, 1]
+"""The paddings of one submission's statements, in bytes. Only the second statement exceeds the lab's quota."""
 PROOF = "trained/glasslog.proof"
+LINK_3_MESSAGES = {
+    23: StoredTransitions(b"\x0e"),
+    24: TransitionRequest(1),
+    25: TransitionCheckpoint(1, b"a signed checkpoint"),
+}
 
 
-@pytest.fixture(scope="module", params=SINCE_0_7)
+def unpack_pretraining(release: str, folder: Path) -> Path:
+    return unpack_sample(release, "pretraining", folder) / "added_0_7"
+
+
+@pytest.fixture(scope="module", params=make_cases(RELEASES))
 def release(request: pytest.FixtureRequest) -> str:
     return request.param
 
@@ -62,29 +74,20 @@ def folder(release: str, tmp_path: Path) -> Path:
 
 @pytest.fixture(scope="module")
 def released(release: str) -> Verdicts:
-    return load_pretraining_verdicts(release)
+    return read_results(release, "pretraining_verdicts")
 
 
-def ask(folder: Path, command: str) -> Any:
-    """Return the JSON output of a command, which has to succeed."""
-    return run_as_operator(folder, f"{command} --json", context="none").json
-
-
-@pytest.mark.parametrize("command", split_lines(VERDICTS))
+@pytest.mark.parametrize("command", list(read_results(RELEASES[-1], "pretraining_verdicts")))
 def test_verdict_is_the_released_one(folder: Path, released: Verdicts, command: str) -> None:
     assert released[command]["exit code"] == 0, "a mistake in the script has recorded an error"
-    today = describe_verdict(folder, command)
-    assert {path: today.get(path, "absent") for path in released[command]} == released[command]
+    check_verdict(folder, command, released[command])
 
 
 # --- the network ---
 
 
 def test_stored_lab_has_store_version_5(folder: Path) -> None:
-    with lmdb.open(str(folder / "network" / LAB / "data"), max_dbs=1, readonly=True) as store:
-        meta = store.open_db(b"meta", create=False)
-        with store.begin(meta) as transaction:
-            assert int.from_bytes(transaction.get(META_SCHEMA)) == 5
+    assert read_store_version(folder / "network" / LAB / "data") == 5
 
 
 def test_stored_network_was_founded_with_rules_version_3(folder: Path, released: Verdicts) -> None:
@@ -121,23 +124,26 @@ def test_log_continues_and_the_rejected_entry_is_logged_once_it_fits(
     assert [comparison["contradicts"] for comparison in audited["comparisons"]] == [False]
 
 
+@pytest.mark.processes
+def test_nodes_that_never_started_begin_with_rules_version_3(release: str, tmp_path: Path) -> None:
+    """The nodes can know the founders' decision only from ``data.founding`` (Y19)."""
+    folder = unpack_pretraining(release, tmp_path) / "unstarted"
+    move_ports(folder)
+    with Consortium(folder / "network") as network:
+        for name in network.validators:
+            network.start(name)
+        network.wait_for_epoch(2)
+    audited = describe_verdict(folder, f"audit --log network/{network.validators[0]}/data {NETWORK_POLICY}")
+    assert (audited["verdict"], audited["epochs[0].version"]) == ("intact", 3)
+
+
 def test_genesis_signatures_of_version_2_give_the_released_founding_decision(folder: Path) -> None:
     founding = folder / "founding"
     signatures = sorted(founding.glob("*.signature"))
     assert [path.read_text().split()[0] for path in signatures] == ["glasslog-signature/v2"] * 4
     files = " ".join(path.name for path in (*founding.glob("*.card"), *signatures))
-    run_as_operator(founding, f"node init m1.example genesis {files}", context="none")
+    run_as_operator(founding, f"node init m1.example genesis {files}")
     assert (founding / "m1.example/data.founding").read_bytes() == (founding / "m2.example/data.founding").read_bytes()
-
-
-@pytest.mark.parametrize("number", LINK_3_MESSAGES)
-def test_message_of_link_version_3_is_the_same_bytes(folder: Path, number: int) -> None:
-    stored = (folder / "messages" / str(number)).read_bytes()
-    assert codec.decode(stored, size_max=len(stored))[0] == number
-    assert decode_message(stored, 3) == LINK_3_MESSAGES[number]
-    assert encode_message(LINK_3_MESSAGES[number], 3) == stored
-    with pytest.raises(DecodeError):
-        decode_message(stored, 2)
 
 
 # --- the packed proof ---
@@ -228,7 +234,7 @@ def test_report_with_trust_and_transition_proofs_replays_to_the_same_conclusion(
         assert json.loads(bundle.read("manifest.json"))["trust"] == [EXAMINER]
         assert f"handover/{STORED_EPOCH - 1}" in bundle.namelist()
     # The status is 3, because a report names the software that made it.
-    run_as_operator(folder, "log report --replay report.zip -o again.json", context="none", status=3)
+    run_as_operator(folder, "log report --replay report.zip -o again.json", status=3)
     before = json.loads((folder / "report.json").read_text())
     again = json.loads((folder / "again.json").read_text())
     assert again["verdicts"] == before["verdicts"]
@@ -246,3 +252,18 @@ def test_spool_queues_only_the_lines_that_were_added_to_a_sent_file(folder: Path
     queued = (folder / "spool" / name).read_bytes()
     assert b"spooled 1" in queued
     assert b"spooled 0" not in queued
+
+
+@pytest.mark.parametrize("number", LINK_3_MESSAGES)
+def test_message_of_link_version_3_is_the_same_bytes(folder: Path, number: int) -> None:
+    stored = (folder / "messages" / str(number)).read_bytes()
+    assert codec.decode(stored, size_max=len(stored))[0] == number
+    assert decode_message(stored) == LINK_3_MESSAGES[number]
+    assert encode_message(LINK_3_MESSAGES[number]) == stored
+
+
+def test_hello_of_link_version_3_is_the_same_bytes(release: str, tmp_path: Path) -> None:
+    stored = (unpack_sample(release, "stored", tmp_path) / "added/hello").read_bytes()
+    hello = Hello(b"g" * 32, "lab-1.example", b"r" * 16, (1, 3), "glasslog")
+    assert decode_hello(stored) == hello
+    assert hello.encode() == stored
