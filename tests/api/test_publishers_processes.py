@@ -1,9 +1,7 @@
 """Publishers publish and attest on a running network, and members build on their work (PB10)."""
 
 import json
-import os
 import re
-import subprocess
 import sys
 from array import array
 from concurrent.futures import ThreadPoolExecutor
@@ -21,14 +19,11 @@ from glasslog_lab.recorder import Memory, Recorder
 from glasslog_lab.recorder.digests import content_root
 from glasslog_lab.recorder.replay.segments import Replayed
 from glasslog_reader.log_view import open_lookup
-from support.command_line import COMMAND
 from support.published_models import LAB, node_of, save_model
-from support.released_sources import unpack_sources
 from support.running_publishers import Machine
 from support.shared_network import make_own_statement
 from support.waiting import PATIENCE, wait_until
 from support.weights_files import Given, make_safetensors
-from surface.stored import RELEASES
 
 pytestmark = pytest.mark.fork_server
 
@@ -279,19 +274,6 @@ def test_a_replay_does_not_choose_among_publishers_of_a_run(network, publishers,
     assert sample["segment"]["digest"] == {STATEMENT: envelope_of(network, {"log_index": segment})}
 
 
-@pytest.fixture(scope="module")
-def releases(tmp_path_factory):
-    return {release: unpack_sources(release, tmp_path_factory.mktemp(release)) for release in RELEASES}
-
-
-def audit_with(sources, log, policy):
-    path = os.pathsep.join(str(sources / part) for part in ("protocol", "node"))
-    command = [*COMMAND, "audit", str(log), "--policy", str(policy), "--json"]
-    done = subprocess.run(command, env=os.environ | {"PYTHONPATH": path}, capture_output=True, text=True, check=False)
-    assert done.stdout, done.stderr
-    return json.loads(done.stdout)
-
-
 def list_failures(audited, first):
     """Return the failed checks of an audit that involve log entries from `first` on."""
     failures = []
@@ -302,8 +284,8 @@ def list_failures(audited, first):
     return failures
 
 
-def test_releases_find_no_failure_in_a_members_use_of_publishers_work(
-    network, publishers, member, releases, monkeypatch, test_label
+def test_an_audit_finds_no_failure_in_a_members_use_of_publishers_work(
+    network, publishers, member, monkeypatch, test_label
 ):
     founder, tuner, _ = publishers
     Path("test.jsonl").write_text(json.dumps({"text": test_label}) + "\n")
@@ -336,11 +318,10 @@ def test_releases_find_no_failure_in_a_members_use_of_publishers_work(
         pair = ("--about", suspect, "--reference", first.model["log_index"])
         member.attest("attest", "finding", "--facts", "finding.toml", *pair)
 
-    member.run("log", "mirror", "sync", next(iter(network.relays)), "copy")
-    audits = [audit_with(sources, "copy", network.policy_path) for sources in releases.values()]
-    for audited in (*audits, member.run("audit", "copy", "--json").json):
-        assert audited["verdict"] == "intact"
-        assert list_failures(audited, first.dataset["log_index"]) == []
+    member.run("log", "mirror", "sync", "copy", "--log", next(iter(network.relays)))
+    audited = member.run("audit", "--log", "copy", "--json").json
+    assert audited["verdict"] == "intact"
+    assert list_failures(audited, first.dataset["log_index"]) == []
     lineage = member.run("model", "lineage", "second", "--publisher", LAB, "--log", "copy", "--json").json
     assert {tuner.name, founder.name} <= {edge["author"] for edge in lineage["edges"]}
     runs = {node["digest"] for node in lineage["nodes"] if node["kind"] == "training run"}

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 import zlib
 from collections import OrderedDict
@@ -21,7 +20,6 @@ from glasslog_lab.recorder.artifact_locations import BaseInput, RunInputs, add_i
 from glasslog_lab.recorder.torch import attach
 from support.command_line import COMMAND, run_cli
 from support.published_models import LAB, node_of
-from support.released_sources import unpack_sources
 from support.weights_files import Given, onnx_of
 
 torch: Any = pytest.importorskip("torch", reason="torch is not installed")
@@ -210,7 +208,7 @@ def test_the_export_of_another_model_gets_no_run(train, publish):
     assert publish(path) == "none"
 
 
-def test_release_0_3_0_finds_no_failure_in_these_links(train, publish, shared_network, test_label, tmp_path):
+def test_an_audit_finds_no_failure_in_these_links(train, publish, shared_network, test_label):
     model = train(Block(), 4, 64)
     first = glasslog.publish("trained", name=f"{test_label}@trained", license="MIT").attestations[0].log_index
     publish(write_gguf("exact.gguf", model, "F16"), base="trained")
@@ -226,11 +224,9 @@ def test_release_0_3_0_finds_no_failure_in_these_links(train, publish, shared_ne
     attached.close()
     assert publish("averaged.pt") == "checked"
 
-    sources = unpack_sources("c7b202f3", tmp_path / "released")
-    path = os.pathsep.join(str(sources / part) for part in ("protocol", "node"))
     log = Path(node_of(shared_network)).with_name("data")
-    command = [*COMMAND, "audit", str(log), "--policy", str(shared_network.policy_path), "--json"]
-    done = subprocess.run(command, env=os.environ | {"PYTHONPATH": path}, capture_output=True, text=True, check=False)
+    command = [*COMMAND, "audit", "--log", str(log), "--policy", str(shared_network.policy_path), "--json"]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
     instances = [instance for rule in json.loads(done.stdout)["judgement"]["rules"] for instance in rule["instances"]]
     ours = {instance["result"] for instance in instances if max(instance["indices"], default=0) >= first}
     assert "unable" in ours

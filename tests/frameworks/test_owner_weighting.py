@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 import math
-import os
 import shutil
 import subprocess
 import sys
@@ -29,10 +28,10 @@ from glasslog_trials.testnet import Testnet as Network
 from support.bigram_models import SIZE, WORDS, Chances, draw_chances, save_model
 from support.command_line import COMMAND, Outcome, run_cli
 from support.forged_plans import forge_probabilities
-from support.released_sources import unpack_sources
 from support.running_testnet import published_size, run_testnet
 from support.waiting import wait_until
 from support.web_server import run_server
+from surface.stored import COMMITS, unpack_sample
 
 tokenizers: Any = pytest.importorskip("tokenizers", reason="tokenizers is not installed")
 pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
@@ -385,26 +384,15 @@ def test_only_the_logged_plan_gives_a_grade_in_this_release_and_none_in_the_last
     for name, field in (("forged", "probabilities"), ("other-texts", "texts"), ("weighting", "weighting")):
         headline, reason, *_ = glasslog(*tests[name], status=1).stdout.splitlines()
         assert (headline, field in reason) == ("NOT TESTED", True)
+    glasslog("audit", *log)
 
-    sources = unpack_sources("cbe8cbc0", tmp_path / "0.7.0")
-    environment = os.environ | {"PYTHONPATH": f"{sources / 'protocol'}{os.pathsep}{sources / 'node'}"}
 
-    def run_release(*words: object) -> subprocess.CompletedProcess[str]:
-        return subprocess.run(
-            [*COMMAND, *map(str, words)], env=environment, capture_output=True, text=True, check=False
-        )
-
-    for name in ("student", "forged"):
-        assert "COINS-09" in run_release(*tests[name]).stderr
-    assert run_release(*tests["weighting"]).stdout.startswith("NOTHING FOUND")
-    assert run_release("audit", *log).returncode == 0
-    old_measure = (
-        "watermark",
-        "measure",
-        case.folder / "student",
-        "--plan",
-        case.folder / "plan",
-        "-o",
-        tmp_path / "old",
+def test_the_plan_of_0_8_gives_a_table_with_the_released_score(tmp_path: Path) -> None:
+    folder = unpack_sample(COMMITS["0.8.0"], "watermark", tmp_path)
+    options = "--plan", folder / "plan", "--reference", folder / "base", "-o", folder / "new.table"
+    glasslog("watermark", "measure", folder / "student", *options)
+    new, stored = (
+        glasslog("watermark", "precheck", folder / table, "--key", folder / "first.key", "--json").json["z"]
+        for table in ("new.table", "student.table")
     )
-    assert "only reference-v1 is supported" in run_release(*old_measure).stderr
+    assert new == pytest.approx(stored, rel=1e-3)

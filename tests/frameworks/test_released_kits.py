@@ -7,13 +7,12 @@ from pathlib import Path
 import pytest
 
 from frameworks.test_replayed_jobs import replay
-from surface.outputs_0_7 import FIRST_JOB_STEPS, STEPS, unpack_pretraining
-from surface.stored import SINCE_0_7
+from surface.test_stored_pretraining import FIRST_JOB_STEPS, RELEASES, STEPS, unpack_pretraining
 
 pytestmark = pytest.mark.processes
 
 
-@pytest.mark.parametrize("release", SINCE_0_7)
+@pytest.mark.parametrize("release", RELEASES)
 @pytest.mark.parametrize(("job", "last_step"), [(1, 2), (2, FIRST_JOB_STEPS + 1), (2, STEPS - 1)])
 def test_released_kit_replays_exactly(release: str, job: int, last_step: int, tmp_path: Path) -> None:
     folder = unpack_pretraining(release, tmp_path)

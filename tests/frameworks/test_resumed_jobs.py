@@ -1,7 +1,6 @@
 """Which run a job continues, also if an earlier release recorded that run (C5, C9, C18)."""
 
 import os
-import re
 import shutil
 import subprocess
 import sys
@@ -10,12 +9,9 @@ import pytest
 
 from frameworks.test_replayed_jobs import replay
 from glasslog_lab.recorder.journal import read_journal
-from glasslog_lab.recorder.replay.segments import draw_sample
-from support.command_line import run_cli
-from support.released_sources import unpack_sources
 from support.single_operator import OPERATOR, init_log
 from support.waiting import PATIENCE
-from surface.stored import SINCE_0_7
+from surface.stored import COMMITS, unpack_sample
 
 pytest.importorskip("torch", reason="torch is not installed: `deploy/run frameworks` has it")
 pytestmark = [pytest.mark.processes, pytest.mark.filterwarnings("ignore")]
@@ -60,24 +56,15 @@ while step < args.steps and not stopping:
         time.sleep(0.5)
         os._exit(0)
 """
-# A sandbox for a release's replay, whose command would otherwise import the installed recorder.
-WITH_RELEASE = """#!{python}
-import os, sys
-words = [word + {paths!r} if word.startswith("PYTHONPATH=") else word for word in sys.argv[1:]]
-os.execvp(words[0], words)
-"""
 BUDGET = "--budget", "0.01"
 SETTINGS = {"every-step": (), "budget": BUDGET}
 
 
-def run(folder, *command, release=None):
-    variables = {"OMP_NUM_THREADS": "1"}
-    if release is not None:
-        variables["PYTHONPATH"] = f"{release / 'protocol'}{os.pathsep}{release / 'node'}"
+def run(folder, *command):
     return subprocess.run(
         [sys.executable, *map(str, command)],
         cwd=folder,
-        env=os.environ | variables,
+        env=os.environ | {"OMP_NUM_THREADS": "1"},
         capture_output=True,
         text=True,
         timeout=3 * PATIENCE,
@@ -85,15 +72,13 @@ def run(folder, *command, release=None):
     )
 
 
-def record(folder, options, *words, event=None, release=None):
+def record(folder, options, *words, event=None):
     """Record a job, and return its messages. `event` makes it crash or get SIGTERM."""
     if not (folder / "train.py").exists():
         (folder / "train.py").write_text(LOOP)
     if event is not None:
         (folder / event).touch()
-    done = run(
-        folder, "-m", "glasslog_cli", "record", *options, "--", sys.executable, "train.py", *words, release=release
-    )
+    done = run(folder, "-m", "glasslog_cli", "record", *options, "--", sys.executable, "train.py", *words)
     if event is not None:
         (folder / event).unlink()
     assert done.returncode == 0, done.stderr
@@ -162,41 +147,18 @@ def test_a_job_that_saved_and_returned_after_sigterm_is_continued(tmp_path):
     assert read_runs(tmp_path) == [(6, 0, 0)]
 
 
-@pytest.fixture(scope="module")
-def release(tmp_path_factory):
-    return unpack_sources(SINCE_0_7[0], tmp_path_factory.mktemp("release"))
-
-
-def test_a_run_of_0_7_with_two_optimizers_keeps_its_rule(release, tmp_path):
-    def attest(release=None):
-        done = run(tmp_path, "-m", "glasslog_cli", "attest", "run", "glasslog-records", "--json", release=release)
-        assert done.returncode == 0, done.stderr
-        return re.sub(r"\s", "", done.stdout).partition('"statements"')[2]
-
-    options = "--resume-with", "--load {}"
-    record(tmp_path, options, 4, event="crash-at-4", release=release)
-    assert read_runs(tmp_path) == [(8, 0, 0)]
-    assert attest() == attest(release) != ""
-
-    record(tmp_path, options, 8, "--load", "out/4.pt")
-    assert read_runs(tmp_path) == [(16, 0, 0)]
-    assert attest() == attest(release)
-    for last_step in (8, 16):
-        done = replay(["replay", str(tmp_path / "glasslog-records")], last_step)
+@pytest.mark.parametrize(("version", "steps"), [("0.7.0", 8), ("0.8.0", 4)])
+def test_a_stored_run_with_two_optimizers_keeps_its_step_rule(version, steps, tmp_path):
+    """Its job crashed after four iterations. Step rule 1 counts each optimizer's call as a step."""
+    unpack_sample(COMMITS[version], "two_optimizers", tmp_path)
+    assert read_runs(tmp_path) == [(steps, 0, 0)]
+    record(tmp_path, ("--dataset", "tokens.json", "--resume-with", "--load {}"), 8, "--load", "out/4.pt")
+    assert read_runs(tmp_path) == [(2 * steps, 0, 0)]
+    for last_step in (steps, 2 * steps):
+        done = replay(["replay", str(tmp_path / "glasslog-records"), "--data", str(tmp_path / "tokens.bin")], last_step)
         assert done.json["predicate"]["outcome"] == "exact", done.stderr
 
 
-def test_a_run_with_two_optimizers_is_exact_today_and_not_accused_by_0_7(release, tmp_path):
+def test_a_run_with_two_optimizers_is_exact(tmp_path):
     record(tmp_path, ("--resume-with", "--load {}"), 4)
-    records = tmp_path / "glasslog-records"
-    assert replay(["replay", str(records)], 4).json["predicate"]["outcome"] == "exact"
-
-    journal = read_journal(records / "run.journal")
-    beacon = next(one for one in (number.to_bytes(32) for number in range(99)) if draw_sample(journal, one, 1) == (0,))
-    wrapper = tmp_path / "with-release"
-    wrapper.write_text(WITH_RELEASE.format(python=sys.executable, paths=f":{release}/protocol:{release}/node"))
-    wrapper.chmod(0o700)
-    words = "replay", str(records), "--beacon", beacon.hex(), "--sandbox", str(wrapper)
-    (digest,) = re.findall(r"(?m)^digest +(\w+)", run_cli(*words).stderr)
-    done = run(tmp_path, "-m", "glasslog_cli", *words, "--run-code", digest, release=release)
-    assert re.findall(r'"outcome": "(\w+)"', done.stdout)[:1] == ["unable"], done.stderr
+    assert replay(["replay", str(tmp_path / "glasslog-records")], 4).json["predicate"]["outcome"] == "exact"

@@ -49,7 +49,6 @@ _ON_DEMO = f"""
     0 node backup made/full --full {LAB_NODE}
     0 log mirror export made/mirror --log replica {TRUST}
     0 log mirror sync made/mirror --log mirror
-    0 log witness check --log mirror/checkpoint {TRUST}
     0 node keys receipt {LAB_NODE}
     0 network testnet new made/network
     0 attest model training/digits.safetensors --name digits --manifest made/manifest --tensors made/tensors

@@ -1,6 +1,6 @@
-"""A node's indexes have the same bytes with the native extension, without it, and in release 0.6.0.
+"""A node's indexes have the same bytes with the native extension and without it.
 
-One store grows by varied attestations, and the indexers of all three follow it at the same time. The environment
+One store grows by varied attestations, and the indexers of both follow it at the same time. The environment
 variable GLASSLOG_INDEXED_ATTESTATIONS sets their number; a large range needs 65,536. With `-s`, the test prints what
 it compared.
 """
@@ -12,7 +12,6 @@ from collections import Counter
 from contextlib import ExitStack
 from hashlib import sha256
 from itertools import chain, islice
-from pathlib import Path
 
 import lmdb
 
@@ -25,7 +24,6 @@ from glasslog_store.site.index_steps import choose_steps
 from glasslog_trials.bench.synthetic_log import AUTHOR, ReplicaMaker, create_replica
 from glasslog_trials.bench.varied_attestations import VariedAttestations
 from support.native_switch import has_loaded_kernel, needs_kernel, needs_proc
-from support.released_sources import unpack_sources
 
 pytestmark = [needs_kernel, needs_proc]
 
@@ -37,7 +35,6 @@ import sys
 from pathlib import Path
 from glasslog_store import SearchIndex, Store
 
-print(sys.modules[SearchIndex.__module__].__file__, flush=True)
 with Store.open(Path(sys.argv[1]), readonly=True) as store:
     index = SearchIndex(Path(sys.argv[2]))
     for _ in sys.stdin:
@@ -57,7 +54,6 @@ class Indexers:
             stack.enter_context(subprocess.Popen([sys.executable, "-P", *program, store, output], **options))
             for program, output in ((EXPLORER_INDEXER, self.site), (("-c", LOOKUP_INDEXER), self.lookup))
         ]
-        self.source = Path(self.processes[1].stdout.readline().strip())
 
     def request_update(self):
         for process in self.processes:
@@ -70,7 +66,7 @@ class Indexers:
         return answers
 
     def hash_files(self):
-        """Return the digest of every file but the folders' checksums, which release 0.6.0 does not write."""
+        """Return the digest of every file but the folders' checksums."""
         files = (path for path in self.site.rglob("*") if path.is_file() and path.name != CHECKSUMS)
         return {path.relative_to(self.site).as_posix(): sha256(path.read_bytes()).digest() for path in files}
 
@@ -85,11 +81,10 @@ class Indexers:
 
 
 def assert_identical(read, builds):
-    """Require the same mapping from all builds, and return it."""
+    """Require the same mapping from both builds, and return it."""
     expected = read(builds["python"])
-    for name in ("native", "released"):
-        differing = sorted({key for key, _ in read(builds[name]).items() ^ expected.items()})
-        assert not differing, f"{name} differs from python in {len(differing)} places, first in {differing[:10]}"
+    differing = sorted({key for key, _ in read(builds["native"]).items() ^ expected.items()})
+    assert not differing, f"native differs from python in {len(differing)} places, first in {differing[:10]}"
     return expected
 
 
@@ -107,12 +102,8 @@ def assert_extension_reads_everything(store):
 
 
 def test_every_index_file_and_lmdb_row_is_identical(tmp_path):
-    sources, maker, compared = unpack_sources("b969210c", tmp_path / "sources"), ReplicaMaker(), set()
-    environments = {
-        "native": {},
-        "python": {SWITCH: "off"},
-        "released": {"PYTHONPATH": f"{sources}/protocol:{sources}/node"},
-    }
+    maker, compared = ReplicaMaker(), set()
+    environments = {"native": {}, "python": {SWITCH: "off"}}
     load = VariedAttestations(AUTHOR, maker.genesis.hash)
     statements = chain(load.list_admissions(), islice(load, ATTESTATIONS))
     with create_replica(tmp_path, maker) as store, ExitStack() as stack:
@@ -120,7 +111,6 @@ def test_every_index_file_and_lmdb_row_is_identical(tmp_path):
             name: Indexers(stack, tmp_path / "replica", tmp_path / name, environment)
             for name, environment in environments.items()
         }
-        assert [name for name, build in builds.items() if build.source.is_relative_to(sources)] == ["released"]
         while height := list(islice(statements, HEIGHT_ATTESTATIONS)):
             store.commit(maker.add_height(height))
             store.commit([maker.publish()])

@@ -1,4 +1,4 @@
-"""Validators of 0.6.0, without the native extension and with it agree on the log and on the attested search index.
+"""Validators without the native extension and with it agree on the log and on the attested search index.
 
 A validator attests its index at most once a minute, so the test mostly waits.
 """
@@ -20,7 +20,6 @@ from glasslog_store.site.search_index import check_index
 from glasslog_trials.bench.load_client import connect_as_member
 from glasslog_trials.bench.varied_attestations import VariedAttestations
 from glasslog_trials.testnet import new_testnet
-from node.operations.test_online_change_processes import make_released_command
 from support.command_line import COMMAND
 from support.consortium import Consortium, succeed
 from support.native_switch import has_loaded_kernel, needs_kernel, needs_proc
@@ -75,27 +74,32 @@ def read_checkpoint(node):
         return store.published().note.partition(b"\n\n")[0]
 
 
-def test_validators_of_three_kinds_agree_on_the_log_and_the_attested_index(tmp_path):
+def test_validators_with_and_without_the_extension_agree_on_the_log_and_the_attested_index(tmp_path):
     made = new_testnet(tmp_path / "net", validators=4, labs=1, time_ms=1_000, explorer=True)
-    released, without_extension, *_ = made.validators
-    commands = {
-        released.name: make_released_command("b969210c", tmp_path / "released"),
-        without_extension.name: ["env", f"{SWITCH}=off", *COMMAND],
-    }
+    without_extension = made.validators[0]
+    commands = {without_extension.name: ["env", f"{SWITCH}=off", *COMMAND]}
     with Consortium(made.folder) as network:
         for node in made.nodes:
             network.start(node.name, commands.get(node.name, COMMAND))
-        network.wait_for_epoch(1)
+        network.wait_for_epoch(2)
         tail_roots = wait_for_attested_tail(made, trio.run(submit_varied_load, made))
         assert len(set(tail_roots)) == 1
-        for name, process in network.processes.items():  # a node of 0.6.0 never loads the extension
+        for name, process in network.processes.items():
             loaded = [has_loaded_kernel(pid) for pid in (process.pid, find_indexer(process.pid))]
             assert loaded == [name not in commands] * 2, name
         wait_until(lambda: len(set(map(read_checkpoint, made.nodes))) == 1)
         for node in made.nodes:
             network.stop(node.name)
 
-    succeed("audit", "--log", released.config.data, "--policy", made.policy_path, "--against", made.labs[0].config.data)
+    succeed(
+        "audit",
+        "--log",
+        without_extension.config.data,
+        "--policy",
+        made.policy_path,
+        "--against",
+        made.labs[0].config.data,
+    )
     for node in made.nodes:
         with Store.open(node.config.data, readonly=True) as store:
             leaves = list(store.leaves(0, store.published_size))

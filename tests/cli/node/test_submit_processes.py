@@ -2,11 +2,9 @@
 
 import base64
 import json
-import os
 import re
 import shutil
 import subprocess
-import sys
 from contextlib import contextmanager
 from hashlib import sha256
 from http.server import BaseHTTPRequestHandler
@@ -20,10 +18,10 @@ from glasslog_lab.client import Client, ClientError
 from glasslog_node.config import load_config
 from glasslog_store import Store
 from support.command_line import run_cli
-from support.released_sources import unpack_sources
+from support.older_rules import set_founding_rules
 from support.single_operator import init_log
-from support.waiting import PATIENCE
 from support.web_server import PAGE, Reply, run_server
+from surface.stored import COMMITS, move_ports, unpack_sample
 
 pytestmark = [pytest.mark.processes, pytest.mark.fork_server]
 
@@ -183,49 +181,29 @@ def test_an_envelope_is_named_with_a_command_that_unwraps_it(node, is_bundle, tm
 
 
 @pytest.mark.journey
-def test_a_spool_of_0_6_0_continues_with_nothing_lost_or_doubled(node, tmp_path, test_label):
-    sources, spool = unpack_sources("b969210c", tmp_path / "sources"), tmp_path / "spool"
-    paths = os.pathsep.join(str(sources / part) for part in ("protocol", "node"))
-    lines = make_lines(test_label, 1_009)
-    spool.mkdir()
-    for number, line in enumerate(lines[:4]):
-        (spool / f"{number}.json").write_text(line)
-    # The first two batches are "refused", the next three accepted, and the last one's acknowledgement is lost.
-    with (
-        (spool / "open.jsonl").open("wb", buffering=0) as growing,
-        (spool / "empty.jsonl").open("wb", buffering=0) as empty,
-        proxy(node, POST=[FAULTS["400"], None, None, None, FAULTS["404"]]) as inner,
-        proxy(SimpleNamespace(url=inner), forwards=False, POST=[FAULTS["413"]]) as url,
-    ):
-        growing.write("".join(lines[4:-2]).encode())
-        old = [sys.executable, "-m", "glasslog_cli", "log", "submit", spool, *node.options(url)]
-        sent = subprocess.run(old, env=os.environ | {"PYTHONPATH": paths}, timeout=PATIENCE, check=False)
-        growing.write(lines[-2].encode())
-        empty.write(lines[-1].encode())
-    left = [len(list((spool / folder).glob("*.cbor"))) for folder in ("refused", "done", ".")]
-    assert (sent.returncode, left) == (2, [2, 3, 1])
-    for _ in range(2):
-        node.send(spool, "--wait")
-    assert list((spool / "refused").iterdir()) == []
-    node.assert_logged_once(lines)
+def test_a_spool_of_0_6_0_continues_with_nothing_lost_or_doubled(tmp_path):
+    """A proxy "refused" its first two batches, passed the next three, and lost the last one's acknowledgement."""
+    move_ports(unpack_sample(COMMITS["0.6.0"], "spool", tmp_path))
+    spool, config = tmp_path / "spool", tmp_path / "log/config.toml"
+    assert [len(list((spool / folder).glob("*.cbor"))) for folder in ("refused", "done", ".")] == [2, 3, 1]
+    with Client(str(config)) as client:
+        client.identity()
+        node = Node(SimpleNamespace(config=config))
+        for _ in range(2):
+            node.send(spool, "--wait")
+        assert list((spool / "refused").iterdir()) == []
+        node.assert_logged_once(make_lines("spooled", 1_009))
 
 
-def test_the_preview_follows_the_rules_of_the_named_node(node, tmp_path):
-    log = init_log(tmp_path)
-    later = ["--node", log.config]
-
-    def run(*words):
-        outcome = run_cli(*words, cwd=tmp_path, env=log.variables)
-        assert outcome.returncode == 0, outcome
-        return outcome.stdout
-
-    proposed = run("network", "change", "propose", "--rules", 3, "--close", "-o", "change", *later)
-    approval = ["--fingerprint", re.findall("Fingerprint: (.*)", proposed)[0], "--governance", log.governance]
-    run("network", "change", "approve", "change", *approval, "--validator", "closed", "--nothing-above", "-o", "yes")
-    run("network", "change", "apply", "change", "yes", *later)
+def test_the_preview_follows_the_newest_rules_and_an_older_log_names_the_step_that_adopts_them(node, tmp_path):
+    older = init_log(tmp_path)
+    set_founding_rules([older.config], {older.name: older.governance}, 1)
     (spool := tmp_path / "spool").mkdir()
     (spool / "unnamed.json").write_text(make_lines("urn:model", 1, "uri")[0])
     for source in (spool / "unnamed.json", spool):
-        assert "STMT-10" in node.send(source, "--dry-run", status=2).stderr
-        run("log", "submit", source, "--dry-run", *later)
-    run("log", "submit", spool, *later)
+        node.send(source, "--dry-run")
+        older.run("log", "submit", source, "--dry-run", "--node", older.config)
+    refused = older.run("log", "submit", spool / "unnamed.json", "--node", older.config, status=2)
+    assert "STMT-10" in refused
+    assert "network change propose" in refused
+    node.send(spool)

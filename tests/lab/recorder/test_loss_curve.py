@@ -1,12 +1,8 @@
-"""A run publishes its loss only if it chose to, as a bounded curve that earlier releases accept (C6)."""
+"""A run publishes its loss only if it chose to, as a bounded curve (C6)."""
 
 from __future__ import annotations
 
-import json
 import math
-import os
-import subprocess
-import sys
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -17,20 +13,6 @@ from glasslog.predicates.training import TrainingSegment
 from glasslog_lab.recorder import Level, Recorder
 from glasslog_lab.recorder.attestations import journal_statements
 from glasslog_lab.recorder.journal import read_journal
-from support.released_sources import unpack_sources
-from surface.stored import RELEASES
-
-READ = """
-import json, sys, glasslog
-from glasslog.statement import decode_statement
-
-try:
-    from glasslog.predicates.vocabulary import read_statement  # before 0.3.0
-except ModuleNotFoundError:
-    from glasslog.predicates.registry import read_statement
-
-print(json.dumps([glasslog.__file__, read_statement(decode_statement(sys.stdin.buffer.read())).last_step]))
-"""
 
 
 def record(folder: Path, losses: Iterable[float | None], first_step: int = 1, **options: bool) -> list[Statement]:
@@ -89,20 +71,3 @@ def test_a_resumed_run_keeps_its_choice_and_says_so(
     *_, last = record(tmp_path, [1.0], first_step=2, publish_loss=not is_public)
     assert list_points(last) == ([(2, "1")] if is_public else [])
     assert f"with a {'public' if is_public else 'private'} loss curve" in capfd.readouterr().err
-
-
-@pytest.mark.parametrize("release", RELEASES)
-def test_every_release_reads_a_segment_with_a_curve(tmp_path: Path, release: str) -> None:
-    unpack_sources(release, tmp_path)
-    (segment,) = record(tmp_path / "run", [2.0, math.nan], publish_loss=True)
-    assert list_points(segment) == [(1, "2"), (2, None)]
-    done = subprocess.run(
-        [sys.executable, "-c", READ],
-        input=encode_statement(segment),
-        capture_output=True,
-        check=False,
-        env={**os.environ, "PYTHONPATH": str(tmp_path / "protocol")},
-    )
-    assert done.returncode == 0, done.stderr
-    module, last_step = json.loads(done.stdout)
-    assert (Path(module).is_relative_to(tmp_path), last_step) == (True, 2)

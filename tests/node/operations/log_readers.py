@@ -1,12 +1,11 @@
-"""Every way to read a running network's log, with today's software or with a release's."""
+"""Every way to read a running network's log."""
 
 import secrets
-import shutil
 import subprocess
 import sys
 import time
 
-from explorer.javascript import HERE, SOURCES, prepare_node
+from explorer.javascript import HERE, prepare_node
 from glasslog_store import Store
 from node.operations.test_online_change_processes import FOLLOW
 from support.consortium import succeed
@@ -19,21 +18,13 @@ def run(*words):
 
 
 class Readers:
-    """They keep their state in the network's folder, so that those of another release go on from it."""
+    """They keep their state in the network's folder, and go on from it in the next round."""
 
-    def __init__(self, network, released_sources=None):
+    def __init__(self, network):
         self._network = network
-        self._python = [sys.executable]
-        self._drivers = HERE / "drivers"
-        if released_sources is not None:
-            self._python = ["env", f"PYTHONPATH={released_sources}/protocol:{released_sources}/node", sys.executable]
-            # From there, today's driver imports the release's explorer.
-            self._drivers = shutil.copytree(self._drivers, released_sources / "tests/explorer/drivers")
-            shutil.copy(HERE / "package.json", self._drivers)
-            (released_sources / "node/glasslog_explorer/node_modules").symlink_to(SOURCES / "node_modules")
 
     def _run(self, *words):
-        return run(*self._python, "-m", "glasslog_cli", *words)
+        return run(sys.executable, "-m", "glasslog_cli", *words)
 
     def _prepare_model(self):
         """Return a new model, and the arguments of `publish` for it."""
@@ -42,7 +33,7 @@ class Readers:
         return model, (model, "--name", f"{name}@1", "--license", "MIT", "--no-run", "--no-fingerprint")
 
     def run_all(self):
-        """Publish a model with today's software, and return each reader's finished process."""
+        """Publish a model, and return each reader's finished process."""
         network = self._network
         first = network.validators[0]
         as_lab = "--node", network.config(network.lab), "--policy", "policy"
@@ -57,7 +48,7 @@ class Readers:
         log = "--log", url, "--policy", "policy"
         release = model, "--publisher", network.lab
         mirror = "--log", "mirror", "--policy", "policy"
-        explorer = prepare_node(), self._drivers / "conformance.ts", "withdrawal", "--time", int(time.time())
+        explorer = prepare_node(), HERE / "drivers/conformance.ts", "withdrawal", "--time", int(time.time())
         return {
             "verify": self._run("verify", *release, "--policy", "policy"),
             "verify --log": self._run("verify", *release, *log),
@@ -69,7 +60,7 @@ class Readers:
             "log mirror sync --site": self._run("log", "mirror", "sync", "site", *log, "--site"),
             "log mirror check": self._run("log", "mirror", "check", "--log", "site", "--policy", "policy"),
             "monitor": self._run("monitor", *log, "--state", "monitor", "--me", first, "--once"),
-            "light client": run(*self._python, "-c", FOLLOW, url),
+            "light client": run(sys.executable, "-c", FOLLOW, url),
             "log policy update": self._run("log", "policy", "update", *log, "-o", f"{model}.policy"),
             "explorer": run(*explorer, *release, *mirror),
             "publish": self._run("publish", *self._prepare_model()[1], *as_lab),

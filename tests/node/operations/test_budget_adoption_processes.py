@@ -3,10 +3,8 @@
 With `-s`, a test prints the longest pause in publishing during the adoption.
 """
 
-import re
 import shutil
 import signal
-import subprocess
 import sys
 
 import pytest
@@ -17,30 +15,16 @@ from glasslog_store import Store
 from glasslog_store.budget_rows import put_budgets
 from glasslog_trials.testnet import new_testnet
 from node.operations.log_readers import Readers
-from node.operations.test_online_change_processes import check_nothing_lost, make_released_command
+from node.operations.test_online_change_processes import check_nothing_lost
 from store.test_budget_rows import edit_rows
 from support.command_line import run_cli
 from support.consortium import Consortium, SteadyLoad, succeed
-from support.waiting import PATIENCE, wait_until
+from support.older_rules import with_rules
+from support.waiting import wait_until
 
-RELEASE_0_7 = "cbe8cbc0"
 NEW_LAB = "lab-se.example"
-LATE_LAB = "lab-2.example"  # it upgrades after the adoption
-UNKNOWN_RULES = "version 4 of the rules is unknown"
+LATE_LAB = "lab-2.example"  # it is off during the adoption
 USUAL_STATUS = {"model assess": 3, "monitor": 5}  # the model has no training run, and the monitor has alerts
-# The readers of 0.7.0 that stop at rules version 4, as the release notes say. The others work.
-STATUS_IN_0_7 = {
-    "verify --log": 2,
-    "log prove": 2,
-    "audit": 2,
-    "audit of a store": 2,
-    "model assess": 2,
-    "log mirror sync --site": 2,
-    "log mirror check": 2,
-    "monitor": 3,
-    "publish": 2,
-    "withdraw": 2,
-}
 
 
 def load_state(network, name):
@@ -62,7 +46,7 @@ def wait_for_same_budgets(network):
 
 
 def test_restarted_restored_archived_and_new_nodes_agree_on_every_budget(tmp_path, monkeypatch):
-    succeed("network", "testnet", "new", tmp_path / "net", "--labs", "1", "--rules", "4")
+    succeed("network", "testnet", "new", tmp_path / "net", "--labs", "1")
     monkeypatch.chdir(tmp_path / "net")
     with Consortium(tmp_path / "net") as network:
         restarted, archived, from_replica, from_url = network.validators
@@ -123,7 +107,7 @@ def test_restarted_restored_archived_and_new_nodes_agree_on_every_budget(tmp_pat
 
 @pytest.mark.parametrize("rules", [1, 2])
 def test_a_network_adopts_the_budgets_by_a_closing(tmp_path, monkeypatch, rules):
-    new_testnet(tmp_path / "net", validators=4, labs=1, time_ms=1_000, rules=rules)
+    with_rules(new_testnet(tmp_path / "net", validators=4, labs=1, time_ms=1_000), rules)
     monkeypatch.chdir(tmp_path / "net")
     with Consortium(tmp_path / "net") as network:
         for name in (*network.validators, network.lab):
@@ -131,7 +115,7 @@ def test_a_network_adopts_the_budgets_by_a_closing(tmp_path, monkeypatch, rules)
         network.wait_for_epoch(rules)
         network.publish(network.lab)
         assert wait_for_same_budgets(network).paid_until == {}
-        network.change_by_closing("adopt", "--rules", "4")
+        network.change_by_closing("adopt")
         network.wait_for_epoch(rules + 1)
         network.publish(network.lab)
         assert network.lab in wait_for_same_budgets(network).paid_until
@@ -139,7 +123,7 @@ def test_a_network_adopts_the_budgets_by_a_closing(tmp_path, monkeypatch, rules)
 
 
 def test_a_repair_after_two_lost_disks_keeps_the_budgets(tmp_path, monkeypatch):
-    new_testnet(tmp_path / "net", validators=4, labs=1, time_ms=1_000, rules=4)
+    new_testnet(tmp_path / "net", validators=4, labs=1, time_ms=1_000)
     monkeypatch.chdir(tmp_path / "net")
     with Consortium(tmp_path / "net") as network:
         intact, _, *lost = network.validators
@@ -166,58 +150,32 @@ def test_a_repair_after_two_lost_disks_keeps_the_budgets(tmp_path, monkeypatch):
         assert wait_for_same_budgets(network).paid_until[network.lab] == spent
 
 
-def test_a_network_of_0_7_upgrades_and_adopts_the_budgets_under_load(tmp_path, monkeypatch):
-    released = make_released_command(RELEASE_0_7, tmp_path / "released")
-    founding = [*released, "network", "testnet", "new", tmp_path / "net", "--labs", "2", "--rules", "3"]
-    subprocess.run(founding, capture_output=True, timeout=PATIENCE, check=True)
+def test_a_network_under_rules_3_adopts_the_budgets_under_load_and_every_reader_follows(tmp_path, monkeypatch):
+    with_rules(new_testnet(tmp_path / "net", validators=4, labs=2, time_ms=1_000), 3)
     monkeypatch.chdir(tmp_path / "net")
     with Consortium(tmp_path / "net") as network:
-        first, *others = network.validators
+        first = network.validators[0]
         for name in (*network.validators, network.lab, LATE_LAB):
-            network.start(name, released)
-        network.wait_for_epoch(2, list(network.processes))
-        old_readers = Readers(network, tmp_path / "released")
-
-        def upgrade(name):
-            network.stop(name)
             network.start(name)
-            network.wait_for_epoch(2, list(network.processes))
-            wait_until(lambda: len(network.list_connected(name)) == len(network.processes) - 1)
-            load.wait_for_growth()
-
+        network.wait_for_epoch(2, list(network.processes))
+        network.stop(LATE_LAB)
+        readers = Readers(network)
         with SteadyLoad(network, network.lab).running() as load:
-            upgrade(network.lab)
-            upgrade(first)
-            network.change(first, "propose", "--rules", "4", "-o", "adopt")
-            for name in others:
-                refused = run_cli("network", "change", "check", "adopt", "--node", network.config(first))
-                assert f"the software of {name} does not support rules version 4" in refused.stderr
-                upgrade(name)
-            checked = network.change(first, "check", "adopt", "--wait")
-            assert re.findall(r"software of (\S+) does not support", checked.stdout + checked.stderr) == [LATE_LAB]
-            before = old_readers.run_all()
+            network.change(first, "propose", "-o", "adopt")
+            network.change(first, "check", "adopt", "--wait")
+            before = readers.run_all()
 
             load.take_longest_pause()
             network.change(first, "apply", "adopt", *network.approve("adopt", network.validators))
             network.wait_for_epoch(3)
             sys.stdout.write(f"longest pause of the adoption: {load.take_longest_pause():.1f} s\n")
-
-            late_log = network.folder / f"{LATE_LAB}.log"
-            wait_until(lambda: UNKNOWN_RULES in late_log.read_text())
-            network.stop(LATE_LAB)
-            late_log.unlink()  # it says that the node has halted
             network.start(LATE_LAB)
             network.publish(LATE_LAB)
         check_nothing_lost(network, load)
         assert {network.lab, LATE_LAB} <= wait_for_same_budgets(network).paid_until.keys()
-        after = old_readers.run_all()
-        upgraded = Readers(network).run_all()
+        after = readers.run_all()
 
-    for results in (before, upgraded):
+    for results in (before, after):
         assert [done for name, done in results.items() if done.returncode != USUAL_STATUS.get(name, 0)] == []
-    assert [results["explorer"].stdout for results in (before, after, upgraded)] == ["verified\n"] * 3
-    assert int(before["light client"].stdout) < int(after["light client"].stdout) < int(upgraded["light client"].stdout)
-    assert {name: done.returncode for name, done in after.items() if done.returncode} == STATUS_IN_0_7
-    for name in STATUS_IN_0_7:
-        cause = "has schema 7" if name == "audit of a store" else UNKNOWN_RULES
-        assert cause in after[name].stdout + after[name].stderr, after[name]
+        assert results["explorer"].stdout == "verified\n"
+    assert int(before["light client"].stdout) < int(after["light client"].stdout)

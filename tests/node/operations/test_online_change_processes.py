@@ -23,6 +23,7 @@ from glasslog.consensus.epoch_transition import build_transition_height
 from glasslog.crypto.identity import Ed25519Key
 from glasslog.ledger.ledger import LedgerState
 from glasslog.limits import RUN_HEIGHTS_MAX
+from glasslog.rule_versions import NEWEST
 from glasslog_cli.network import epoch_transition
 from glasslog_host.files.reconfiguration_file import load_change
 from glasslog_host.keys.key_files import Purpose, read_key
@@ -31,9 +32,9 @@ from glasslog_store import Store, schema
 from glasslog_trials.testnet import load_testnet, new_testnet
 from support.command_line import COMMAND, run_cli
 from support.consortium import Consortium, SteadyLoad, succeed
-from support.released_sources import unpack_sources
+from support.older_rules import with_rules
 from support.running_testnet import wait_until_idle
-from support.waiting import PATIENCE, wait_until
+from support.waiting import wait_until
 
 VALIDATOR, LAB = "institute-ke.example", "lab-se.example"
 FOLLOW = """
@@ -46,14 +47,12 @@ SEED = int(os.environ.get("GLASSLOG_TEST_SEED", "1"))
 
 @pytest.fixture
 def network(tmp_path, monkeypatch):
-    """Four validators and a lab in epoch 2, with rules version 3."""
+    """Four validators and a lab in epoch 2, as a new network begins."""
     new_testnet(tmp_path / "net", validators=4, labs=1, time_ms=1_000)
     monkeypatch.chdir(tmp_path / "net")
     with Consortium(tmp_path / "net") as consortium:
         for name in (*consortium.validators, consortium.lab):
             consortium.start(name)
-        consortium.wait_for_epoch(1)
-        consortium.change_by_closing("adopt", "--rules", "3")
         consortium.wait_for_epoch(2)
         yield consortium
 
@@ -274,21 +273,15 @@ def test_closing_completes_a_notarized_change_instead_of_its_own(network):
     check_nothing_lost(network, load)
 
 
-def make_released_command(release, folder):
-    sources = unpack_sources(release, folder)
-    return ["env", f"PYTHONPATH={sources}/protocol:{sources}/node", sys.executable, "-m", "glasslog_cli"]
-
-
-def test_two_validators_of_release_0_6_and_two_new_ones_publish_catch_up_and_change_members(network, tmp_path):
-    released = make_released_command("b969210c", tmp_path / "released")
-    old, new = network.validators[:2], network.validators[2:]
+def test_validators_that_miss_a_change_catch_up_from_two_peers(network):
+    one_pair, other_pair = network.validators[:2], network.validators[2:]
 
     def start(*names):
         for name in names:
-            network.start(name, released if name in old else COMMAND)
+            network.start(name)
 
     def miss_change(absent, servers, *proposal):
-        """Let a validator miss blocks and a reconfiguration, and then catch up from the other release alone."""
+        """Let a validator miss blocks and a reconfiguration, and then catch up from these servers alone."""
         network.stop(absent)
         present, file = [name for name in network.validators if name != absent], f"without-{absent}"
         epoch = network.status(servers[0])["epoch"] + 1
@@ -307,50 +300,30 @@ def test_two_validators_of_release_0_6_and_two_new_ones_publish_catch_up_and_cha
         start(*others)
         network.wait_for_epoch(epoch)
 
-    for name in old:
-        network.stop(name)
-        start(name)
-    network.wait_for_epoch(2)
-    miss_change(old[0], new, network.prepare_newcomer(LAB, "--jurisdiction", "SE", "--role", "author"))
-    network.change(new[1], "propose", "--self", "-o", "keys")
-    miss_change(new[0], old, "keys")
+    miss_change(one_pair[0], other_pair, network.prepare_newcomer(LAB, "--jurisdiction", "SE", "--role", "author"))
+    network.change(other_pair[1], "propose", "--self", "-o", "keys")
+    miss_change(other_pair[0], one_pair, "keys")
     start(LAB)
     with SteadyLoad(network, LAB).running() as load:
         load.wait_for_growth()
     check_nothing_lost(network, load)
 
 
-def test_network_of_release_0_5_upgrades_and_then_changes_without_closing(tmp_path, monkeypatch):
-    released = make_released_command("1ad9c754", tmp_path / "released")
-
-    def run_released(*words):
-        return subprocess.run([*released, *words], capture_output=True, text=True, timeout=PATIENCE, check=False)
-
-    assert run_released("network", "testnet", "new", tmp_path / "net", "--labs", "1").returncode == 0
+def test_network_under_rules_1_adopts_the_newest_and_then_changes_without_closing(tmp_path, monkeypatch):
+    with_rules(new_testnet(tmp_path / "net", validators=4, labs=1, time_ms=1_000), 1)
     monkeypatch.chdir(tmp_path / "net")
     with Consortium(tmp_path / "net") as network:
-        first, names = network.validators[0], [*network.validators, network.lab]
-        for name in names:
-            network.start(name, released)
+        first = network.validators[0]
+        for name in (*network.validators, network.lab):
+            network.start(name)
         network.wait_for_epoch(1)
-        source = "--log", network.url(first), "--policy", "policy"
-        light_client = [*released[:3], "-c", FOLLOW, network.url(first)]
+        light_client = [sys.executable, "-c", FOLLOW, network.url(first)]
         with SteadyLoad(network, network.lab).running() as load:
-            proved = run_released("log", "prove", "6", "--log", network.url(first), "-o", "old.proof")
-            assert proved.returncode == 0, proved
+            succeed("log", "prove", "6", "--log", network.url(first), "-o", "old.proof")
             size = int(subprocess.check_output(light_client))
-
-            for name in names:
-                network.stop(name)
-                network.start(name)
-                network.wait_for_epoch(1)
-                load.wait_for_growth()
-                if name == first:
-                    network.change(first, "propose", "--rules", "3", "-o", "early")
-                    early = run_cli("network", "change", "check", "early", "--node", network.config(first))
-                    assert "does not support rules version 3" in early.stderr
-            network.change_by_closing("adopt", "--rules", "3")
+            network.change_by_closing("adopt")
             network.wait_for_epoch(2)
+            assert network.status(first)["rules"] == NEWEST.version
             network.change(first, "propose", "--self", "-o", "online")
             network.change(first, "apply", "online", *network.approve("online", network.validators[1:]))
             network.wait_for_epoch(3)
@@ -362,7 +335,3 @@ def test_network_of_release_0_5_upgrades_and_then_changes_without_closing(tmp_pa
         for policy in ("policy", "updated"):
             succeed("verify", "old.proof", "--policy", policy)
         assert int(subprocess.check_output(light_client)) > size
-        assert "STORE-01" in run_released("network", "change", "status", "--node", network.config(first)).stderr
-        audited = run_released("audit", *source)
-        assert audited.returncode == 2
-        assert "version 3 of the rules is unknown" in audited.stdout + audited.stderr

@@ -1,7 +1,6 @@
 """S12 with real nodes: a queue that 0.6.0 left stuck continues, and a removed lab answers for what it acknowledged."""
 
 import json
-import subprocess
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -13,27 +12,26 @@ from glasslog_host.errors import OperatingError
 from glasslog_host.http.http_client import NO_TLS
 from glasslog_lab.client import Client, ClientError
 from glasslog_node.config import load_config
-from node.operations.test_online_change_processes import make_released_command, network
+from node.operations.test_online_change_processes import network
 from support.command_line import run_cli
-from support.consortium import make_statement, succeed
+from support.consortium import Consortium, make_statement, succeed
 from support.ports import free_ports
 from support.published_models import save_model
-from support.waiting import PATIENCE, wait_until
+from support.waiting import wait_until
+from surface.stored import COMMITS, move_ports, unpack_sample
 
 __all__ = ["network"]
 
-OLD_WAIT = "import sys; from glasslog_lab.client import Client; Client(sys.argv[1]).follow(sys.argv[2])"
-
 
 @contextmanager
-def cut_off(network, *command):
+def cut_off(network):
     """Run the lab's node without any peer, and leave it stopped."""
     config = network.config(network.lab)
     connected = config.read_text()
     lines = [line for line in connected.splitlines() if not line.startswith('"institute-')]
     network.stop(network.lab)
     config.write_text("\n".join(lines).replace(load_config(config).network.listen, f"127.0.0.1:{free_ports(1)[0]}"))
-    network.start(network.lab, *command)
+    network.start(network.lab)
     wait_until(lambda: network.status(network.lab))
     yield
     network.stop(network.lab)
@@ -55,17 +53,20 @@ def submit(network, key, sizes, *options):
     return run_cli("log", "submit", f"{key}.json", "--key", key, "--node", network.config(network.lab), *options)
 
 
-def test_queue_that_0_6_left_stuck_continues_with_nothing_lost_or_doubled(network, tmp_path):
-    lab, released = network.lab, make_released_command("b969210c", tmp_path / "released")
-    with cut_off(network, released):
-        assert submit(network, "mixed", [1, 6_000, 1]).returncode == 0
-    reconfigure(network, "--quota", f"{lab}=10,4096")
-    network.start(lab, released)
-    network.wait_for_epoch(3)
-    assert submit(network, "behind", [1]).returncode == 0
-    wait_until(lambda: network.count_logged(lab) == {"mixed 0": 1} and network.status(lab)["spooled"] == 3)
+@pytest.fixture
+def stuck(tmp_path, monkeypatch):
+    """A network of 0.6.0 without its lab's node, whose queue is stuck behind an entry above a lowered quota."""
+    move_ports(unpack_sample(COMMITS["0.6.0"], "stuck_queue", tmp_path))
+    monkeypatch.chdir(tmp_path / "network")
+    with Consortium(tmp_path / "network") as consortium:
+        for name in consortium.validators:
+            consortium.start(name)
+        yield consortium
 
-    network.stop(lab)
+
+def test_queue_that_0_6_left_stuck_continues_with_nothing_lost_or_doubled(stuck):
+    network, lab = stuck, stuck.lab
+    assert network.count_logged(lab) == {"mixed 0": 1}
     network.start(lab)
     network.wait_for_epoch(3)
     assert submit(network, "behind", [1], "--wait").returncode == 0
@@ -77,10 +78,6 @@ def test_queue_that_0_6_left_stuck_continues_with_nothing_lost_or_doubled(networ
 
     again = submit(network, "mixed", [1, 6_000, 1], "--wait")
     assert (again.returncode, again.stderr[:9]) == (2, "SUBMIT-12")
-    words = [*released[:-2], "-c", OLD_WAIT, network.url(lab), "mixed"]
-    old = subprocess.run(words, capture_output=True, text=True, timeout=PATIENCE, check=False)
-    assert old.returncode
-    assert "SUBMIT-12" in old.stderr
 
     reconfigure(network, "--quota", f"{lab}=10,100000")
     assert submit(network, "mixed", [1, 6_000, 1], "--wait").returncode == 0

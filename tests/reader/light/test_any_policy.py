@@ -1,9 +1,7 @@
 """Every reader works with a trust policy of any epoch, and with no other keys (light-client.md, U10 and U11)."""
 
 import json
-import os
-import subprocess
-import sys
+import shutil
 import zipfile
 from collections import Counter
 from copy import copy
@@ -20,9 +18,8 @@ from support.audit_ledger import LAB, World, make_validator
 from support.command_line import run_cli
 from support.monitored_log import MonitoredLog, model
 from support.released_log import ReleasedLog, verify
-from support.released_sources import unpack_sources
-from support.waiting import PATIENCE
 from support.witnessed_log import WitnessedReleases, cosign
+from surface.stored import COMMITS, read_expected, unpack_sample
 
 NAMES = [f"institute-{number}.example" for number in range(4)]
 ME = ("--me", LAB)
@@ -259,28 +256,18 @@ def test_verify_remembers_a_log_under_either_policy(tmp_path):
 
 @pytest.mark.extended
 @pytest.mark.parametrize("is_misplaced", [False, True])
-def test_states_and_mirrors_of_release_0_6_continue(log, tmp_path, is_misplaced):
+def test_states_and_mirrors_of_release_0_6_continue(tmp_path, is_misplaced):
     """A misplaced state has the first epoch's keys under the second epoch's number, and 0.6.0 cannot continue it."""
-    sources, mirror = unpack_sources("b969210c", tmp_path / "released"), log.site.with_name("mirror")
-
-    def run_released(*words):
-        environment = os.environ | {"PYTHONPATH": f"{sources}/protocol{os.pathsep}{sources}/node"}
-        command = [sys.executable, *map(str, words)]
-        return subprocess.run(command, env=environment, capture_output=True, timeout=PATIENCE, check=False)
-
-    if is_misplaced:
-        rotate(log, NAMES[:1])
-        publish_without_first(log)
+    stored = unpack_sample(COMMITS["0.6.0"], "reader_states", tmp_path) / ("misplaced" if is_misplaced else "usual")
+    expected = read_expected(stored)
+    before, index = set(expected["alerts"]), expected["new_entry"]
+    log = begin(tmp_path / "log")  # only for its paths and its monitor: the stored files replace its own
+    shutil.rmtree(tmp_path / "log")
+    stored.rename(tmp_path / "log")
+    mirror, note = log.site.with_name("mirror"), (log.site / "checkpoint").read_bytes()
+    assert (mirror / "checkpoint").read_bytes() != note
     sync = ("log", "mirror", "sync", mirror, "--log", log.site, "--policy", log.policy)
-    program = "import sys; from glasslog_reader.light import LightClient\n"
-    program += "LightClient.open(sys.argv[1], policy=sys.argv[2]).update(sys.argv[3])"
-    assert run_released("-c", program, log.site.with_name("light"), log.policy, log.site).returncode == 0
-    assert run_released("-m", "glasslog_cli", *sync).returncode == 0
-    printed = run_released("-m", "glasslog_cli", *log.arguments(), *ME, "--once", "--json").stdout
-    before = {json.loads(line)["id"] for line in printed.splitlines()}
-    index = rotate(log)
-    assert run_released("-m", "glasslog_cli", *sync).returncode == 3
-    assert (run_cli(*sync).returncode, (mirror / "checkpoint").read_bytes()) == (0, log.world.note)
+    assert (run_cli(*sync).returncode, (mirror / "checkpoint").read_bytes()) == (0, note)
     if not is_misplaced:
         log.policy = update(log)
     run = log.check(*ME)

@@ -1,21 +1,17 @@
-"""No clock moves a date: real nodes with clocks that are wrong by a month and an hour, and with the released software.
+"""No clock moves a date: real nodes with clocks that are wrong by a month and an hour.
 
 specs/protocol/times.md: O1 to O5 and O7.
 """
 
 from __future__ import annotations
 
-import io
 import json
-import subprocess
-import tarfile
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
 import pytest
-from tar_archives import extract_archive
 
 from glasslog.ledger.timestamps import DATE_WITHIN_SECONDS, format_timestamp
 from glasslog_store.store import Store
@@ -23,9 +19,8 @@ from glasslog_trials import testnet as testnets
 from glasslog_trials.testnet_runner import Fleet
 from support.paths import ROOT
 from support.waiting import PATIENCE
-from surface.stored import RELEASE
 from system.chaos.rig import Node, found, glasslog, report, run, until, until_declared
-from system.chaos.world import CLOCK_FILE, MixedFleet, compile_sources, copy_sources, faketime, set_clock
+from system.chaos.world import CLOCK_FILE, MixedFleet, copy_sources, faketime, set_clock
 
 DAY, HOUR = 86_400, 3_600
 BOUND_SECONDS = 13.0  # O3, for these views' first timers: 10 s, the timer, and what honest clocks differ by here
@@ -53,23 +48,6 @@ def test_a_clock_that_is_wrong_moves_no_date_and_is_named(tmp_path: Path) -> Non
     run(test)
 
 
-@pytest.mark.processes
-def test_a_network_half_of_released_nodes_goes_on_and_its_dates_are_claimed_by_leaders(tmp_path: Path) -> None:
-    released = unpack_release(tmp_path / "released")
-    if released is None:
-        pytest.skip(f"this checkout does not have commit {RELEASE}")
-
-    async def test() -> None:
-        testnet = found(tmp_path / "net")
-        old = {node.name: released for node in testnet.validators[:2]}
-        async with running(MixedFleet(testnet, copy_sources(ROOT, tmp_path / "sources"), old)):
-            for number in range(5):  # whoever leads
-                index = await submit(testnet, tmp_path, f"mixed {number}")
-            assert (await date_of(testnet, index, tmp_path))[1] == "claimed by the leader"
-
-    run(test)
-
-
 @asynccontextmanager
 async def running(fleet: Fleet) -> AsyncIterator[Fleet]:
     """The fleet's nodes, connected, while the block lasts; none of them may end by itself."""
@@ -81,17 +59,6 @@ async def running(fleet: Fleet) -> AsyncIterator[Fleet]:
         assert fleet.ended() == {}
     finally:
         await fleet.stop()
-
-
-def unpack_release(folder: Path, commit: str = RELEASE) -> Path | None:
-    """Return the released sources, None where the checkout has no history."""
-    command = ["git", "-C", str(ROOT), "archive", commit, "protocol", "node"]
-    done = subprocess.run(command, capture_output=True, check=False)
-    if done.returncode != 0:
-        return None
-    with tarfile.open(fileobj=io.BytesIO(done.stdout)) as archive:
-        extract_archive(archive, folder)
-    return compile_sources(folder)
 
 
 async def submit(testnet: testnets.Testnet, folder: Path, what: str) -> int:

@@ -21,7 +21,6 @@ from glasslog_store.store import Store
 from support.paths import ROOT
 from system.chaos.campaign import write_report
 from system.chaos.rig import Load, check_exactly_once, settle
-from system.chaos.test_clocks import unpack_release
 from system.chaos.world import copy_sources
 from system.lifecycle.chapters import CHAPTERS, begin, found
 from system.lifecycle.door import LAB, PAUSE_SECONDS_MAX
@@ -70,11 +69,9 @@ def check_the_end(life: Life) -> None:
 def run_all(folder: Path, transcript: Path) -> dict[str, object]:
     """Run the network's life; return the report."""
     begun, failures = time.monotonic(), list[str]()
-    released = unpack_release(folder / "released")
-    life = Life(folder, folder / "released", copy_sources(ROOT, folder / "present"), transcript)
+    life = Life(folder, copy_sources(ROOT, folder / "present"), transcript)
     transcript.write_text("")
     try:
-        assert released is not None, "this checkout does not have the released commit"
         trio.run(live, life)
     except (Exception, KeyboardInterrupt, BaseExceptionGroup) as error:  # noqa: BLE001 - it belongs in the report
         failures.append(f"in epoch {life.epoch}: {_tell(error)}")

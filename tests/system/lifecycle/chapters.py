@@ -7,9 +7,11 @@ from collections import Counter
 from collections.abc import Awaitable, Callable
 
 from glasslog.ledger.entry import Role
+from glasslog.rule_versions import FIRST
 from glasslog_host.keys.membership_requests import MEMBER_KEYS
 from glasslog_store.store import Store
 from glasslog_trials.testnet import load_testnet
+from support.older_rules import with_rules
 from system.chaos.rig import Load, kill
 from system.chaos.world import MixedFleet
 from system.lifecycle.door import CHANGE, LAB, carry_out, let_follow, read_lightly, settle_in, take_copy
@@ -24,66 +26,38 @@ QUOTA_ENTRIES = 3
 
 
 async def found(life: Life) -> None:
-    """The released software makes the network."""
+    """The network begins under rules version 1, as the oldest ones did."""
     life.auditor.mkdir(parents=True)
-    await life.type(life.folder, "network testnet new net --validators 4 --labs 2", released=True)
-    testnet = load_testnet(life.net)
+    await life.type(life.folder, "network testnet new net --validators 4 --labs 2")
+    testnet = with_rules(load_testnet(life.net), FIRST.version)
     life.members = {node.name: node for node in testnet.nodes}
     life.validators = [node.name for node in testnet.validators]
-    life.fleet = MixedFleet(testnet, life.present, dict.fromkeys(life.members, life.released))
+    life.fleet = MixedFleet(testnet, life.sources)
 
 
 async def begin(life: Life) -> None:
-    """The released software runs it. An auditor keeps a bundle, a policy and a light client's memory."""
+    """An auditor keeps a bundle, a policy and a light client's memory."""
     await side_by_side(life.start, life.members)
-    index = await life.publish(LAB, released=True)
-    await life.type(LAB, f"log prove {index} -o {life.auditor}/released.bundle --node config.toml", released=True)
-    for name, copy in (("genesis", "genesis"), ("policy", "policy"), ("policy", "released.policy")):
+    index = await life.publish(LAB)
+    await life.type(LAB, f"log prove {index} -o {life.auditor}/first.bundle --node config.toml")
+    for name, copy in (("genesis", "genesis"), ("policy", "policy"), ("policy", "first.policy")):
         shutil.copy(life.net / name, life.auditor / copy)
-    await life.type(life.auditor, "verify released.bundle --policy policy", released=True)
-    await read_lightly(life, f"seen policy released.policy {life.address(LAB)} released.bundle", released=True)
+    await life.type(life.auditor, "verify first.bundle --policy policy")
+    await read_lightly(life, f"seen policy first.policy {life.address(LAB)} first.bundle")
     life.loads = [Load(life.members[name], clients=1, batch=2, pause=2.0) for name in (LAB, FR)]
 
 
-async def upgrade(life: Life) -> None:
-    """Nodes are upgraded one by one, and then a change brings version 2 of the rules."""
-    file, old = "../rules.change", dict.fromkeys(life.members, life.released)
-    life.fleet._sources_of = old
-
-    async def install(name: str) -> None:
-        del old[name]
-        await life.restart(name)
-        await life.publish(LAB)
-
-    for name in (BR, DE, FR):
-        await install(name)
-    await life.type(BR, f"{CHANGE} propose --rules 2 -o {file}")
-    await _check_versions(life, dict.fromkeys((DE, FR), "rules v1-2") | {JP: "rules v1"})
-    await life.type_in_vain(BR, f"{CHANGE} check {file}", says=f"the software of {JP} does not support rules version 2")
-    await install(JP)
-    await install(LAB)
-    await _check_versions(life, dict.fromkeys((DE, FR, JP, LAB), "rules v1-2") | {LATE_LAB: "rules v1"})
-    await life.type(BR, f"{CHANGE} check {file}", says=f"The software of {LATE_LAB} does not support rules version 2")
-    await life.type_in_vain(BR, "node check --node config.toml", says="node keys move-governance")
-    for name in (BR, DE, FR):  # one institute leaves its key where the released software put it
-        await life.type(name, f"node move-governance-key ../{name}.governance --node config.toml")
+async def adopt_newest_rules(life: Life) -> None:
+    """The node's check asks for the newest rules, and a change brings them."""
+    file = "../rules.change"
+    await life.type_in_vain(BR, "node check --node config.toml", says="RULES-02")
+    await life.type(BR, f"{CHANGE} propose -o {file}")
     nameless = f"log submit {life.write_statement(LAB, named=False)} --node config.toml"
     await life.type_in_vain(LAB, nameless, says="name")
-    await carry_out(life, "version 2 of the rules", file)
+    await carry_out(life, "the newest rules", file)
     await life.type(LAB, f"{nameless} --wait", says="published")
-    late = f"log submit {life.write_statement(LATE_LAB)} --key late --node config.toml"
-    await life.type(LATE_LAB, late, says="durably taken", released=True)
-    await life.type(LATE_LAB, "node status --why --node config.toml", released=True)
-    await install(LATE_LAB)
-    await life.type(LATE_LAB, f"{late} --wait", says="published")
+    await life.publish(LATE_LAB)
     await life.stop(LATE_LAB)  # until the end
-
-
-async def _check_versions(life: Life, expected: dict[str, str]) -> None:
-    await life.until_all("it is linked", lambda status: all(peer["connected"] for peer in status["peers"]), [BR])
-    lines = (await life.type(BR, "node status --node config.toml")).splitlines()
-    for name, versions in expected.items():
-        assert any(line.startswith(f"  {name} ") and line.endswith(versions) for line in lines), lines
 
 
 async def grow(life: Life) -> None:
@@ -192,15 +166,17 @@ async def come_back(life: Life) -> None:
 
 async def look_back(life: Life) -> None:
     """Somebody who has only the first day's policy and bundle verifies that, follows all changes, and audits a copy."""
-    await life.type(life.auditor, "verify released.bundle --policy released.policy", says="VERIFIED")
-    await life.type(life.auditor, f"log policy update released.policy {life.address(JP_2)} -o updated.policy")
+    await life.type(life.auditor, "verify first.bundle --policy first.policy", says="VERIFIED")
+    await life.type(
+        life.auditor, f"log policy update --policy first.policy --log {life.address(JP_2)} -o updated.policy"
+    )
     assert (life.auditor / "updated.policy").read_bytes() == (life.auditor / "policy").read_bytes()
     await life.type(LATE_LAB, f"node backup {life.auditor}/copy --node config.toml")
-    await life.type(life.auditor, "audit copy --policy updated.policy --since released.bundle", says="INTACT")
+    await life.type(life.auditor, "audit --log copy --policy updated.policy --since first.bundle", says="INTACT")
 
 
 CHAPTERS: tuple[Callable[[Life], Awaitable[None]], ...] = (
-    upgrade,
+    adopt_newest_rules,
     grow,
     replace_the_dead,
     rotate,

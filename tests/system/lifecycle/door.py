@@ -22,7 +22,7 @@ from system.lifecycle.life import Changed, Life, side_by_side
 CHANGE = "network change"
 LAB = "lab-1.example"
 PAUSE_SECONDS_MAX = 120.0
-# What a program that holds no log does. Both releases have the client under this name.
+# What a program that holds no log does.
 LIGHT = """
 import sys
 from glasslog_reader.light import LightClient
@@ -161,19 +161,18 @@ async def _wait_for_handover(life: Life) -> None:
         await trio.sleep(1)
 
 
-async def read_lightly(life: Life, line: str, *, released: bool = False) -> int:
+async def read_lightly(life: Life, line: str) -> int:
     """Let a light client go on from a state file, or begin one; return the size that it trusts then."""
-    sources = life.released if released else life.present
-    status, said = await life.run(life.auditor, ["-c", LIGHT, *line.split()], f"python light.py {line}", sources)
+    status, said = await life.run(life.auditor, ["-c", LIGHT, *line.split()], f"python light.py {line}")
     assert status == 0, said
     return int(said.split()[0])
 
 
 async def follow(life: Life, index: int) -> None:
-    """Readers follow past this leaf: by the policy and the memory of the released software, and from the genesis."""
+    """Readers follow past this leaf: by the policy and the memory of the first day, and from the genesis."""
     log = life.address(LAB)
-    await life.type(life.auditor, f"log policy update policy {log}")
-    audited = await life.type(life.auditor, f"audit {log} --policy policy --verbose", says="INTACT")
+    await life.type(life.auditor, f"log policy update --policy policy --log {log}")
+    audited = await life.type(life.auditor, f"audit --log {log} --policy policy --verbose", says="INTACT")
     assert re.findall(r"^  epoch (\d+) .* approved by", audited, re.MULTILINE) == [*map(str, range(2, life.epoch + 1))]
-    begun = ("seen policy released.policy", f"seen-fresh-{life.epoch} genesis genesis")
-    assert index < min(await side_by_side(lambda how: read_lightly(life, f"{how} {log} released.bundle"), begun))
+    begun = ("seen policy first.policy", f"seen-fresh-{life.epoch} genesis genesis")
+    assert index < min(await side_by_side(lambda how: read_lightly(life, f"{how} {log} first.bundle"), begun))

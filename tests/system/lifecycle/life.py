@@ -17,7 +17,6 @@ from typing import Any, NamedTuple, TypeVar
 import trio
 
 from glasslog.encoding.statement import STATEMENT_TYPE
-from glasslog_host.keys.key_files import Purpose, key_path
 from glasslog_node.config import load_config
 from support.waiting import PATIENCE
 from system.chaos.rig import Load, Node, stop, until
@@ -43,11 +42,10 @@ class Changed(NamedTuple):
 
 @dataclass
 class Life:
-    """``members`` are those that have a node today; ``released`` and ``present`` the sources of both releases."""
+    """``members`` are those that have a node today; ``sources`` is a copy that nobody edits meanwhile."""
 
     folder: Path
-    released: Path
-    present: Path
+    sources: Path
     transcript: Path
     fleet: MixedFleet = field(init=False)
     members: dict[str, Node] = field(default_factory=dict[str, Node])
@@ -73,8 +71,7 @@ class Life:
 
     def governance(self, name: str) -> Path:
         """The folder in which an institute keeps its governance keys."""
-        keys = self.net / name / "keys"
-        return keys if key_path(keys, Purpose.GOVERNANCE).exists() else self.net / f"{name}.governance"
+        return self.net / f"{name}.governance"
 
     # --- terminals --------------------------------------------------------------------------------
 
@@ -82,9 +79,9 @@ class Life:
         with self.transcript.open("a", encoding="utf-8") as file:
             file.write(f"{text}\n")
 
-    async def run(self, where: str | Path, words: list[str], shown: str, sources: Path) -> tuple[int, str]:
+    async def run(self, where: str | Path, words: list[str], shown: str) -> tuple[int, str]:
         """Run Python in a member's folder, or in any other; return its status and all that it printed."""
-        path = os.pathsep.join(str(sources / name) for name in ("protocol", "node"))
+        path = os.pathsep.join(str(self.sources / name) for name in ("protocol", "node"))
         begun, folder = time.monotonic(), self.net / where
         with trio.fail_after(COMMAND_SECONDS):
             done = await trio.run_process(
@@ -98,18 +95,18 @@ class Life:
                 start_new_session=True,
             )
         self.commands += 1
-        said, old = done.stdout.decode(), ", released software" if sources == self.released else ""
-        self.note(f"{folder.name}$ {shown}  # status {done.returncode}, {time.monotonic() - begun:.1f} s{old}\n{said}")
+        said = done.stdout.decode()
+        self.note(f"{folder.name}$ {shown}  # status {done.returncode}, {time.monotonic() - begun:.1f} s\n{said}")
         return done.returncode, said
 
-    async def attempt(self, where: str | Path, line: str, *, released: bool = False) -> tuple[int, str]:
+    async def attempt(self, where: str | Path, line: str) -> tuple[int, str]:
         """Type ``glasslog`` and this line."""
         words = ["-m", "glasslog_cli", *shlex.split(line)]
-        return await self.run(where, words, f"glasslog {line}", self.released if released else self.present)
+        return await self.run(where, words, f"glasslog {line}")
 
-    async def type(self, where: str | Path, line: str, *, says: str = "", released: bool = False) -> str:
+    async def type(self, where: str | Path, line: str, *, says: str = "") -> str:
         """Type a command that has to succeed."""
-        status, said = await self.attempt(where, line, released=released)
+        status, said = await self.attempt(where, line)
         assert status == 0, f"{where}: glasslog {line} ended with {status}:\n{said}"
         assert says in said, f"{where}: glasslog {line} does not say {says!r}:\n{said}"
         return said
@@ -121,8 +118,8 @@ class Life:
         assert says in said, f"{where}: glasslog {line} does not say {says!r}:\n{said}"
         return said
 
-    async def ask(self, where: str | Path, line: str, *, released: bool = False) -> dict[str, Any]:
-        value: dict[str, Any] = json.loads(await self.type(where, f"{line} --json", released=released))
+    async def ask(self, where: str | Path, line: str) -> dict[str, Any]:
+        value: dict[str, Any] = json.loads(await self.type(where, f"{line} --json"))
         return value
 
     def write_statement(self, where: str | Path, *, named: bool = True) -> str:
@@ -133,10 +130,10 @@ class Life:
         path.write_text(json.dumps(value))
         return path.name
 
-    async def publish(self, name: str, *, named: bool = True, released: bool = False) -> int:
+    async def publish(self, name: str, *, named: bool = True) -> int:
         """Submit a statement to a member's node, wait until it is published, and return its index in the log."""
         line = f"log submit {self.write_statement(name, named=named)} --wait --node config.toml"
-        return int((await self.ask(name, line, released=released))["runs"][0]["index"])
+        return int((await self.ask(name, line))["runs"][0]["index"])
 
     # --- nodes ------------------------------------------------------------------------------------
 

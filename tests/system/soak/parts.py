@@ -47,7 +47,11 @@ PARTS = (
     Part("exhaustive", "every interleaving of a small world with a twin", 0.05),
     Part("chaos", "real nodes as processes in network namespaces", 0.25),
     Part("runbooks", "the operators' runbooks, each as it stands, on a node of a real network", 0.0),
-    Part("lifecycle", "one real network over years: upgraded, then changed in every way, by typed commands", 0.0),
+    Part(
+        "lifecycle",
+        "one real network over years: new rules, then changed in every way, by typed commands",
+        0.0,
+    ),
     Part("fuzz", "every parser that a stranger's bytes reach", 0.15, resumes=True),
     Part("properties", "the suite's tests of Hypothesis, with fifty times the examples", 0.1),
 )

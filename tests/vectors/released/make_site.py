@@ -30,7 +30,18 @@ def main(release: Path, target: Path) -> None:
         with tarfile.open(FIRST_RELEASE) as archive:
             extract_archive(archive, folder)
         (folder / "copies").write_text(COPIES)
-        export = ["mirror", "export", "site", "--from", "replica", "--policy", "network/policy", "--copies", "copies"]
+        export = [
+            "log",
+            "mirror",
+            "export",
+            "site",
+            "--log",
+            "replica",
+            "--policy",
+            "network/policy",
+            "--copies",
+            "copies",
+        ]
         subprocess.run([sys.executable, "-m", "glasslog_node", *export], cwd=folder, env=environment, check=True)
         with tarfile.open(target / "site.tar.xz", "w:xz", preset=9) as archive:
             for stored in ("site", "copies"):
