@@ -37,6 +37,8 @@ def is_index_right(folder: Path, log: LeafReader) -> bool:
 
 class _CheckedIndex(SearchIndex):
     def is_right(self, log: LeafReader) -> bool:
+        if self._has_other_format():
+            return True  # no reader uses it, and the node builds it again
         with self._env.begin() as txn:
             size = self._read_number(txn, _NEXT)
             aim = txn.get(_AIM, schema.u64(0), db=self._meta)

@@ -5,7 +5,7 @@ The index is a separate LMDB environment, off the commit path and derived only f
 
 Digests are random, so in one sorted table every new row would rewrite a page of its own. The subjects' rows are
 therefore partitioned by log position: new rows go into small partitions, which are merged once into a large one. A
-search visits every partition. Versions up to 0.3.0 wrote no partitions, and their rows stay in use.
+search visits every partition.
 """
 
 from __future__ import annotations
@@ -37,8 +37,8 @@ _TRANSACTION_ROWS_MAX = 1_000  # LMDB keeps the pages of its largest transaction
 _PACE_BYTES = 16 << 10
 _SMALL_LEAVES = 1 << 12  # per small partition: about a hundred pages, which a batch rewrites
 _LARGE_LEAVES = 1 << 18  # at least, per large partition
-_SMALL, _LARGE = b"\x81", b"\x80"  # begin the partitions' keys, and no subject's key
-_VERSION, _UNPARTITIONED_VERSION = b"4", b"3"
+_SMALL, _LARGE = b"\x81", b"\x80"  # begin the partitions' keys
+_VERSION = b"4"
 _NEXT = b"next"
 _AIM = b"aim"
 _MERGED = b"merged"  # the number of leaves whose subjects are in large partitions
@@ -58,6 +58,8 @@ class SearchIndex:
         self.path = path
         if not readonly:
             self._open()
+            if self._has_other_format():  # now, because its searches would miss entries
+                self.rebuild()
             return
         with store_errors("opening", path):
             self._env = open_lmdb(path, tables=_TABLES, readonly=True, is_derived=True)
@@ -100,8 +102,8 @@ class SearchIndex:
     ) -> int:
         """Index finalized leaves up to ``until`` (default: all); return the index's size. Resumes after a crash.
 
-        An index of a different or longer log is discarded first. ``pace`` is called after every few kilobytes, with
-        their number of leaves, and may sleep or raise.
+        An index of another format, or of a different or longer log, is discarded first. ``pace`` is called after every
+        few kilobytes, with their number of leaves, and may sleep or raise.
 
         Raises:
             StoreError: the store cannot be read, or the index cannot be written.
@@ -126,14 +128,22 @@ class SearchIndex:
             aim = txn.get(_AIM, db=self._meta)
         if aim is None:
             return self.size == 0
-        size = schema.read_u64(aim[:8])
-        return any(aim == self._tag(store, size, version) for version in (_VERSION, _UNPARTITIONED_VERSION))
+        return aim == self._tag(store, schema.read_u64(aim[:8])) and not self._has_other_format()
+
+    def _has_other_format(self) -> bool:
+        """Return whether the index has another version, or a subject's row that is in no partition."""
+        with store_errors("reading", self.path), self._env.begin() as txn, txn.cursor(self._rows[_SUBJECTS]) as cursor:
+            aim = txn.get(_AIM, db=self._meta)
+            if aim is not None and aim[8:9] != _VERSION:
+                return True
+            outermost = [cursor.key() for move in (cursor.first, cursor.last) if move()]
+        return any(not key.startswith((_SMALL, _LARGE)) for key in outermost)
 
     @staticmethod
-    def _tag(store: LeafReader, size: int, version: bytes = _VERSION) -> bytes:
+    def _tag(store: LeafReader, size: int) -> bytes:
         """Return a tag that identifies the log at ``size``, from the hash of its last leaf, which is unique."""
         leaf = store.entry(size - 1)
-        return schema.u64(size) + version + sha256(b"" if leaf is None else leaf).digest()
+        return schema.u64(size) + _VERSION + sha256(b"" if leaf is None else leaf).digest()
 
     def _write(self, rows: list[Row], reached: int, store: LeafReader) -> None:
         """Write a batch in several transactions, of which only the last advances ``size``, so a retry is safe.
@@ -231,7 +241,6 @@ class SearchIndex:
     def _list_partitions(self, txn: lmdb.Transaction[bytes]) -> Iterator[bytes]:
         """Yield the key prefixes of the subjects' partitions, in log order."""
         merged = self._read_number(txn, _MERGED)
-        yield b""  # the rows of earlier versions
         yield from (_name_partition(_LARGE, number) for number in range(merged // _LARGE_LEAVES))
         yield from _list_small_partitions(merged, self._read_number(txn, _NEXT))
 

@@ -223,26 +223,26 @@ def test_pages_of_a_subject_continue_across_partitions(store: Store, world: Worl
 
 
 @pytest.mark.usefixtures("tiny_partitions")
-def test_an_index_without_partitions_is_read_and_continued(tmp_path: Path, store: Store, world: World) -> None:
-    """Up to 0.3.0, a subject's key was the digest's length, the digest and the log index."""
+@pytest.mark.parametrize("version", [b"3", b"4"])
+def test_an_index_with_rows_outside_the_partitions_is_built_again(tmp_path, store, world, version):
+    """Version 3 has no partitions, and a stored index of version 4 can still have its rows."""
     grow(store, world, 3)
     subjects = expected(world)[:80]
     last_leaf, size = world.leaves[-1], store.size.to_bytes(8, "big")
     with lmdb.open(str(tmp_path / "old"), max_dbs=4, lib_version=0) as env, env.begin(write=True) as txn:
         meta, rows, _, _ = (env.open_db(name, txn) for name in (b"meta", b"subjects", b"predicates", b"authors"))
         txn.put(b"next", size, db=meta)
-        txn.put(b"aim", size + b"3" + sha256(last_leaf).digest(), db=meta)
+        txn.put(b"aim", size + version + sha256(last_leaf).digest(), db=meta)
         for number, found in enumerate(subjects):
             for at in found:
                 txn.put(b"\x20" + subject_digest(number) + at.to_bytes(8, "big"), b"", db=rows)
     with closing(SearchIndex(tmp_path / "old", readonly=True)) as index:
-        assert index.covered(store) == store.size
-        assert everything(index)[:80] == subjects
+        assert index.covered(store) == 0
     grow(store, world, 6)
     with closing(SearchIndex(tmp_path / "old")) as index:
+        assert index.size == 0
         index.catch_up(store)
-        assert everything(index)[:80] == expected(world)[:80]
-        assert index.by_author("lab-a")[0] >= int.from_bytes(size, "big"), "it was not rebuilt"
+        assert everything(index) == expected(world)
 
 
 def test_indexing_can_pause_within_a_block(store, world, index, monkeypatch):
