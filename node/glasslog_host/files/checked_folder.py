@@ -2,6 +2,9 @@
 
 Each folder has a file ``.checksums``. Its lines have a file's name, and the CRC-32 of its content. While a file is
 being replaced, either content may be on the disk, so a line also keeps the CRC-32 of the content before.
+
+The checksums count only if the top folder has the marker ``.checked``, which says that every file got one. A folder
+from before 0.9.0 has no marker, and may have missing or stale checksums. Its next writer verifies it and marks it.
 """
 
 from __future__ import annotations
@@ -9,12 +12,13 @@ from __future__ import annotations
 import re
 import threading
 import zlib
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path, PurePosixPath
 
-from glasslog_host.files.static_log_files import LogFolder
+from glasslog_host.files.static_log_files import TEMPORARY, LogFolder
 
 CHECKSUMS = ".checksums"
+MARKER = ".checked"
 _CHECKSUMS_BYTES_MAX = 1 << 26
 _LINES = re.compile(rb"(?:[!-~]+(?: [0-9a-f]{8}){1,2}\n)+")
 
@@ -43,7 +47,7 @@ def _find_line(listed: bytes, name: str) -> bytes:
 
 
 class CheckedFolder(LogFolder):
-    """A folder of log files with checksums. A file that an earlier release wrote has none, and counts as intact."""
+    """A folder of log files with checksums. Once it is marked, a file without a checksum is damaged."""
 
     def __init__(self, path: Path) -> None:
         super().__init__(path)
@@ -55,13 +59,15 @@ class CheckedFolder(LogFolder):
         Raises:
             StoreError: MIRROR-06.
         """
-        path = PurePosixPath(name)
-        listed = self._read_checksums(path)
-        if listed is None:
+        if not self.is_marked() or self._has_checksum(name, data):
             return False
-        if line := _find_line(listed, path.name):
-            return compute_checksum(data) not in line.split()[1:]
-        return _LINES.fullmatch(listed) is None  # the damage may have taken the file's line
+        # A writer may have deleted the file together with its checksum since it was read.
+        return (self.path / name).exists()
+
+    def _has_checksum(self, name: str, data: bytes) -> bool:
+        path = PurePosixPath(name)
+        line = _find_line(self._read_checksums(path) or b"", path.name)
+        return compute_checksum(data) in line.split()[1:]
 
     def read(self, name: str, size_max: int) -> bytes | None:
         """See ``LogFolder``. A damaged file reads as empty, which no format allows."""
@@ -85,9 +91,28 @@ class CheckedFolder(LogFolder):
             self.settle(name)
             super().write(name, data)
 
-    def forget_checksums(self, name: str) -> None:
-        """Delete the checksums of a file and of those beside it, which then count as intact. Raises as ``delete``."""
-        self.delete(str(PurePosixPath(name).with_name(CHECKSUMS)))
+    def is_marked(self) -> bool:
+        """Return whether the folder's checksums count. Raises as ``read``."""
+        return super().read(MARKER, 0) is not None
+
+    def mark(self) -> None:
+        """Make the checksums count. The caller has given one to every intact file. Raises as ``write``."""
+        super().write(MARKER, b"")
+        self.settle(MARKER)
+
+    def list_content(self) -> Iterator[str]:
+        """Yield the names of the files that need a checksum: all but the hidden and the unfinished ones."""
+        for listed in self.list_files("."):
+            path = PurePosixPath(listed)
+            if path.suffix != TEMPORARY and not any(part.startswith(".") for part in path.parts):
+                yield str(path)
+
+    def has_all_checksums(self) -> bool:
+        """Return whether every file matches its checksum, even if the folder is not marked. Raises as ``read``."""
+        for name in self.list_content():
+            if not self._has_checksum(name, super().read(name, self.measure(name)) or b""):
+                return False
+        return True
 
     def _read_checksums(self, path: PurePosixPath) -> bytes | None:
         return super().read(str(path.with_name(CHECKSUMS)), _CHECKSUMS_BYTES_MAX)

@@ -57,6 +57,16 @@ def _discarding_if_damaged(folder: Path) -> Generator[None]:
         raise
 
 
+def _mark_as_checked(folder: Path) -> None:
+    """Make a folder's checksums count (storage.md, S27). An index with a missing or stale one is built again."""
+    files = CheckedFolder(folder)
+    if files.is_marked():
+        return
+    if not files.has_all_checksums():
+        discard(folder)
+    files.mark()
+
+
 def main(data: Path, folder: Path) -> None:
     """Update the index on request until standard input closes."""
     os.nice(_NICENESS)
@@ -65,6 +75,8 @@ def main(data: Path, folder: Path) -> None:
     share_owner(folder, like=data)
     try:
         with LogFolder(folder).locked(), Store.open(data, readonly=True) as store:
+            with _discarding_if_damaged(folder):
+                _mark_as_checked(folder)
             for line in sys.stdin:
                 with _discarding_if_damaged(folder):
                     indexed = _update(store, folder, parent, with_tail=line == "tail\n")

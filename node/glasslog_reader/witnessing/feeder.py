@@ -9,6 +9,7 @@ from __future__ import annotations
 import random
 import time
 from collections import OrderedDict
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from hashlib import sha256
@@ -18,8 +19,8 @@ import structlog
 import trio
 from structlog.typing import FilteringBoundLogger
 
-from glasslog.crypto.checkpoint import Checkpoint
-from glasslog.crypto.signed_note import NOTE_BYTES_MAX, Note, NoteLine
+from glasslog.crypto.checkpoint import Checkpoint, check_line
+from glasslog.crypto.signed_note import NOTE_BYTES_MAX, Note, NoteLine, verify_note
 from glasslog.errors import ProtocolError
 from glasslog.trust.witness_protocol import (
     ANSWER_BYTES_MAX,
@@ -29,6 +30,7 @@ from glasslog.trust.witness_protocol import (
     read_size,
 )
 from glasslog_host.errors import ForkedError, OperatingError, StoreError, refuse
+from glasslog_host.files.checked_folder import CheckedFolder
 from glasslog_host.files.static_log_files import LogFolder
 from glasslog_host.http.http_client import ask
 from glasslog_host.http.http_messages import HttpResponse, NoResponseError
@@ -38,6 +40,7 @@ from glasslog_reader.witnessing.published_log import (
     list_missing_signers,
     prove_consistency,
     read_note,
+    read_validator_keys,
 )
 from glasslog_store.witness_config import Witnessing, WitnessSettings
 
@@ -140,9 +143,33 @@ class Feeder:
             WitnessState(name, witness, WitnessClient(witness.url, witness.monitoring_url))
             for name, witness in settings.witnesses.items()
         ]
+        if isinstance(folder, CheckedFolder) and not folder.is_marked():
+            self._add_checksums(folder)
         for state in self.standings:
             note = self._read_stored(f"{state.name}.note")
             state.last = None if note is None else Checkpoint.parse(note.text)
+
+    def _add_checksums(self, folder: CheckedFolder) -> None:
+        """Give each stored file a checksum, unless its signatures show damage, and mark the folder (S27)."""
+        for name in list(folder.list_content()):
+            data = folder.read(name, folder.measure(name)) or b""
+            # The files in subfolders are evidence of conflicts, which is kept as it was received.
+            if "/" in name or self._may_be_intact(data):
+                folder.put(name, data)
+        folder.mark()
+
+    def _may_be_intact(self, data: bytes) -> bool:
+        """Return whether a file is a checkpoint without an invalid signature of a validator or configured witness."""
+        keys = {key for witness in self._settings.witnesses.values() for key in witness.verifier_keys}
+        try:
+            note = Note.parse(data)
+            size = Checkpoint.parse(note.text).size
+            with suppress(OperatingError):  # a checkpoint beyond the log's end must stay, because it shows a fork (N6)
+                keys.update(*read_validator_keys(self._log, size).values())
+            verify_note(note, list(keys), check=check_line)
+        except ProtocolError:
+            return False
+        return True
 
     def _read_stored(self, name: str) -> Note | None:
         """Return a stored checkpoint. A damaged one counts as missing, so the next cosignatures replace it."""

@@ -10,7 +10,7 @@ from itertools import takewhile
 from glasslog.audit.tile_check import TrustedTiles
 from glasslog.bundle.builder import read_epoch_history
 from glasslog.cosigners import Cosigners
-from glasslog.crypto.checkpoint import Checkpoint
+from glasslog.crypto.checkpoint import Checkpoint, Cosigner
 from glasslog.crypto.merkle import EMPTY_ROOT
 from glasslog.crypto.signed_note import Note
 from glasslog.crypto.tiles import HashReader, split_entries, tile_width
@@ -67,23 +67,34 @@ def list_missing_signers(log: Log, note: Note) -> list[str]:
     Raises:
         OperatingError: the log cannot be read.
     """
-    size = Checkpoint.parse(note.text).size
+    signed = {(line.name, line.key_id) for line in note.lines}
+    keys = read_validator_keys(log, Checkpoint.parse(note.text).size)
+    return [name for name, key in keys.items() if (key.log.name, key.log.key_id) not in signed]
+
+
+def read_validator_keys(log: Log, size: int) -> dict[str, Cosigner]:
+    """Return the keys with which each validator signs a checkpoint of this size.
+
+    The result is empty if the log is malformed.
+
+    Raises:
+        OperatingError: the log cannot be read.
+    """
     with log.open() as published:
         bundle = published.entries(0, tile_width(size, 0, 0))
         try:
             epoch_history = read_epoch_history(SourceReader(published), size)
         except ProtocolError:
-            return []
+            return {}
     try:
         leaves = [] if bundle is None else split_entries(bundle)
         members = takewhile(lambda leaf: isinstance(decode_leaf(leaf), MembershipLeaf), leaves[1:])
         genesis, membership = read_genesis([*leaves[:1], *members])
     except (ProtocolError, IndexError):
-        return []  # reporting a malformed genesis is an audit's job
-    signed = {line.key_id for line in note.lines if line.name == genesis.origin}
+        return {}  # reporting a malformed genesis is an audit's job
     validators = (epoch_history[-1].members if epoch_history else membership).validators
     keys = Cosigners(genesis.origin, genesis.network, validators).keys
-    return [member.name for member, key in zip(validators, keys, strict=True) if key.log.key_id not in signed]
+    return {member.name: key for member, key in zip(validators, keys, strict=True)}
 
 
 @dataclass(frozen=True, slots=True)

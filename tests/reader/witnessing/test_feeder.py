@@ -183,6 +183,26 @@ def test_a_damaged_cosignature_proves_no_fork_and_a_damaged_checkpoint_is_replac
     assert served(folder.path) == mirror.log.checkpoint
 
 
+@pytest.mark.parametrize("checksums", ["missing", "stale"])
+def test_stored_checkpoints_get_checksums_unless_a_signature_shows_damage(mirror, tmp_path, checksums):
+    folder = CheckedFolder(tmp_path / "data.witnessed")
+    with run_witness(tmp_path / "a", "a.example/w") as a:
+        witnesses = settings({"a": a})
+        for size in (200, 300):
+            mirror.publish(size)
+            assert feed_once(mirror, witnesses, folder.path)[0]
+            if size == 200 and checksums == "stale":
+                for name in ("a.note", "checkpoint"):
+                    folder.put(name, folder.read(name, 1 << 20))
+    damaged = folder.path / "a.note"
+    damaged.write_bytes(damaged.read_bytes().replace(b"\n300\n", b"\n100\n"))
+
+    Feeder(of_source(str(mirror.path)), witnesses, folder)
+    assert folder.is_marked()
+    assert folder.note("checkpoint") == LogFolder(folder.path).note("checkpoint")
+    assert folder.is_damaged("a.note", damaged.read_bytes())
+
+
 def test_witness_outlives_its_own_restart(mirror: Mirror, tmp_path: Path) -> None:
     for size in (5, 9):
         mirror.publish(size)
