@@ -2,6 +2,7 @@
 
 The store's file is never modified. A smaller file is written next to it and renamed over it when complete, so an
 interrupted run leaves one of the two. The commit count is unchanged, so the rollback guard stays valid (S6).
+The new file always has the current version (S28).
 """
 
 from __future__ import annotations
@@ -22,9 +23,8 @@ from glasslog_host.errors import StoreError
 from glasslog_host.files.file_io import cannot_write, sync_folder
 from glasslog_host.files.node_owner import share_owner
 from glasslog_host.files.static_log_files import LogFolder
-from glasslog_store import opening_checks, schema
+from glasslog_store import migration, opening_checks, own_rows, schema
 from glasslog_store.archive_reader import Archive
-from glasslog_store.consensus_records import raise_schema
 from glasslog_store.finalized_log_reader import Ledger, find_final
 from glasslog_store.leaf_reader import CHUNK_BYTES
 from glasslog_store.lmdb_environment import (
@@ -213,9 +213,11 @@ def _rewrite(store: Ledger, staging: Path, folder: Path, size: int) -> None:
             if count != txn.stat(database)["entries"]:
                 raise StoreError("STORE-03", f"{source.path}: some rows of {name} are unreadable or out of order")
         with store_errors("writing", staging), copy.env.begin(write=True) as writing:
-            raise_schema(writing, copy.db, schema.SCHEMA_ARCHIVED)
             writing.put(schema.META_ARCHIVE, schema.ArchiveValue(size, moved, folder).encode(), db=copy.db.meta)
-            opening_checks.protect(writing, copy.db)
+            own_rows.renew_in_copy(writing, copy.db, is_verified=own_rows.read_checksums(txn, source) is not None)
+        if damaged := migration.add_checksums(copy) + migration.finish(copy):
+            step = "start the node once, which repairs this, and then run the command again"
+            raise StoreError("STORE-03", f"{source.path} is damaged: something is wrong with {damaged[0]}", step)
 
 
 def _list_databases(source: Environment) -> Iterator[tuple[str, Database]]:

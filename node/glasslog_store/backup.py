@@ -4,15 +4,15 @@ A *replica copy*, for auditors, has only the log. It is written row by row becau
 node's votes and spooled submissions, even deleted ones. A *full copy* moves a node to another disk. Both are marked as
 copies: the node may have signed more since, and must recover before it signs again (A10).
 
-A replica copy includes archived entries (S15); a full copy only refers to the archive.
+A replica copy includes archived entries (S15); a full copy only refers to the archive. A copy has the version of its
+source, so that it gets no checksums for rows that only a migration verifies (S28).
 """
 
 from __future__ import annotations
 
-import re
 import shutil
 from collections.abc import Callable, Generator, Iterable, Sequence
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from itertools import islice
 from pathlib import Path
@@ -41,12 +41,13 @@ from glasslog_store.lmdb_environment import (
     Environment,
     ReadTxn,
     WriteTxn,
-    lock_unopened,
+    is_current_version,
     open_environment,
     store_errors,
     store_exists,
 )
 from glasslog_store.rollback_guard import default_guard_path
+from glasslog_store.row_verification import verify_own_rows
 from glasslog_store.scrub import require_intact_log
 from glasslog_store.spool import read_counters, read_own_chain
 from glasslog_store.store import Store, write_genesis
@@ -61,7 +62,6 @@ _META_COPIED = (
     schema.META_PUBLISHED,
 )
 _STAGING = ".restored"
-_OLD_PARTIAL = re.compile(r"\..+\.partial-\d+")
 _RECORDS_PER_COMMIT = 128  # at most 128 MiB of blocks
 
 
@@ -75,6 +75,10 @@ class _Snapshot:
     size: int
     view: bytes  # of the last finalized height; later certificates are omitted
     ended: bytes  # the last epoch that had ended
+
+    @property
+    def is_migrated(self) -> bool:
+        return self.meta.get(schema.META_SCHEMA) == schema.u64(schema.SCHEMA_VERSION)
 
 
 def backup_replica(store: Ledger, target: Path, *, is_audited: bool = False) -> int:
@@ -94,7 +98,7 @@ def backup_replica(store: Ledger, target: Path, *, is_audited: bool = False) -> 
                 snapshot = _copy(store, copy)
                 copy.env.sync(force=True)
             if not is_audited:
-                _verify_copy(copy, store)
+                _verify_copy(copy, store, has_new_checksums=snapshot.is_migrated)
         finally:
             copy.close()
     return snapshot.size
@@ -116,15 +120,12 @@ def backup_full(store: Ledger, target: Path, *, is_audited: bool = False) -> int
         copy = open_environment(partial)
         try:
             with copy.read() as reading:
+                is_protected |= is_current_version(reading, copy.db)  # its node may have migrated it meanwhile
                 if is_protected and own_rows.is_copy_damaged(reading, copy.db):
                     raise OwnRowsDamageError(store.environment.path, "its own rows do not match their checksums")
             with store_errors("writing", partial), copy.env.begin(write=True) as writing:
                 writing.put(schema.META_LOST, b"restored from a backup", db=copy.db.meta)
-                if is_protected:
-                    own_rows.protect(writing, copy.db)
-                else:
-                    # The copy numbers its commits anew, so checksums that nobody has compared could come to count.
-                    own_rows.unprotect(writing, copy.db)
+                own_rows.renew_in_copy(writing, copy.db, is_verified=is_protected)
             if not is_audited:
                 _verify_copy(copy, store)
             return Ledger(copy).size
@@ -132,10 +133,12 @@ def backup_full(store: Ledger, target: Path, *, is_audited: bool = False) -> int
             copy.close()
 
 
-def _verify_copy(copy: Environment, source: Ledger) -> None:
+def _verify_copy(copy: Environment, source: Ledger, *, has_new_checksums: bool = False) -> None:
     """Verify what was written, and report damage as the source's, from which it came."""
     try:
         opening_checks.require_intact(copy)
+        if has_new_checksums:  # they say nothing about the source
+            verify_own_rows(copy)
         require_intact_log(copy)
     except StoreError as error:
         if error.code not in ("STORE-03", "STORE-17"):
@@ -166,7 +169,6 @@ def _new_folder(target: Path) -> Generator[Path]:
     with ExitStack() as stack:
         with store_errors("making", target):
             make_folder(target.parent)
-            _remove_old_leftovers(target.parent)
             partial = stack.enter_context(temporary_folder(target.parent))
         yield partial
         with store_errors("making", target):
@@ -175,16 +177,6 @@ def _new_folder(target: Path) -> Generator[Path]:
             give_to_node_owner(partial, named=target)
             partial.rename(target)
             sync_folder(target.parent)
-
-
-def _remove_old_leftovers(parent: Path) -> None:
-    """Remove the copies that killed backups of releases up to 0.5.0 have left."""
-    for folder in parent.glob(".*.partial-*"):
-        with suppress(OSError, StoreError):  # another user's, or still being written
-            is_ours = _OLD_PARTIAL.fullmatch(folder.name) and not folder.is_symlink()
-            if is_ours and {path.name for path in folder.iterdir()} <= {DATA_FILE, LOCK_FILE}:
-                with lock_unopened(folder):
-                    shutil.rmtree(folder)
 
 
 def _copy(store: Ledger, copy: Environment) -> _Snapshot:
@@ -216,6 +208,9 @@ def _copy(store: Ledger, copy: Environment) -> _Snapshot:
         while after is not None:
             after = _copy_chunk(source, copy, name, after, should_copy)
     _restore_archived_entries(store, copy)
+    if snapshot.is_migrated:
+        with copy.env.begin(write=True) as txn:
+            opening_checks.protect(txn, copy.db)
     return snapshot
 
 
@@ -242,16 +237,7 @@ def _take_snapshot(txn: ReadTxn, source: Environment) -> _Snapshot:
     if schema.META_FLOOR in meta:
         proposal = decode_proposal(schema.read_height(meta[schema.META_FLOOR])[2])
         view = schema.view_key(proposal.epoch, proposal.view)
-    epochs = read_epochs(txn, source.db)
-    ended = len(epochs) - 1
-    if schema.read_u64(meta[schema.META_SCHEMA]) in (
-        schema.SCHEMA_ARCHIVED,
-        schema.SCHEMA_REJECTED,
-        schema.SCHEMA_DAMAGED_ITEM,
-    ):
-        # The copy has neither an archive nor a spool, so older versions can read it.
-        version = schema.choose_schema(epochs[-1].members.version) if ended else schema.SCHEMA_FIRST
-        meta[schema.META_SCHEMA] = schema.u64(version)
+    ended = len(read_epochs(txn, source.db)) - 1
     size = schema.read_u64(meta[schema.META_EDGE][:8])
     return _Snapshot(meta, tips, read_budgets(txn, source.db), size, view, schema.u64(ended))
 
@@ -354,6 +340,8 @@ def stage_records(genesis: Sequence[bytes], records: Iterable[Record], data: Pat
                 with store_errors("writing", staging), copy.env.begin(write=True) as txn:
                     txn.put(schema.META_LOST, b"restored from a node or mirror", db=copy.db.meta)
                     apply_records(txn, copy.db, batch)
+            with store_errors("writing", staging), copy.env.begin(write=True) as txn:
+                own_rows.protect(txn, copy.db)
             staged = StagedCopy(staging, Ledger(copy).size, Ledger(copy).height, 0, 0)
         yield staged
 
@@ -368,8 +356,7 @@ def _stage(data: Path) -> Generator[Path]:
     staging = data / _STAGING
     try:
         with _lock_store(data):
-            for leftover in data.glob(f"*{_STAGING}*"):  # left by interrupted runs
-                shutil.rmtree(leftover, ignore_errors=True)
+            shutil.rmtree(staging, ignore_errors=True)  # left by an interrupted run
             try:
                 yield staging
             finally:

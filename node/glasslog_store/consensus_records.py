@@ -169,20 +169,12 @@ def _finalize(txn: WriteTxn, db: Databases, record: FinalHeight) -> None:
     _delete_up_to(txn, db.proposals, schema.view_key(proposal.epoch, proposal.view))
 
 
-def raise_schema(txn: WriteTxn, db: Databases, version: int) -> None:
-    """Make the store's schema version at least this one (S2)."""
-    current = schema.read_u64(txn.get(schema.META_SCHEMA, schema.u64(0), db=db.meta))
-    txn.put(schema.META_SCHEMA, schema.u64(max(current, version)), db=db.meta)
-
-
 def _end_epoch(txn: WriteTxn, db: Databases, record: OwnClosing | EpochBegun | HandoverNote) -> None:
-    """Write an end-of-epoch record, raising the schema version so older releases cannot vote in that epoch (S2)."""
-    raise_schema(txn, db, schema.SCHEMA_CHANGED)
+    """Write an end-of-epoch record."""
     match record:
         case OwnClosing(statement):
             txn.put(schema.META_CLOSING, statement.encode(), db=db.meta)
         case EpochBegun():
-            raise_schema(txn, db, schema.choose_schema(record.decision.change.version))
             _begin_epoch(txn, db, record)
         case HandoverNote():
             _keep_handover(txn, db, record)

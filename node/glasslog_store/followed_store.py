@@ -21,7 +21,10 @@ def identify_data_file(data: Path) -> tuple[int, int] | None:
 
 
 class FollowedStore:
-    """A read-only store that is opened again whenever its file was replaced. It raises as ``Store.open``."""
+    """A read-only store that is opened again whenever its file was replaced or got new tables.
+
+    It raises as ``Store.open``.
+    """
 
     def __init__(self, data: Path, genesis: Sequence[bytes], *, follows: bool) -> None:
         self.data = data
@@ -39,7 +42,7 @@ class FollowedStore:
         """Yield the current store to one thread at a time, so that it is never closed during a read."""
         with self._lock:
             file = identify_data_file(self.data)
-            if file != self._file:
+            if file != self._file or (self._store is not None and self._store.environment.has_new_tables()):
                 self.close()
             if self._store is None:
                 self._file = file

@@ -54,7 +54,7 @@ class LedgerDatabases:
     tips: Database  # author -> tip
     chains: Database  # author, first entry number -> location of that final block
     evidence: Database  # running number -> evidence
-    notes: Database | None  # day -> its first published checkpoint; None in a read-only store of an older version
+    notes: Database | None  # day -> its first published checkpoint; None if a read-only store lacks it (S28)
     epochs: Database | None  # ended epoch -> height, decision; with signing epoch -> checkpoint; None as ``notes``
 
 
@@ -70,11 +70,11 @@ class Databases(LedgerDatabases):
     sealed: Database  # block number -> own closed block, not yet final
     eras: Database  # spool position -> entry number; the offset is constant from here
     copies: Database | None  # table, key -> the second copy of an own row (S21); None as ``notes``
-    checks: Database | None  # the checks of queued items, and the copies of submissions (S22); None as ``notes``
+    checks: Database | None  # items' checks, submissions' copies (S22); None as ``notes``
 
 
 ALL_NAMES = tuple(field.name for field in fields(Databases))
-_ADDED = ("notes", "epochs", "copies", "checks")  # since the first release
+_ADDED = ("notes", "epochs", "copies", "checks")  # a store before version 8 may lack these
 
 
 PAGE_DAMAGE = (
@@ -145,6 +145,12 @@ class Environment:
             value = txn.get(key, db=self.db.meta)
             return None if value is None else bytes(value)
 
+    def has_new_tables(self) -> bool:
+        """Return whether a migration has added tables since this reader opened the store. It must then reopen it."""
+        if all(getattr(self.db, name) is not None for name in _ADDED):
+            return False
+        return self.meta(schema.META_SCHEMA) == schema.u64(schema.SCHEMA_VERSION)
+
     def close(self) -> None:
         """Close the environment. All reads must have finished."""
         self.env.close()
@@ -173,6 +179,17 @@ class _ReadTransaction:
         if isinstance(error, Exception):
             with store_errors("reading", self._environment.path):
                 raise error
+
+
+def is_current_version(txn: ReadTxn | WriteTxn, db: Databases) -> bool:
+    """Return whether a snapshot has the current version, in which a missing checksum is damage (S28).
+
+    Either copy of the version's row is enough, so that damage to one of them cannot turn the checks off.
+    """
+    if db.copies is None or db.checks is None:
+        return False
+    stored = txn.get(schema.META_SCHEMA, db=db.meta), txn.get(schema.SCHEMA_COPY, db=db.copies)
+    return schema.u64(schema.SCHEMA_VERSION) in stored
 
 
 def store_exists(path: Path) -> bool:
@@ -329,12 +346,13 @@ def _lock_folder(path: Path, *, is_shared: bool) -> Generator[None]:
 def _open_databases(env: lmdb.Environment, *, readonly: bool) -> Databases:
     """Open all tables; if writable, in one transaction, so that creating them takes one sync.
 
-    Only a new store, or one of an older release, may lack any. In another, an empty table would hide the loss.
+    Only a new store, or one that never had checksums, may lack any. In another, an empty table would hide the loss.
     """
     if readonly or env.stat()["entries"]:
         found = {name: env.open_db(name.encode(), create=False) for name in ALL_NAMES if name not in _ADDED}
         with env.begin() as txn:
-            has_all = txn.get(schema.META_CHECKSUMS, db=found["meta"]) is not None
+            is_current = txn.get(schema.META_SCHEMA, db=found["meta"]) == schema.u64(schema.SCHEMA_VERSION)
+            has_all = is_current or txn.get(schema.META_CHECKSUMS, db=found["meta"]) is not None
         added = {name: _find_database(env, name) for name in _ADDED}
         if has_all and None in added.values():
             raise lmdb.NotFoundError("a table is missing")

@@ -7,25 +7,19 @@ yet, and the ends of the log's tables.
 from __future__ import annotations
 
 import struct
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import cast
 
 from glasslog.consensus.messages import VoteKind
-from glasslog.consensus.vote_tally import Tally
 from glasslog.consensus.wire import decode_proposal
-from glasslog.crypto.checkpoint import Checkpoint
-from glasslog.crypto.identity import verify_ed25519
-from glasslog.crypto.signed_note import Note
 from glasslog.crypto.tiles import TILE_WIDTH
-from glasslog.errors import ProtocolError
 from glasslog.ledger.block import Ref
-from glasslog.ledger.budget import is_within_budget
 from glasslog_host.errors import StoreError
 from glasslog_store import epoch_history, own_rows, schema, spool, spool_repair
-from glasslog_store.consensus_records import load, raise_schema
 from glasslog_store.damage import LogDamageError, OwnRowsDamageError
 from glasslog_store.lmdb_environment import DATA_FILE, Database, Databases, Environment, ReadTxn, WriteTxn, store_errors
+from glasslog_store.row_verification import verify_own_rows
 from glasslog_store.verified_reader import VerifiedLedger, is_stored_block
 
 _TILE_LEVELS = 8  # of a log of 2^64 leaves
@@ -63,12 +57,6 @@ class _Faults:
         return [kind for kind, is_damaged in kinds.items() if is_damaged]
 
 
-def has_checksums(environment: Environment) -> bool:
-    """Return whether a release that keeps checksums made the store's last commit."""
-    with environment.read() as txn:
-        return own_rows.read_checksums(txn, environment) is not None
-
-
 def require_intact(environment: Environment) -> None:
     """Run the checks without repairing anything. Any thread or process may call this, also beside the writer.
 
@@ -79,13 +67,13 @@ def require_intact(environment: Environment) -> None:
         is_protected = own_rows.read_checksums(txn, environment) is not None
         own_rows.require_intact(txn, environment)
     if not is_protected:
-        _verify_unprotected(environment)
+        verify_own_rows(environment)
     elif damaged := _find_faults(environment).describe():
         raise OwnRowsDamageError(environment.path, f"something is wrong with {damaged[0]}")
 
 
 def repair(environment: Environment) -> list[str]:
-    """Run the checks on a store that nobody else writes, and repair it. Return what was damaged, as noun phrases.
+    """Check and repair a store that has checksums, and no other writer. Return what was damaged, as noun phrases.
 
     The generation does not advance, because nothing that the node has signed changes.
 
@@ -95,15 +83,12 @@ def repair(environment: Environment) -> list[str]:
     db = environment.db
     with environment.read() as txn:
         comparison = own_rows.compare_stored(txn, environment)
+    assert comparison is not None, "the migration adds missing checksums first"
     damaged: list[str] = []
-    if comparison is None:
-        _verify_unprotected(environment)
-        with store_errors("writing", environment.path), environment.env.begin(write=True) as writing:
-            protect(writing, db)
-    elif not comparison.is_repairable:
+    if not comparison.is_repairable:
         lost = [name for name in own_rows.OWN_TABLES if name not in comparison.right]
         raise OwnRowsDamageError(environment.path, f"both copies of its table {lost[0]} are wrong")
-    elif comparison.damaged:
+    if comparison.damaged:
         _require_intact_pages(environment)
         damaged += [f"the table {name}" for name in comparison.damaged]
         with store_errors("writing", environment.path), environment.env.begin(write=True) as writing:
@@ -130,9 +115,8 @@ def _require_intact_pages(environment: Environment) -> None:
 
 
 def protect(txn: WriteTxn, db: Databases) -> None:
-    """Add the copies and checks that a store lacks if it is new, or if an older release wrote it."""
+    """Write the copies and checksums of own rows that are new or verified, including each epoch's first rows."""
     epoch_history.copy_starts(txn, db)
-    spool_repair.add_missing_checks(txn, db)
     own_rows.protect(txn, db)
 
 
@@ -252,89 +236,5 @@ def _repair_faults(txn: WriteTxn, db: Databases, faults: _Faults) -> None:
         # Only the validators know whether that block has left this node (A10).
         txn.put(schema.META_LOST, b"one of its own blocks was damaged", overwrite=False, db=db.meta)
 
-    if faults.has_damaged_queue and spool_repair.repair(txn, db, len(epoch_history.read_epochs(txn, db))):
-        raise_schema(txn, db, schema.SCHEMA_DAMAGED_ITEM)
-
-
-# --- a store without checksums --------------------------------------------------------------------
-
-
-def _verify_unprotected(environment: Environment) -> None:
-    """Verify as much of the own rows as follows from the log or has a signature, before they get a checksum."""
-    try:
-        for what, is_right in _list_conditions(environment):
-            if not is_right():
-                raise OwnRowsDamageError(environment.path, f"{what} does not match the rest of the store")
-    except (ProtocolError, struct.error, ValueError, AssertionError) as error:
-        raise OwnRowsDamageError(environment.path, f"one of its own rows is invalid ({error})") from error
-    except StoreError as error:
-        if isinstance(error, LogDamageError):
-            raise OwnRowsDamageError(environment.path, f"its own rows cannot be verified: {error.fact}") from error
-        raise
-
-
-def _list_conditions(environment: Environment) -> Iterator[tuple[str, Callable[[], bool]]]:
-    log = VerifiedLedger(environment)
-    durable = load(environment)
-    members = durable.epoch.members
-    tally = Tally(members, verify_ed25519, 0)
-
-    def has_root(size: int, root: bytes) -> bool:
-        return size <= log.size and log.hash_reader(size).root() == root
-
-    def has_members() -> bool:
-        lasts = [0, *(epoch.size - 1 for epoch in durable.epochs[1:])]
-        return all(list(log.spans(index, index + 1)) for index in lasts)
-
-    def has_last_height() -> bool:
-        floor = environment.meta(schema.META_FLOOR)
-        if floor is None:
-            return log.size == len(durable.genesis)
-        _, digest, encoded = schema.read_height(floor)
-        return decode_proposal(encoded).digest == digest
-
-    def has_tips() -> bool:
-        with environment.read() as txn:
-            return all(
-                _is_tip(txn, environment.db, author, schema.tip_value(tip)) for author, tip in durable.frontier.items()
-            )
-
-    def has_budgets() -> bool:
-        # Only an audit can recompute them, because that reads the whole log. A restore runs one.
-        is_possible = all(is_within_budget(time, durable.last_final.time) for time in durable.paid_until.values())
-        return is_possible and durable.paid_until.keys() <= durable.frontier.keys()
-
-    def has_signatures() -> bool:
-        for vote in durable.votes.values():
-            tally.verify_vote(vote)
-        if durable.finalize_certificate is not None:
-            tally.verify_certificate(durable.finalize_certificate)
-        return True
-
-    def has_checkpoint() -> bool:
-        if durable.published is None:
-            return True
-        checkpoint = Checkpoint.parse(Note.parse(durable.published.note).text)
-        return checkpoint.size == durable.published.size and has_root(checkpoint.size, checkpoint.root)
-
-    intent = durable.intent
-    yield "the last height", has_last_height
-    yield "the members of an epoch", has_members
-    yield "the tip of an author's chain", has_tips
-    yield "an author's budget", has_budgets
-    yield "a vote", has_signatures
-    yield "the published checkpoint", has_checkpoint
-    yield "the last cosignature", lambda: intent is None or durable.lost or has_root(intent.size, intent.root)
-
-
-def _is_tip(txn: ReadTxn, db: Databases, author: str, stored: bytes) -> bool:
-    """Return whether a stored tip is the end of the author's last row in ``chains``."""
-    with txn.cursor(db.chains) as cursor:
-        has_later = cursor.set_range(author.encode() + b"\1")
-        if not (cursor.prev() if has_later else cursor.last()):
-            return False
-        key = bytes(cursor.key())
-        chain = schema.ChainValue.decode(bytes(cursor.value()))
-    tip = schema.read_tip(stored)
-    is_same_block = (key[:-9], chain.seq, chain.hash) == (author.encode(), tip.seq, tip.hash)
-    return is_same_block and schema.read_u64(key[-8:]) + chain.entries == tip.next_entry
+    if faults.has_damaged_queue:
+        spool_repair.repair(txn, db, len(epoch_history.read_epochs(txn, db)))

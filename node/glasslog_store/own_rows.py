@@ -20,7 +20,7 @@ import lmdb
 
 from glasslog_store import schema
 from glasslog_store.damage import OwnRowsDamageError
-from glasslog_store.lmdb_environment import Database, Databases, Environment, ReadTxn, WriteTxn
+from glasslog_store.lmdb_environment import Database, Databases, Environment, ReadTxn, WriteTxn, is_current_version
 
 Rows: TypeAlias = dict[bytes, bytes]
 _Lookup: TypeAlias = "Callable[[bytes], bytes | memoryview | None]"
@@ -37,7 +37,7 @@ _CRC = struct.Struct(">I")
 class Checksums:
     """The checksum of each own table, as of the LMDB transaction ``commit``.
 
-    A release that keeps no checksums still advances that number. So its writes are never mistaken for damage.
+    That number shows when checksums are stale: after damage, or in a store that is not migrated yet (S28).
     """
 
     commit: int
@@ -63,10 +63,7 @@ class Checksums:
 def select_checksums(commit: int, meta: _Lookup, copies: _Lookup) -> Checksums | None:
     """Return the checksums that this transaction wrote, from whichever of the two tables has them intact."""
     stored = meta(schema.META_CHECKSUMS), copies(schema.CHECKSUMS_COPY)
-    # A backup numbers its transactions from 1, so an older release may reach the checksums' number a second time.
-    generation = meta(schema.META_GENERATION)
-    copied = copies(_GENERATION_COPY)
-    if generation is not None and copied is not None and bytes(generation) > bytes(copied) and stored[0] == stored[1]:
+    if stored[0] == stored[1] and _was_continued_without_checksums(meta, copies):
         return None
     for value in stored:
         checksums = Checksums.decode(value)
@@ -75,17 +72,29 @@ def select_checksums(commit: int, meta: _Lookup, copies: _Lookup) -> Checksums |
     return None
 
 
+def _was_continued_without_checksums(meta: _Lookup, copies: _Lookup) -> bool:
+    """Return whether a store before version 8 has commits that did not update the copies.
+
+    The checksums' transaction number does not always show this, because a backup numbers its transactions from 1.
+    """
+    generation = meta(schema.META_GENERATION)
+    copied = copies(_GENERATION_COPY)
+    if generation is None or copied is None or bytes(generation) <= bytes(copied):
+        return False
+    return meta(schema.META_SCHEMA) != schema.u64(schema.SCHEMA_VERSION)
+
+
 def read_checksums(txn: ReadTxn, environment: Environment) -> Checksums | None:
-    """Return a snapshot's checksums; None if a release without them wrote it.
+    """Return a snapshot's checksums; None if it is not migrated yet, and has none or stale ones.
 
     Raises:
-        OwnRowsDamageError: it has none, although this process is the store's only writer.
+        OwnRowsDamageError: it has none, although it is migrated.
     """
     db = environment.db
     if db.copies is None:
         return None
     checksums = select_checksums(txn.id(), partial(txn.get, db=db.meta), partial(txn.get, db=db.copies))
-    if checksums is None and environment.is_checked:
+    if checksums is None and (environment.is_checked or is_current_version(txn, db)):
         raise _lacks_checksums(environment.path)
     return checksums
 
@@ -131,6 +140,12 @@ def read_row(txn: ReadTxn, environment: Environment, name: str, key: bytes) -> b
     if read_checksums(txn, environment) is not None and not is_same:
         raise _differs(environment.path, name)
     return value
+
+
+def read_copy(txn: ReadTxn, db: Databases, name: str, key: bytes) -> bytes | None:
+    """Return the second copy of an own row, without checking it."""
+    copy = txn.get(_TAGS[name] + key, db=db.copies)
+    return None if copy is None else bytes(copy)
 
 
 def read_table(txn: ReadTxn, environment: Environment, name: str) -> Rows:
@@ -367,11 +382,18 @@ def protect(txn: WriteTxn, db: Databases) -> None:
     _put_checksums(txn, db, sums)
 
 
-def unprotect(txn: WriteTxn, db: Databases) -> None:
-    """Delete the copies and checksums, so that nothing can be repaired from them."""
+def renew_in_copy(txn: WriteTxn, db: Databases, *, is_verified: bool) -> None:
+    """Replace the checksums in a new copy of a store, which numbers its transactions from 1.
+
+    Unless the rows were compared with their checksums (``is_verified``), the copy gets none, and its migration verifies
+    the rows. Stale checksums must not stay, because the copy could reach their transaction's number.
+    """
     assert db.copies is not None, "a writable store has all tables"
-    txn.drop(db.copies, delete=False)
-    txn.delete(schema.META_CHECKSUMS, db=db.meta)
+    if is_verified:
+        protect(txn, db)
+    else:
+        txn.drop(db.copies, delete=False)
+        txn.delete(schema.META_CHECKSUMS, db=db.meta)
 
 
 def _put_checksums(txn: WriteTxn, db: Databases, sums: Mapping[str, int]) -> None:

@@ -17,7 +17,7 @@ from pathlib import Path
 from glasslog_host.errors import StoreError
 from glasslog_host.files.file_io import sync_folder
 from glasslog_host.files.node_owner import make_folder
-from glasslog_store import opening_checks, own_rows, schema
+from glasslog_store import migration, opening_checks, own_rows, schema
 from glasslog_store.leaf_reader import CHUNK_BYTES
 from glasslog_store.lmdb_environment import (
     ALL_NAMES,
@@ -137,20 +137,21 @@ def _salvage_snapshot(reader: PageReader, snapshot: Snapshot, staging: Path) -> 
         if not comparison.is_repairable:
             return False
         right = comparison.right
-    elif not _are_complete(own, tables):
+    elif copies.get(schema.SCHEMA_COPY) == schema.u64(schema.SCHEMA_VERSION) or not _are_complete(own, tables):
         return False
 
     with closing(open_environment(staging, create=True)) as new:
         for name in ALL_NAMES:
             if name not in (*OWN_TABLES, "copies"):
                 _write_rows(new, name, list_rows(name))
-        if right is None:  # an older release wrote it, so it is verified below like any store without checksums
+        if right is None:  # it is not migrated yet, so its rows are verified below before they get checksums
             for name in OWN_TABLES:
                 _write_rows(new, name, own[name].items())
         else:
             with store_errors("writing", staging), new.env.begin(write=True) as txn:
                 own_rows.write_tables(txn, new.db, right)
         try:
+            migration.add_checksums(new)
             opening_checks.repair(new)
         except StoreError as error:
             if error.code != "STORE-03":

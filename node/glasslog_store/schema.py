@@ -14,16 +14,8 @@ from pathlib import Path
 from glasslog.encoding import codec
 from glasslog.ledger.block import Ref
 from glasslog.ledger.ledger import Tip
-from glasslog.rule_versions import BUDGETS_FROM, ONLINE_CHANGES_FROM
 
-SCHEMA_FIRST = 1  # until the first epoch is closed, so that older versions can read the store
-SCHEMA_CHANGED = 2
-SCHEMA_ARCHIVED = 3  # old blocks have no entries (S15)
-SCHEMA_ONLINE = 4  # rules version 3, whose proposals and decisions older versions would report as damaged
-SCHEMA_REJECTED = 5  # the spool has rejected items, which older versions would report as published (S12)
-SCHEMA_DAMAGED_ITEM = 6  # an item was rejected as damaged, a reason that older versions do not know (S22)
-SCHEMA_BUDGETS = 7  # rules version 4, whose budgets older versions would leave out of a backup (L18)
-SCHEMA_VERSION = SCHEMA_BUDGETS
+SCHEMA_VERSION = 8  # versions 1 to 7 have the same layout, but may lack checksums or have stale ones (S28)
 
 VIEW_MAX = (1 << 64) - 1
 KEY_BYTES_MAX = 511  # LMDB's limit
@@ -68,15 +60,6 @@ _LENGTH = struct.Struct(">H")
 
 _SPAN_BLOCK = 0
 _SPAN_LEAVES = 1
-
-
-def choose_schema(rules_version: int) -> int:
-    """Return the lowest schema version of a store that has closed an epoch, and goes on under these rules (S2)."""
-    if rules_version >= BUDGETS_FROM:
-        return SCHEMA_BUDGETS
-    if rules_version >= ONLINE_CHANGES_FROM:
-        return SCHEMA_ONLINE
-    return SCHEMA_CHANGED
 
 
 def u64(value: int) -> bytes:

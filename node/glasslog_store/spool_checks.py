@@ -1,7 +1,7 @@
 """Check each queued item, and keep a second copy of each submission's row (storage.md, S22).
 
 No peer has a queued item, and the queue is too large to be stored twice. So each item has a CRC, which depends on its
-position, and a damaged one is rejected. The rows are in the table ``checks``, which older releases ignore.
+position, and a damaged one is rejected. The rows are in the table ``checks``.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from itertools import count
 from glasslog.crypto.tiles import split_entries
 from glasslog.errors import DecodeError
 from glasslog_store import schema
-from glasslog_store.lmdb_environment import Database, Databases, ReadTxn, WriteTxn
+from glasslog_store.lmdb_environment import Database, Databases, ReadTxn, WriteTxn, is_current_version
 
 _ITEMS = b"i"  # with the position of a spool row: the lengths of its items, and then their CRCs
 _SUBMISSION = b"s"  # with an idempotency key: a CRC, and the value of its row
@@ -112,11 +112,21 @@ def read_items(txn: ReadTxn | WriteTxn, db: Databases, key: bytes, value: bytes)
 def put_submission(txn: WriteTxn, db: Databases, key: bytes, value: bytes) -> None:
     """Store a submission's row, and its copy."""
     txn.put(key, value, db=db.submissions)
+    put_submission_copy(txn, db, key, value)
+
+
+def put_submission_copy(txn: WriteTxn, db: Databases, key: bytes, value: bytes) -> None:
+    """Store the copy of a submission's row."""
     txn.put(_SUBMISSION + key, _CRC.pack(zlib.crc32(key + value)) + value, db=db.checks)
 
 
+def has_submission_copy(txn: ReadTxn | WriteTxn, db: Databases, key: bytes) -> bool:
+    """Return whether a submission has a copy, intact or not."""
+    return txn.get(_SUBMISSION + key, db=db.checks) is not None
+
+
 def read_submission_row(txn: ReadTxn | WriteTxn, db: Databases, key: bytes) -> bytes | None:
-    """Return a submission's row: its copy if that is intact. A row that an older release wrote has no copy."""
+    """Return a submission's row: its copy if that is intact, and otherwise the row itself."""
     copy = None if db.checks is None else txn.get(_SUBMISSION + key, db=db.checks)
     value = None if copy is None else _open_copy(key, bytes(copy))
     if value is not None:
@@ -152,12 +162,12 @@ def _list_keys(txn: ReadTxn, table: Database | None, prefix: bytes, after: bytes
 
 
 def is_submission_damaged(txn: ReadTxn | WriteTxn, db: Databases, key: bytes) -> bool:
-    """Return whether a submission has a copy, and either that or its row is wrong."""
+    """Return whether a submission's row or its copy is wrong or missing. Before the migration, a copy is optional."""
     copy = None if db.checks is None else txn.get(_SUBMISSION + key, db=db.checks)
-    if copy is None:
-        return False
-    value = _open_copy(key, bytes(copy))
     stored = txn.get(key, db=db.submissions)
+    if copy is None:
+        return stored is not None and is_current_version(txn, db)
+    value = _open_copy(key, bytes(copy))
     return value is None or stored is None or value != bytes(stored)
 
 

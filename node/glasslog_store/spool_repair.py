@@ -2,33 +2,15 @@
 
 from __future__ import annotations
 
-import struct
 import time
-from contextlib import suppress
 from dataclasses import replace
 
 from glasslog.encoding.statement import ENVELOPE_TYPE
-from glasslog.errors import DecodeError
 from glasslog_store import schema, spool, spool_checks, spool_rejections
 from glasslog_store.lmdb_environment import Databases, ReadTxn, WriteTxn
 from glasslog_store.spool_rejections import Reason, Rejection
 
 _ROW_ITEMS = 256  # of a rewritten row
-
-
-def add_missing_checks(txn: WriteTxn, db: Databases) -> None:
-    """Give checks to the rows that a release without them has queued, and drop those of the rows that it removed."""
-    unused = set(spool_checks.list_checked_keys(txn, db))
-    with txn.cursor(db.spool) as cursor:
-        for key, value in cursor:
-            if key not in unused:
-                with suppress(DecodeError, struct.error):  # without checks, the row counts as damaged
-                    items = spool.batch_items(value)
-                    if len(items) == spool.batch_count(value):
-                        spool_checks.put_item_checks(txn, db, schema.read_u64(key), items)
-            unused.discard(key)
-    for key in unused:
-        spool_checks.delete_item_checks(txn, db, key)
 
 
 def is_damaged(txn: ReadTxn, db: Databases) -> bool:
@@ -56,8 +38,8 @@ def is_damaged(txn: ReadTxn, db: Databases) -> bool:
     return position != counters.next or keys != spool_checks.list_checked_keys(txn, db)
 
 
-def repair(txn: WriteTxn, db: Databases, epoch: int) -> int:
-    """Write the queue again from its intact items, and reject the others that wait. Return how many are damaged.
+def repair(txn: WriteTxn, db: Databases, epoch: int) -> None:
+    """Write the queue again from its intact items, and reject the others that wait.
 
     A damaged item that is in a block already is not rejected, unless that block is ever reopened.
     """
@@ -79,7 +61,6 @@ def repair(txn: WriteTxn, db: Databases, epoch: int) -> int:
             spool_rejections.keep(txn, db, Rejection(position, reason, epoch), item or b"", now_ms)
             is_after_damage = True
     spool.skip_rejected(txn, db, replace(counters, held=held))
-    return sum(position not in intact for position in range(counters.final, counters.next))
 
 
 def _take_intact_items(txn: WriteTxn, db: Databases) -> dict[int, bytes]:

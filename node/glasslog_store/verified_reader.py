@@ -122,7 +122,7 @@ class VerifiedLedger(Ledger):
         return edge
 
     def _verify_unprotected_edge(self) -> None:
-        """Compare the edge with the last height's root, if a release without checksums wrote the store."""
+        """Compare the edge with the last height's root, if the store has no checksums because it is not migrated."""
         with self._reading(), self.environment.read() as txn:
             if own_rows.read_checksums(txn, self.environment) is not None:
                 return

@@ -21,7 +21,7 @@ from glasslog.ledger.block_body import Block, build_block
 from glasslog.ledger.entry import Genesis, Member, MembershipLeaf, Role, encode_leaf, number_entry
 from glasslog.ledger.ledger import BlockSummary, HeightPosition, LedgerState, Tip, extend, genesis_state
 from glasslog.ledger.membership import Membership
-from glasslog.reconfiguration.approvals import Decision
+from glasslog.reconfiguration.approvals import Approval, Decision, Stopped, approval_bytes
 from glasslog.reconfiguration.messages import Change
 
 AUTHORS = ("lab-a", "lab-b")
@@ -38,6 +38,11 @@ def _vote_key(name: str) -> Ed25519Key:
     return Ed25519Key(key(name, "vote"))
 
 
+@cache
+def _governance_key(name: str) -> Ed25519Key:
+    return Ed25519Key(key(name, "governance"))
+
+
 def _member(name: str, role: Role, jurisdiction: str) -> Member:
     votes = role is Role.VALIDATOR
     return Member(
@@ -50,7 +55,7 @@ def _member(name: str, role: Role, jurisdiction: str) -> Member:
         key(name, "ed") if votes else None,
         key(name, "pq", length=1312) if votes else None,
         key(name, "author") if role is Role.AUTHOR else None,
-        None,
+        _governance_key(name).public if votes else None,
         65_536,
         16 << 20,
     )
@@ -170,9 +175,12 @@ class World:
         self.state, self.digest, self.view = crossing.state, crossing.proposal.digest, 0
         self.tips = dict(self.state.frontier)
         self.leaves += crossing.leaves
+        signed = approval_bytes(change, Stopped.CLOSED)
+        names = [validator.name for validator in present.validators]
+        approvals = [Approval(name, Stopped.CLOSED, _governance_key(name).sign(signed)) for name in names]
         return EpochBegun(
             (),
-            Decision(change, ()),
+            Decision(change, tuple(approvals)),
             self.membership,
             crossing.proposal,
             self.digest,

@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 import mmap
+import os
 import shutil
 import struct
+import subprocess
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 from hashlib import sha256
 from pathlib import Path
+
+import pytest
 
 from glasslog.audit import Verdict, audit
 from glasslog.consensus.effects import CosignIntent, HeldBlock, OwnVote, SavedCertificate, SavedProposal
@@ -127,15 +132,16 @@ class Sample:
         self.next_height = world.records[-1]
         proposal = decode_proposal(world.proposals[world.state.height][1])
         notarized = self._vote(world.view, VoteKind.NOTARIZE, proposal.digest)
-        self._commit(store, [SavedProposal(SignedProposal(proposal, notarized.signature)), OwnVote(notarized)])
+        led = self._vote(world.view, VoteKind.NOTARIZE, proposal.digest, world.membership.leader(world.view))
+        self._commit(store, [SavedProposal(SignedProposal(proposal, led.signature)), OwnVote(notarized)])
         self._commit(store, [SavedCertificate(world.certify(world.view, VoteKind.NOTARIZE, proposal.digest))])
         self._commit(store, [OwnVote(self._vote(world.view + 1, VoteKind.NULLIFY, b""))])
 
-    def _vote(self, view: int, kind: VoteKind, digest: bytes) -> Vote:
+    def _vote(self, view: int, kind: VoteKind, digest: bytes, voter: int = 0) -> Vote:
         members = self.world.membership
         message = vote_bytes(members.genesis_hash, members.epoch, view, kind, digest)
-        signature = self.world.keys_of(members.validators[0].name).vote.sign(message)
-        return Vote(members.epoch, view, kind, digest, 0, signature)
+        signature = self.world.keys_of(members.validators[voter].name).vote.sign(message)
+        return Vote(members.epoch, view, kind, digest, voter, signature)
 
     def reset(self) -> None:
         shutil.rmtree(self.folder)
@@ -260,3 +266,29 @@ def require_audited(data: Path, world: World) -> None:
     with open_source(str(data)) as source:
         report = audit(source, world.policy)
     assert (report.findings.kept, report.verdict) == ([], Verdict.INTACT)
+
+
+def flip_everywhere(file, content):
+    """Change the last bit of some content, wherever the file has it."""
+    data = file.read_bytes()
+    assert content in data
+    file.write_bytes(data.replace(content, flip(content, len(content) - 1)))
+
+
+@contextmanager
+def mount_small_disk(folder):
+    folder.mkdir()
+    command = ["mount", "-t", "tmpfs", "-o", "size=32m", "none", folder]
+    if subprocess.run(command, capture_output=True, check=False).returncode:
+        pytest.skip("mounting a tmpfs needs root")
+    try:
+        yield folder
+    finally:
+        subprocess.run(["umount", "--lazy", folder], check=True)
+
+
+def fill_disk(folder, *, leaving):
+    room = os.statvfs(folder)
+    filler = folder / "filler"
+    filler.write_bytes(bytes(room.f_bavail * room.f_frsize - leaving))
+    return filler

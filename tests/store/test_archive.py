@@ -18,7 +18,7 @@ import trio
 from starlette.applications import Starlette
 
 from glasslog.bundle.builder import read_epoch_history
-from glasslog.consensus.effects import HandoverNote, OwnVote, Serve
+from glasslog.consensus.effects import OwnVote, Serve
 from glasslog.consensus.messages import BlockBody, BlockRequest, VoteKind
 from glasslog.crypto.tiles import join_entries
 from glasslog.encoding.statement import encode_statement
@@ -41,6 +41,7 @@ from glasslog_store import (
     create_guard,
     default_guard_path,
     open_replica,
+    own_rows,
     schema,
 )
 from glasslog_store.archive_reader import ArchiveError
@@ -53,6 +54,7 @@ from glasslog_store.spool import SpoolBatch
 from node import store_world
 from node.memory_transport import MemoryHub
 from node.store_world import World, held, subject_digest, vote
+from support.stored_ledger import edit_rows
 from support.waiting import PATIENCE, wait_until
 
 PUBLISHED = 1_100  # within the fifth tile; a block of lab-a reaches over 1,024
@@ -111,10 +113,6 @@ def rows(path: Path) -> dict[str, dict[bytes, bytes]]:
         return {name: {bytes(k): bytes(v) for k, v in txn.cursor(getattr(db, name))} for name in ALL_NAMES}
 
 
-def schema_of(path: Path) -> int:
-    return schema.read_u64(rows(path)["meta"][schema.META_SCHEMA])
-
-
 def test_entries_move_the_file_shrinks_and_all_else_is_as_it_was(place: Place) -> None:
     before, mark = rows(place.data), default_guard_path(place.data).read_bytes()
     done = archive_store(place.data, place.cold)
@@ -128,9 +126,9 @@ def test_entries_move_the_file_shrinks_and_all_else_is_as_it_was(place: Place) -
     after = rows(place.data)
     assert after["meta"].pop(schema.META_ARCHIVE)
     assert after["meta"].pop(schema.META_CHECKSUMS) != before["meta"].pop(schema.META_CHECKSUMS)
-    assert after["meta"] == before["meta"] | {schema.META_SCHEMA: schema.u64(3)}, "releases know 1 and 2"
+    assert after["meta"] == before["meta"]
     assert after["blocks"].keys() == before["blocks"].keys()
-    assert [name for name in ALL_NAMES if after[name] != before[name]] == ["meta", "blocks", "copies"]
+    assert [name for name in ALL_NAMES if after[name] != before[name]] == ["blocks", "copies"]
     assert default_guard_path(place.data).read_bytes() == mark
     place.check_goes_on()
 
@@ -256,8 +254,9 @@ def test_what_cannot_be_done_leaves_the_store_to_the_byte(place: Place, monkeypa
     refused(place.cold, "ARCHIVE-03 .*entries/002 ")
     assert other.read_bytes() == join_entries(place.world.leaves[:256])
     other.unlink()
-    with Store.open(place.data) as store, store.environment.env.begin(write=True) as txn:
-        txn.put(schema.tile_key(0, 3), bytes(256 * 32), db=store.environment.db.tiles)
+    with edit_rows(place.data) as (txn, db):
+        txn.put(schema.tile_key(0, 3), bytes(256 * 32), db=db.tiles)
+        own_rows.protect(txn, db)
     refused(place.cold, "STORE-17 .*tile 0/3 does not match its parent")
 
 
@@ -480,9 +479,12 @@ def test_a_replica_copy_is_as_if_nothing_had_moved(place: Place, tmp_path: Path,
         with Store.open(tmp_path / name) as store:
             store.commit(change)
             backup_replica(store, tmp_path / f"{name}.copy")
-    assert (schema_of(place.data), schema_of(tmp_path / "never")) == (3, 2 if is_changed else 1)
     shutil.rmtree(place.cold)
-    assert rows(tmp_path / "data.copy") == rows(tmp_path / "never.copy")
+    copies = [rows(tmp_path / name) for name in ("data.copy", "never.copy")]
+    for tables in copies:  # the checksums begin with the number of their transaction
+        tables["meta"][schema.META_CHECKSUMS] = tables["meta"][schema.META_CHECKSUMS][8:-4]
+        del tables["copies"][schema.CHECKSUMS_COPY]
+    assert copies[0] == copies[1]
 
 
 def test_a_full_copy_stays_small_and_names_the_archive(place: Place, tmp_path: Path) -> None:
@@ -512,14 +514,3 @@ def test_the_forecast_counts_what_was_moved(place: Place) -> None:
     moved = sum(len(block.entries) for block in place.world.blocks.values() if block.entries not in place.file())
     assert growth(0) == pytest.approx(moved, rel=0.02)
     assert growth(done.bytes_after) > growth(0) > 0
-
-
-def test_schema_of_rules_version_3_survives_archiving_and_backups(place, tmp_path):
-    begun = place.world.change()
-    decision = replace(begun.decision, change=replace(begun.decision.change, version=3))
-    with Store.open(place.data) as store:
-        store.commit([replace(begun, decision=decision), HandoverNote(1, b"note")])
-    archive_store(place.data, place.cold)
-    with Store.open(place.data, readonly=True) as store:
-        backup_replica(store, tmp_path / "copy")
-    assert [schema_of(path) for path in (place.data, tmp_path / "copy")] == [4, 4]

@@ -20,6 +20,7 @@ from glasslog_store import Store, backup_replica, create_guard, default_guard_pa
 from glasslog_store import backup as backup_module
 from glasslog_store.backup import backup_full
 from glasslog_store.finalized_log_reader import Ledger
+from glasslog_store.page_reader import PageReader
 from glasslog_store.spool import SpoolBatch
 from node.store_world import World, held, vote
 from support.paths import TESTS
@@ -150,6 +151,7 @@ WRITER = """
 import sys
 from pathlib import Path
 from typing import Any
+from glasslog_store.page_reader import PageReader
 from node.store_world import World
 from glasslog_store import Store
 world = World()
@@ -191,7 +193,10 @@ def test_a_torn_or_forged_replica_is_refused_without_a_crash(tmp_path: Path, sto
     if damage == "cut":
         del data[len(data) // 2 :]
     elif damage == "page":
-        data[3 * 4096 + 8 : 3 * 4096 + 300] = b"\xff" * 292
+        with path.open("rb") as file:
+            reader = PageReader(file)
+            page, _ = reader.list_tables(reader.list_snapshots()[0])["spans"]
+        data[page * 4096 + 8 : page * 4096 + 300] = b"\xff" * 292
     elif damage == "meta":
         data[:8192] = b"\0" * 8192
     else:

@@ -2,7 +2,6 @@
 
 import shutil
 import sys
-from contextlib import closing, contextmanager
 from dataclasses import replace
 
 import pytest
@@ -14,13 +13,12 @@ from glasslog_reader.sources.static_tiles import TilesFolder
 from glasslog_store import Store, backup_replica, own_rows, schema
 from glasslog_store.archive_writer import archive_store
 from glasslog_store.backup import backup_full, stage_copy, stage_records
-from glasslog_store.lmdb_environment import open_environment
 from glasslog_store.rebuild import rebuild_store
 from glasslog_store.spool import AdoptTip
 from support.audit_ledger import LAB, OTHER_LAB, make_author
 from support.budget_logs import make_spent_world, spend
 from support.command_line import run_cli
-from support.stored_ledger import write_store
+from support.stored_ledger import edit_rows, remove_checksums, write_store
 
 ROW = schema.META_PAID_UNTIL + LAB.encode()
 
@@ -46,7 +44,6 @@ def data(tmp_path, world):
 
 def load_budgets(data):
     with Store.open(data) as store:
-        assert store.environment.meta(schema.META_SCHEMA) == schema.u64(schema.SCHEMA_BUDGETS)
         return store.load().paid_until
 
 
@@ -60,12 +57,6 @@ def restore(copy):
     with stage_copy(copy, copy.with_name("restored"), OTHER_LAB) as staged:
         staged.put_in_place()
     return copy.with_name("restored")
-
-
-@contextmanager
-def edit_rows(data):
-    with closing(open_environment(data)) as environment, environment.env.begin(write=True) as txn:
-        yield txn, environment.db
 
 
 @pytest.mark.parametrize("backup", [backup_replica, backup_full])
@@ -129,10 +120,12 @@ def test_an_audit_does_not_pass_a_copy_with_a_wrong_budget(data, world, backup, 
     assert ("STORE-03" if value == b"short" else f"budget of {LAB}") in audited.stdout + audited.stderr
 
 
-def test_a_full_copy_cannot_hide_a_budget_from_the_audit_among_its_second_copies(data, world):
+@pytest.mark.parametrize("version", [7, schema.SCHEMA_VERSION])
+def test_a_full_copy_cannot_hide_a_budget_from_the_audit_among_its_second_copies(data, world, version):
     """Its checksums name a commit that only the restored store reaches, which would then "repair" the audited row."""
     copy = back_up(data, backup_full)
     with edit_rows(copy) as (txn, db):
+        txn.put(schema.META_SCHEMA, schema.u64(version), db=db.meta)
         right = txn.get(ROW, db=db.meta)
         txn.put(ROW, schema.u64(1), db=db.meta)
         own_rows.protect(txn, db)
@@ -140,13 +133,18 @@ def test_a_full_copy_cannot_hide_a_budget_from_the_audit_among_its_second_copies
         forged = replace(own_rows.Checksums.decode(txn.get(schema.META_CHECKSUMS, db=db.meta)), commit=2).encode()
         txn.put(schema.META_CHECKSUMS, forged, db=db.meta)
         txn.put(schema.CHECKSUMS_COPY, forged, db=db.copies)
-    assert load_budgets(restore(copy)) == world.state.paid_until
+    if version == schema.SCHEMA_VERSION:
+        with pytest.raises(StoreError, match=r"^STORE-03 .*checksums of the last commit"):
+            restore(copy)
+    else:
+        assert load_budgets(restore(copy)) == world.state.paid_until
 
 
 @pytest.mark.parametrize(("row", "added"), [(ROW, 1 << 32), (ROW + b"x", 0)], ids=["time", "name"])
 def test_an_impossible_budget_in_a_store_without_checksums_is_not_used(data, world, row, added):
     copy = back_up(data, backup_replica)
     with edit_rows(copy) as (txn, db):
+        remove_checksums(txn, db, version=7)
         txn.put(row, schema.u64(world.state.paid_until[LAB] + added), db=db.meta)
     with pytest.raises(StoreError, match=r"^STORE-03 .*an author's budget"):
         load_budgets(copy)

@@ -102,9 +102,9 @@ def test_a_newer_schema_is_refused_by_number(tmp_path: Path, world: World) -> No
     with lmdb.open(str(tmp_path / "s"), max_dbs=20) as env:
         meta = env.open_db(b"meta")
         with env.begin(write=True) as txn:
-            txn.put(b"schema", (8).to_bytes(8, "big"), db=meta)
+            txn.put(b"schema", (9).to_bytes(8, "big"), db=meta)
     for readonly in (False, True):
-        with pytest.raises(StoreError, match=r"STORE-01 .* has schema 8, but this version supports up to 7\. Next: "):
+        with pytest.raises(StoreError, match=r"STORE-01 .* has schema 9, but this version supports up to 8\. Next: "):
             Store.open(tmp_path / "s", readonly=readonly)
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import signal
-import subprocess
 from dataclasses import replace
 from itertools import count
 
@@ -14,11 +13,21 @@ from glasslog.encoding.statement import ENVELOPE_TYPE
 from glasslog_host.errors import StoreError
 from glasslog_store import Store, backup_replica, create_guard, default_guard_path, rebuild, schema
 from glasslog_store.lmdb_environment import ALL_NAMES, FULL_BYTES
+from glasslog_store.own_rows import OWN_TABLES
 from glasslog_store.page_reader import PageReader
 from glasslog_store.rebuild import rebuild_store
 from glasslog_store.spool import SpoolBatch
 from glasslog_store.spool_rejections import Reason
-from store.damaged_stores import PAGE, Copies, Sample, require_audited, scrub
+from store.damaged_stores import (
+    PAGE,
+    Copies,
+    Sample,
+    fill_disk,
+    flip_everywhere,
+    mount_small_disk,
+    require_audited,
+    scrub,
+)
 from store.lying_disk import NEEDS_REBUILD, Fault, Trial, run_forked
 from support.audit_ledger import LAB, World, flip
 from support.seeds import divide_seeds
@@ -38,13 +47,6 @@ def archived(tmp_path_factory):
 def sample(plain):
     plain.reset()
     return plain
-
-
-def flip_everywhere(file, content):
-    """Change the last bit of some content, wherever the file has it."""
-    data = file.read_bytes()
-    assert content in data
-    file.write_bytes(data.replace(content, flip(content, len(content) - 1)))
 
 
 def zero_page(sample, table):
@@ -92,7 +94,6 @@ def test_envelopes_after_a_damaged_item_wait_for_their_sender_and_other_items_st
     with Store.open(sample.data) as store:
         reasons = {place: rejection.reason for place, rejection in store.submission(b"key").rejected.items()}
         assert reasons == {1: Reason.DAMAGED, 2: Reason.AFTER_DAMAGED}
-        assert store.environment.meta(schema.META_SCHEMA) == schema.u64(schema.SCHEMA_DAMAGED_ITEM)
         store.spool_submit(replace(batch, items=batch.items[1:3], places=(1, 2))).result()
         assert store.spooled_batches(0)[1][-1][1] == list(batch.items[1:3])
 
@@ -104,8 +105,12 @@ def test_a_replica_copy_has_no_copy_of_a_private_row(sample, tmp_path):
         db = copy.environment.db
         filled = {name for name in ALL_NAMES if txn.stat(getattr(db, name))["entries"]}
         names = {bytes(key) for key, _ in txn.cursor(db.meta)}
-    assert not filled & {"copies", "checks", "votes", "proposals", "pending", "spool", "submissions", "sealed", "eras"}
-    assert names == {b"schema", b"genesis", b"generation", b"edge", b"floor", b"finalize", b"published", b"lost"}
+        copied = {(OWN_TABLES[key[0]], bytes(key[1:])) for key, _ in txn.cursor(db.copies)}
+    assert {name for name, _ in copied} <= filled
+    assert {key for name, key in copied if name == "meta"} == names
+    assert not filled & {"checks", "votes", "proposals", "pending", "spool", "submissions", "sealed", "eras"}
+    public = {b"schema", b"genesis", b"generation", b"edge", b"floor", b"finalize", b"published", b"lost", b"checksums"}
+    assert {name for name in names if not name.startswith(schema.META_EPOCH_START)} == public
 
 
 @pytest.mark.extended
@@ -192,21 +197,8 @@ def test_a_repair_that_is_killed_can_be_repeated(sample, number):
 
 @pytest.fixture
 def on_small_disk(tmp_path):
-    disk = tmp_path / "disk"
-    disk.mkdir()
-    if subprocess.run(
-        ["mount", "-t", "tmpfs", "-o", "size=32m", "none", disk], capture_output=True, check=False
-    ).returncode:
-        pytest.skip("mounting a tmpfs needs root")
-    yield Sample(disk)
-    subprocess.run(["umount", "--lazy", disk], check=True)
-
-
-def fill_disk(folder, *, leaving):
-    room = os.statvfs(folder)
-    filler = folder / "filler"
-    filler.write_bytes(bytes(room.f_bavail * room.f_frsize - leaving))
-    return filler
+    with mount_small_disk(tmp_path / "disk") as disk:
+        yield Sample(disk)
 
 
 @pytest.mark.extended

@@ -7,7 +7,7 @@ import pytest
 
 from glasslog.consensus.effects import PublishedNote
 from glasslog_host.errors import StoreError
-from glasslog_store import Store, schema
+from glasslog_store import Store, own_rows, schema
 from glasslog_store.backup import open_replica
 from glasslog_store.lmdb_environment import DATA_FILE, open_environment
 from node.store_world import World
@@ -40,6 +40,7 @@ def test_a_file_may_end_before_its_last_free_pages(path):
         with env.begin(write=True) as txn:
             txn.put(b"brief", bytes(draw.randrange(200_000)), db=table)
             txn.delete(b"brief", db=table)
+            own_rows.protect(txn, environment.db)
         if is_short():
             break
     assert is_short()

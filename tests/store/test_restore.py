@@ -114,7 +114,6 @@ def test_nothing_is_overwritten_and_what_was_not_taken_leaves_no_trace(tmp_path:
 
 def test_copies_of_runs_that_were_cut_off_do_not_fill_the_disk(tmp_path: Path, store: Store) -> None:
     backup_replica(store, tmp_path / "copy")
-    for left in (".restored", "..restored.partial-1"):
-        (tmp_path / "data" / left).mkdir(parents=True)
-        (tmp_path / "data" / left / "data.mdb").write_bytes(b"half")
+    (tmp_path / "data/.restored").mkdir(parents=True)
+    (tmp_path / "data/.restored/data.mdb").write_bytes(b"half")
     restore(tmp_path / "copy", tmp_path / "data", "v1")

@@ -224,13 +224,13 @@ async def run_public(config: NodeConfig) -> None:
 
 
 async def _watch_store(store: Store, file: tuple[int, int] | None, audit: AuditLog | None) -> None:
-    """Return once a rebuild has replaced the store's file. Meanwhile, tell the node of damage that reads meet (S26)."""
+    """Return once the store must be opened again (S25, S28). Meanwhile, report damage that reads meet (S26)."""
     data = store.environment.path
     silent_until = trio.current_time()
     async with trio.open_nursery() as nursery:
         if audit is not None:
             nursery.start_soon(audit.run)
-        while identify_data_file(data) in (file, None):
+        while identify_data_file(data) in (file, None) and not store.environment.has_new_tables():
             if trio.current_time() >= silent_until and store.damage.take():
                 silent_until = trio.current_time() + _REPORT_SECONDS
                 with suppress(OperatingError):  # the node's next regular scrub finds it too

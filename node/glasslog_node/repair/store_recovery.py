@@ -13,9 +13,7 @@ from typing import cast
 import lmdb
 import structlog
 
-from glasslog.search_index.attested_index_lists import HEAD_PATH
 from glasslog_host.errors import OperatingError, StoreError
-from glasslog_host.files.checked_folder import CheckedFolder
 from glasslog_node.config import NodeConfig
 from glasslog_node.repair.derived_files import (
     MAPPED_SUFFIXES,
@@ -29,6 +27,7 @@ from glasslog_node.repair.scrub_record import ScrubRecord
 from glasslog_store.damage import UnreadableLogError
 from glasslog_store.lmdb_environment import FULL_BYTES, LOCK_FILE, READERS_MAX, free_bytes, store_exists
 from glasslog_store.rebuild import rebuild_store
+from glasslog_store.schema import SCHEMA_VERSION
 from glasslog_store.store import Store
 
 DAMAGE_CODES = ("STORE-03", "STORE-17")
@@ -43,8 +42,6 @@ class StoreRecovery:
 
     def __init__(self, config: NodeConfig, genesis: Sequence[bytes], record: ScrubRecord) -> None:
         self._data = config.data
-        self._site = CheckedFolder(config.site)
-        self._witnessed = CheckedFolder(config.witnessed)
         self._has_peers = bool(config.network.peers or config.network.keys)
         self._genesis = genesis
         self._record = record
@@ -137,14 +134,12 @@ class StoreRecovery:
             self._rebuild(error.fact)
 
     def note_opened(self, store: Store) -> None:
-        """Delete the checksums that a rollback left outdated, and report what opening the store has repaired.
+        """Report what opening the store has migrated and repaired.
 
         A repaired store is also scrubbed: a disk seldom damages only one place.
         """
-        if store.is_upgraded:
-            # After a rollback, the earlier release has replaced these two files and left their checksums as they were.
-            self._site.forget_checksums(HEAD_PATH)
-            self._witnessed.forget_checksums("checkpoint")
+        if store.migrated_from is not None:
+            self._log.info("migrated the store", from_version=store.migrated_from, to_version=SCHEMA_VERSION)
         for what in store.repaired:
             fact = f"{self._data} was damaged: {what}"
             self._record.note_damage(fact)

@@ -45,9 +45,8 @@ def test_killed_commands_block_nothing_and_leave_nothing(tmp_path):
     assert "FILE-10" in log.run("init", "b.example", "--folder", "b", "--governance", log.governance, status=2)
     assert not list(tmp_path.glob(".*"))
 
-    for name in (".old.partial-7/data.mdb", ".notes.partial-7/todo"):  # of an earlier release, and of the user
-        (tmp_path / "backups" / name).parent.mkdir(parents=True)
-        (tmp_path / "backups" / name).touch()
+    (tmp_path / "backups/.notes.partial-7").mkdir(parents=True)  # the user's own
+    (tmp_path / "backups/.notes.partial-7/todo").touch()
     assert run_until_rename(log, "monday", "node", "backup", "backups/monday") == 137
     assert run_until_rename(log, "never", "node", "backup", "backups/tuesday") == 0
     assert {path.name for path in (tmp_path / "backups").iterdir()} == {"tuesday", ".notes.partial-7"}

@@ -1,6 +1,5 @@
 """S12: an acknowledged entry is logged once or visibly rejected, whatever a reconfiguration takes from its author."""
 
-from contextlib import closing
 from dataclasses import replace
 from functools import partial
 from random import Random
@@ -16,8 +15,7 @@ from glasslog_node.submission.progress import describe_rejection
 from glasslog_node.submission.queue_review import review_queue
 from glasslog_node.submission.request_body_parser import CBOR, batch_of
 from glasslog_node.submission.service import AuthorLimits, NonAuthor
-from glasslog_store import schema
-from glasslog_store.backup import backup_replica, open_replica
+from glasslog_store.backup import backup_replica
 from glasslog_store.spool import Stage, requeue_unfinalized
 from node.api_world import with_api
 from node.author_world import AUTHOR, LIMITS, Office, numbers, until
@@ -144,17 +142,13 @@ def test_removed_member_answers_for_all_that_it_acknowledged(lab):
             lab.submit(key, [statement(1)])
 
 
-def test_only_a_store_with_rejections_needs_this_release_and_its_replica_copy_has_none(lab, tmp_path):
+def test_a_replica_copy_has_no_rejected_item(lab, tmp_path):
     lab.submit("sealed", [encode_item(b"s" * 32, b"r" * 32)])
-    lab.reconfigure(CUT)
-    assert lab.office.store.environment.meta(schema.META_SCHEMA) == schema.u64(schema.SCHEMA_FIRST)
     lab.reconfigure(LIMITS, is_author=False)
-    assert lab.office.store.environment.meta(schema.META_SCHEMA) == schema.u64(schema.SCHEMA_REJECTED)
+    assert lab.office.store.rejected_total().count == 1
 
     backup_replica(lab.office.store, tmp_path / "copy")
     assert b"s" * 32 not in (tmp_path / "copy/data.mdb").read_bytes()
-    with closing(open_replica(tmp_path / "copy").environment) as copy:
-        assert copy.meta(schema.META_SCHEMA) == schema.u64(schema.SCHEMA_FIRST)
 
 
 def test_rejected_signed_statement_is_not_pending_and_can_be_registered_again(lab):

@@ -18,8 +18,6 @@ def test_a_truncated_store_is_replaced_after_every_validator_has_rotated_its_key
     with Network(tmp_path / "net") as network, network.client:
         for name in network.validators:
             network.start(name)
-        network.wait_for_epoch(1)
-        network.change_by_closing("adopt", "--rules", "3")
         network.wait_for_epoch(2)
         for epoch, name in enumerate(network.validators, 3):
             file = f"rotate-{epoch}"
