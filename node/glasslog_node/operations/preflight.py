@@ -145,7 +145,7 @@ def _check_rules(path: Path, config: NodeConfig, epoch: Epoch) -> str:
     if not Rules.of(version).any_statement:
         risks.append("some valid in-toto statements are refused")
     propose = format_command("network", "change", "propose", "-o", "rules.change", node=path)
-    step = f"adopt version {NEWEST.version} by the upgrade runbook, beginning with {propose}"
+    step = f"follow the runbook 'Adopt the newest rules', beginning with {propose}"
     return refuse("RULES-02", f"the log has rules version {version}, under which {', and '.join(risks)}", step)
 
 
