@@ -24,7 +24,8 @@ from support.paths import ROOT
 
 SPELLERS = {"format_command": (), "format_node_command": ("--node",)}
 SOME = "SOMETHING"  # what only the running program knows
-NAMED = re.compile(r"(?<!a )(`?)glasslog ([a-z][^,;:`()]*)")
+# "glasslog audit report" is the title of a document.
+NAMED = re.compile(r"(?<!a )(`?)glasslog (?!audit report)([a-z][^,;:`()]*)")
 
 
 ROOT_ENTRY = build_tree()

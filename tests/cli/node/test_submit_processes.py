@@ -18,8 +18,7 @@ from glasslog_lab.client import Client, ClientError
 from glasslog_node.config import load_config
 from glasslog_store import Store
 from support.command_line import run_cli
-from support.older_rules import set_founding_rules
-from support.single_operator import init_log
+from support.single_operator import OwnLog, init_log
 from support.web_server import PAGE, Reply, run_server
 from surface.stored import COMMITS, move_ports, unpack_sample
 
@@ -196,9 +195,9 @@ def test_a_spool_of_0_6_0_continues_with_nothing_lost_or_doubled(tmp_path):
 
 
 def test_the_preview_follows_the_newest_rules_and_an_older_log_names_the_step_that_adopts_them(node, tmp_path):
-    older = init_log(tmp_path)
-    set_founding_rules([older.config], {older.name: older.governance}, 1)
-    (spool := tmp_path / "spool").mkdir()
+    move_ports(unpack_sample(COMMITS["0.6.0"], "spool", tmp_path))
+    older = OwnLog(tmp_path, "log")  # under rules version 1
+    (spool := tmp_path / "new-spool").mkdir()
     (spool / "unnamed.json").write_text(make_lines("urn:model", 1, "uri")[0])
     for source in (spool / "unnamed.json", spool):
         node.send(source, "--dry-run")

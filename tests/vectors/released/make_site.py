@@ -30,19 +30,9 @@ def main(release: Path, target: Path) -> None:
         with tarfile.open(FIRST_RELEASE) as archive:
             extract_archive(archive, folder)
         (folder / "copies").write_text(COPIES)
-        export = [
-            "log",
-            "mirror",
-            "export",
-            "site",
-            "--log",
-            "replica",
-            "--policy",
-            "network/policy",
-            "--copies",
-            "copies",
-        ]
-        subprocess.run([sys.executable, "-m", "glasslog_node", *export], cwd=folder, env=environment, check=True)
+        export = "log mirror export site --log replica --policy network/policy --copies copies"
+        command = [sys.executable, "-m", "glasslog_cli", *export.split()]
+        subprocess.run(command, cwd=folder, env=environment, check=True)
         with tarfile.open(target / "site.tar.xz", "w:xz", preset=9) as archive:
             for stored in ("site", "copies"):
                 archive.add(folder / stored, stored, filter=_remove_owner)
