@@ -595,7 +595,7 @@ class Runtime:
         """Log that the consensus replica has halted. The node keeps serving reads but no longer votes."""
         self.halt = halt
         self._log.critical(
-            "halted", code=halt.code, fact=halt.fact, next=format_command("audit", self.store.environment.path)
+            "halted", code=halt.code, fact=halt.fact, next=format_command("audit", log=self.store.environment.path)
         )
 
     def closed(self, statement: ClosingStatement) -> None:

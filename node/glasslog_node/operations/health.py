@@ -313,7 +313,7 @@ class HealthMonitor:
     def _causes(self, folder: Path) -> Iterator[Cause]:
         halt, failure = self._replica.halted, self._runtime.store.failure
         if halt is not None:
-            step = f"contact the other institutes, keep the store, and audit it: {format_command('audit', folder)}"
+            step = f"contact the other institutes, keep the store, and audit it: {format_command('audit', log=folder)}"
             yield Cause(halt.code, halt.fact, step, State.HALTED)
         if failure is not None:
             yield Cause(failure.code, failure.fact, failure.next_step, State.FAILED)

@@ -263,7 +263,8 @@ def _read_archive(archive: Archive, data: Path) -> str:
     fact = f"{archive.folder} has all {tiles} tiles of the leaves below {archive.size}"
     if read == tiles:
         return f"{fact}, and they match the store's hashes"
-    return f"{fact}. The first {read} match the store's hashes; to verify the rest, run {format_command('audit', data)}"
+    audit = format_command("audit", log=data)
+    return f"{fact}. The first {read} match the store's hashes; to verify the rest, run {audit}"
 
 
 def _check_clock(status: Mapping[str, Any] | None) -> str:

@@ -177,5 +177,5 @@ class RawSearch:
     def _suggest_copy(self) -> str:
         if self._label.startswith(UNIX_PREFIX):
             return "give the node's data folder as the log"
-        copy = format_command("log", "mirror", "sync", self._label, "log-copy", site=True, policy=self._policy)
+        copy = format_command("log", "mirror", "sync", "log-copy", log=self._label, site=True, policy=self._policy)
         return f"download the log with `{copy}` and give log-copy as the log"
