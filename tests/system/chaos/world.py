@@ -43,18 +43,13 @@ def faketime() -> Path | None:
 class MixedFleet(Fleet):
     """Runs each node from a copy of the sources and with a clock of its own. Nothing edited meanwhile is run."""
 
-    def __init__(self, testnet: Testnet, sources: Path, sources_of: Mapping[str, Path] | None = None) -> None:
+    def __init__(self, testnet: Testnet, sources: Path) -> None:
         super().__init__(testnet)
         self.sources = sources
-        self._sources_of = sources_of or {}
 
     async def start(self, node: Node) -> trio.Process:
         command = [*self.inside(node), sys.executable, "-m", "glasslog_cli", "node", "run", "--with-parent"]
-        sources = self._sources_of.get(node.name, self.sources)
-        if not (sources / "node" / "glasslog_node" / "api" / "access.py").exists():  # a release that rejects these keys
-            lines = node.config_path.read_text().splitlines(keepends=True)
-            node.config_path.write_text("".join(x for x in lines if not x.startswith(("token_scopes", "admin_bind"))))
-        environment = {**os.environ, "PYTHONUNBUFFERED": "1", "PYTHONPATH": _python_path(sources)}
+        environment = {**os.environ, "PYTHONUNBUFFERED": "1", "PYTHONPATH": _python_path(self.sources)}
         library = faketime()
         if library is not None and (node.folder / CLOCK_FILE).exists():
             environment |= {
