@@ -75,7 +75,7 @@ def test_functions_are_silent_and_return_what_the_commands_print(capfd: pytest.C
     assert (bool(audited), audited.claims, audited.next_step) == (True, "consistent", None)
     printed = json.loads(run_command(f"model assess {TUNED} --log replica --policy policy --json")[1])
     assert json.loads(json.dumps(assessed.to_dict())) == printed
-    printed = json.loads(run_command("audit replica --policy policy --json")[1])
+    printed = json.loads(run_command("audit --log replica --policy policy --json")[1])
     assert json.loads(json.dumps(audited.to_dict())) | {"seconds": 0} == printed | {"seconds": 0}
 
 
@@ -128,7 +128,7 @@ def test_reference_by_log_index_falls_back_to_the_default_log(monkeypatch: pytes
 
 
 @pytest.mark.parametrize(
-    "command", ["audit", *(f"{name} {TUNED} --log" for name in ("model assess", "log search", "model lineage"))]
+    "command", ["audit --log", *(f"{name} {TUNED} --log" for name in ("model assess", "log search", "model lineage"))]
 )
 def test_command_names_its_trust_policy(command: str) -> None:
     assert "Trust policy: policy (from the command line" in run_command(f"{command} replica --policy policy")[1]

@@ -180,8 +180,8 @@ def test_commands_take_hub_locations(hub: Hub) -> None:
     assert model["statement"]["subject"][0] == {"name": "base", "digest": {TENSORS: BASE_ROOT}}
     difference = run_json("diff hf://lab/base tuned", status=1)
     assert (difference["values"], len(difference["near"])) == (["b.weight"], 1)
-    assert run_json("prove-tensor hf://lab/base b.weight")["root"] == BASE_ROOT
-    assert run_json(f"verify-tensor tensor.proof --root {BASE_ROOT} --content hf://lab/base")["contentChecked"]
+    assert run_json("model prove hf://lab/base b.weight")["root"] == BASE_ROOT
+    assert run_json(f"verify tensor.proof --root {BASE_ROOT} --content hf://lab/base")["contentChecked"]
     (data,) = run_json("attest dataset hf://datasets/lab/sums --source other")["statements"]
     local = attest_dataset("data", source="other", secret="sums.records.secret")
     assert data["statement"]["subject"] == [{"name": "sums", "digest": {RECORDS: local.records_root}}]

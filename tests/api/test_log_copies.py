@@ -85,7 +85,7 @@ def test_a_withdrawn_pin_is_replaced_only_by_a_witnessed_one(log, is_withdrawal_
 def test_a_synced_mirror_has_the_unwitnessed_entries_and_renewed_cosignatures(log):
     pin = log.pin(LAB, "model")
     log.witness()
-    syncing = ("log", "mirror", "sync", "site", "copy", "--policy", "witnessed")
+    syncing = ("log", "mirror", "sync", "--log", "site", "copy", "--policy", "witnessed")
     assert run_cli(*syncing).returncode == 0
     renewed = cosign(log.world.note, a=2**32, b=2**32).format()
     Path("site/witnessed/checkpoint").write_bytes(renewed)

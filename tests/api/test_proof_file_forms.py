@@ -162,7 +162,7 @@ def test_a_mirror_whose_line_ends_git_converted_has_a_cure_that_works(scene):
     for command in (
         ["verify", "model", "--publisher", LAB, "--log", "clone"],
         ["audit", "--log", "clone"],
-        ["log", "mirror", "sync", "site", "clone"],
+        ["log", "mirror", "sync", "--log", "site", "clone"],
     ):
         done = run_cli(*command, "--policy", scene.policy)
         assert done.returncode == 2, command

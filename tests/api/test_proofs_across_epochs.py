@@ -34,7 +34,9 @@ def log(tmp_path):
 def update(log, policy, *options):
     """Return a new file with the updated policy, and what the command printed."""
     output = policy.with_name(f"{policy.name}-updated")
-    outcome = run_cli("log", "policy", "update", policy, log.mirror(), "-o", output, "--json", *options)
+    outcome = run_cli(
+        "log", "policy", "update", "--policy", policy, "--log", log.mirror(), "-o", output, "--json", *options
+    )
     assert outcome.returncode == 0, outcome.stderr
     return output, outcome.json
 

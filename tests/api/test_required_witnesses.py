@@ -77,7 +77,10 @@ def test_witnesses_are_required_across_a_change_of_validators(log):
     new = log.release(2)
     assert verify(old, log.required, "--log", log.serve(before))[0] == 0
     updated, mirror = log.top / "updated", log.serve(cosign(log.world.note))
-    assert run_cli("log", "policy", "update", log.required, log.mirror(), "-o", updated).returncode == 0
+    assert (
+        run_cli("log", "policy", "update", "--policy", log.required, "--log", log.mirror(), "-o", updated).returncode
+        == 0
+    )
     for model, policy in ((old, updated), (new, log.required)):
         assert verify(model, policy)[:2] == (2, ["not-witnessed"])
         log.witness_proof(model)
@@ -99,7 +102,9 @@ def test_readers_of_the_log_stop_at_the_witnessed_checkpoint(log, later):
     listed = run_cli("log", "list", "--log", mirror, "--policy", log.required, "--json")
     assert (listed.returncode, "model-1" in listed.stdout, "model-2" in listed.stdout) == (0, True, False)
     copy = log.top / "copy"
-    assert run_cli("log", "mirror", "sync", mirror, copy, "--policy", log.required, "--json").json["size"] > size
+    assert (
+        run_cli("log", "mirror", "sync", "--log", mirror, copy, "--policy", log.required, "--json").json["size"] > size
+    )
     assert glasslog.audit(copy, policy=log.required).size == size
     assert glasslog.audit(copy, policy=log.required).verdict == "intact"
     assert "model-2" not in log.monitor(mirror).stdout
@@ -174,15 +179,15 @@ def test_a_single_bundle_is_verified_only_in_the_witnessed_part_of_a_log(log):
 
 
 READERS = {
-    "audit": "LOG",
+    "audit": "--log LOG",
     "attest export": "spdx INDEX --log LOG",
     "attest withdrawal": "--target INDEX --reason error --since 2027-01-01 --log LOG",
     "log compare": "LOG BUNDLE",
     "log list": "--log LOG",
     "log mirror check": "--log LOG",
     "log mirror export": "new --log LOG --site",
-    "log mirror sync": "LOG new",
-    "log policy receipt-keys": "LOG",
+    "log mirror sync": "new --log LOG",
+    "log policy receipt-keys": "--log LOG",
     "log policy show": "",
     "log report": "--log LOG --question Why? --policy-source mail -o report.html --bundle report.zip",
     "log search": f"sha256:{'ab' * 32} --log LOG",
@@ -261,7 +266,7 @@ def test_a_witness_that_lags_after_a_rotation_is_named_and_hides_no_withdrawal(l
     log.world.change(renew=NAMES)
     log.attest(LAB, withdraw(log.latest))
     updated, mirror = log.top / "updated", log.serve(before)
-    assert run_cli("log", "policy", "update", log.required, mirror, "-o", updated).returncode == 0
+    assert run_cli("log", "policy", "update", "--policy", log.required, "--log", mirror, "-o", updated).returncode == 0
     for policy in (log.required, updated):
         assert verify(withdrawn, policy, "--log", mirror)[:2] == (1, ["withdrawn"])
     assert verify(kept, updated, "--log", mirror)[:2] == (2, ["WITNESS-11"])

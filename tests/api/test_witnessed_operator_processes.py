@@ -61,7 +61,7 @@ def test_an_operator_that_forks_its_log_is_caught_by_readers_who_require_the_wit
         log.run(*publishing(log, "common"))
         shutil.copytree(log.folder, log.top / "snapshot", ignore=shutil.ignore_patterns("*.sock*", "*socket"))
         log.run(*publishing(log, "honest"))
-        log.run("log", "mirror", "sync", log.folder / "data", "public", "--policy", "witnessed")
+        log.run("log", "mirror", "sync", "--log", log.folder / "data", "public", "--policy", "witnessed")
         assert judge(log, "honest", 0, "--offline") == judge(log, "honest", 0, "--log", "public") == []
 
         # The operator goes back to its snapshot, and gives one reader a release that the public never sees.
@@ -71,7 +71,7 @@ def test_an_operator_that_forks_its_log_is_caught_by_readers_who_require_the_wit
         assert "WITNESS-05 the attestations are in the log but not witnessed: the witness partner" in refusal
         assert not (log.top / "secret" / "glasslog.proof").exists()
     log.run(*publishing(log, "secret", log.policy))
-    log.run("log", "mirror", "sync", log.folder / "data", "private", "--policy", log.policy)
+    log.run("log", "mirror", "sync", "--log", log.folder / "data", "private", "--policy", log.policy)
     assert judge(log, "secret", 2, "--log", "private", policy=log.policy) == ["LIGHT-06"], "it saw the other branch"
     shutil.rmtree(Path(os.environ["XDG_STATE_HOME"], "glasslog"))
     assert judge(log, "secret", 0, "--log", "private", policy=log.policy) == []
@@ -80,7 +80,7 @@ def test_an_operator_that_forks_its_log_is_caught_by_readers_who_require_the_wit
     # Serving the other branch's cosignature proves the fork.
     shutil.copy(log.top / "public/witnessed/checkpoint", log.top / "private/witnessed/checkpoint")
     assert judge(log, "secret", 2, "--log", "private") == ["WITNESS-05"]
-    audited = log.run_json("audit", "private", "--policy", "witnessed", status=1)
+    audited = log.run_json("audit", "--log", "private", "--policy", "witnessed", status=1)
     assert [culprit["name"] for culprit in audited["culprits"]] == [OPERATOR]
     watching = ("--policy", "witnessed", "--state", "monitor", "--me", OPERATOR, "--once")
     assert "shows a fork" in log.run("monitor", "--log", "private", *watching, status=1)
@@ -100,7 +100,7 @@ def test_commands_get_cosignatures_without_a_feeder_and_finish_after_an_outage(l
     with run_witness(log):
         log.run(*withdrawing)
     assert judge(log, "first", 1, "--log", log.folder / "data") == ["withdrawn"]
-    assert log.run_json("audit", log.folder / "data", "--policy", "witnessed")["verdict"] == "intact"
+    assert log.run_json("audit", "--log", log.folder / "data", "--policy", "witnessed")["verdict"] == "intact"
 
 
 def test_a_log_that_is_created_again_under_its_name_is_another_log(tmp_path):

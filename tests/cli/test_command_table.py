@@ -18,13 +18,13 @@ from support.waiting import PATIENCE
 STATED_ELSEWHERE = {
     "search-index": "a validator states the index that it made",
     "pin": "glasslog pin writes it",
-    "disclosure": "glasslog disclose writes it",
-    "receipt-key": "glasslog node receipt-key writes it",
-    "import-record": "glasslog import writes it",
+    "disclosure": "glasslog vault disclose writes it",
+    "receipt-key": "glasslog node keys receipt writes it",
+    "import-record": "glasslog attest import writes it",
     "validator-rules": "each validator says it by itself",
-    "coins-plan": "glasslog coins new writes these three",
-    "coins": "glasslog coins new",
-    "coins-secret": "glasslog coins new",
+    "coins-plan": "glasslog watermark init writes these three",
+    "coins": "glasslog watermark init",
+    "coins-secret": "glasslog watermark init",
     "weight-watermark-plan": "glasslog watermark copy writes these three",
     "weight-watermark": "glasslog watermark copy",
     "weight-watermark-delivery": "glasslog watermark copy",
@@ -109,19 +109,19 @@ def test_verify_pays_for_no_lab(tmp_path: Path) -> None:
         ("attest", "release"),
         ("attest", "release", "--subject", "a=sha256:" + "00" * 32),
         ("attest", "rights", "--facts", "absent"),
-        ("diff", "absent", "absent"),
-        ("prove-tensor", "absent", "w"),
-        ("verify-tensor", "absent", "--root", "00" * 32),
-        ("prove-record", "absent", "--value", "x"),
-        ("verify-record", "absent", "--root", "00" * 32, "--value", "x"),
-        ("journal", "absent"),
-        ("import", "absent"),
-        ("export", "cyclonedx", "absent"),
+        ("model", "diff", "absent", "absent"),
+        ("model", "prove", "absent", "w"),
+        ("verify", "absent", "--root", "00" * 32),
+        ("dataset", "prove", "absent", "--value", "x"),
+        ("verify", "absent", "--root", "00" * 32, "--value", "x"),
+        ("verify", "absent.journal"),
+        ("attest", "import", "absent"),
+        ("attest", "export", "cyclonedx", "absent"),
         ("vault", "list", "absent"),
-        ("seal", "absent", "--vault", "absent"),
-        ("open", "absent", "--key", "absent"),
-        ("evidence", "verify", "absent"),
-        ("submit", "absent", "--url", "http://127.0.0.1:1"),
+        ("vault", "seal", "absent", "--vault", "absent"),
+        ("vault", "decrypt", "absent", "--key", "absent"),
+        ("vault", "originals", "verify", "absent"),
+        ("log", "submit", "absent", "--node", "http://127.0.0.1:1"),
     ],
     ids=" ".join,
 )
@@ -130,6 +130,7 @@ def test_a_refusal_is_one_line_and_status_2_and_leaves_nothing(tmp_path: Path, a
     assert (done.returncode, done.stdout) == (2, ""), done.stderr
     lines = done.stderr.strip().splitlines()
     assert "Traceback" not in done.stderr
+    assert "No such" not in done.stderr
     assert len(lines) == 1 or "Usage:" in done.stderr, done.stderr
     assert " Next: " in done.stderr or "Usage:" in done.stderr
     assert list(tmp_path.iterdir()) == []

@@ -108,7 +108,7 @@ def stored_file() -> Path:
 
 # --- the command table ----------------------------------------------------------------------------
 
-FLAGS = {"--node", "--config", "--url", "--token-file", "--log", "--in", "--from", "--policy"}
+FLAGS = {"--node", "--config", "--token-file", "--log", "--from", "--policy"}
 ARGUMENT_HELP = re.compile(r"\b(replicas?|mirror's|a log|tiles|policy)\b", re.IGNORECASE)
 
 

@@ -77,7 +77,7 @@ def test_a_wrong_parent_is_refused_and_can_be_withdrawn_if_it_is_submitted_anywa
         client.submit([run], wait=True)
     assert warning.startswith("warning: parent-mismatch (critical): ")
     assert ("abababab" in warning, "as of log size" in warning) == (True, True)
-    audit = f"audit {config.parent}/data --policy {config.parents[1]}/policy"
+    audit = f"audit --log {config.parent}/data --policy {config.parents[1]}/policy"
     assert "fail   parent-mismatch" in cli(audit)[0]
     assert cli(warning.partition("to withdraw it: glasslog ")[2] + " --wait")[1] == []
     assert "fail   parent-mismatch" not in cli(audit)[0]

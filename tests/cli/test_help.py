@@ -17,7 +17,6 @@ from glasslog_cli.command_table import build_tree
 from glasslog_cli.completion import list_candidates
 from glasslog_cli.help_format import list_spellings, read_examples
 from glasslog_cli.help_topics import VARIABLES
-from glasslog_trials.bench.synthetic_log import make_replica
 from support.command_line import run_command
 from support.paths import ROOT
 from support.waiting import PATIENCE
@@ -40,8 +39,6 @@ def test_every_help_fits_and_begins_with_an_example() -> None:
         assert shown.split("\n\n")[1].startswith("Examples:\n  # "), entry.name
         assert [line for line in shown.splitlines() if len(line) > 100] == []
         assert re.findall(r"<\w+[>\[. ]|\x1b|\bNone\b|``", shown) == [], entry.name
-        old = set(re.findall(r"--(?:config|url|in|show-public)(?![\w-])", shown))
-        assert old <= ({"--config"} if entry.name.startswith("log witness") else set()), entry.name
 
 
 def test_every_command_has_one_or_two_examples_of_itself_in_the_current_spelling() -> None:
@@ -130,28 +127,11 @@ def test_typo_gets_a_suggestion(typed: str, suggested: str) -> None:
     assert (status, f"Did you mean {suggested}" in error) == (2, True), error
 
 
-def test_old_and_new_options_give_the_same_result(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    make_replica(tmp_path, 10)
-    monkeypatch.chdir(tmp_path)
-    for old, new in (
-        ("trust show policy", "log policy show --policy policy"),
-        ("list --in replica --policy policy", "log list --log replica --policy policy"),
-        ("trust update policy replica -o next", "log policy update --policy policy replica -o next"),
-        ("trust update policy replica -o next", "log policy update policy --log replica -o next"),
-    ):
-        assert run_command(f"{old} --json") == run_command(f"{new} --json")
-        assert run_command(new)[0] == 0
-    assert run_command("audit --log replica --policy policy")[0] == 0
-    for old, node in (("--url", "unix:none"), ("--config", "none.toml")):
-        assert run_command(f"status {old} {node}") == run_command(f"node status --node {node}")
-
-
 @pytest.mark.parametrize(
     ("line", "message"),
     [
         ("audit", "Missing option '--log'"),
         ("audit one --log other", "unexpected extra argument"),
-        ("node status --node unix:a --url unix:b", "given twice"),
         ("node backup copy --node unix:a", "its configuration file, not an address"),
     ],
 )

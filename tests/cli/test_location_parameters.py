@@ -123,7 +123,7 @@ def test_commands_give_the_same_output_from_every_location(stored: dict[str, str
         "attest import model.sig --key key.pub --folder {model}",
         f"dataset overlap count {{data}} --index {index} --json",
         "dataset prove data.records {data}/rows.jsonl --as json --json",
-        "verify-record record.proof {data}/rows.jsonl --as json --statement data.json --json",
+        "verify record.proof {data}/rows.jsonl --as json --statement data.json --json",
     ):
         assert output(command.format(**stored)) == output(command.format(model="model", data="data"))
     [subject] = json.loads(output(f"{evaluation} --subject {stored['model']}"))["subject"]

@@ -22,11 +22,10 @@ COMMANDS = """
     attest model absent.safetensors
     attest rights --facts absent.toml
     attest run absent
-    audit absent --policy policy
-    audit log --policy absent
+    audit --log absent --policy policy
+    audit --log log --policy absent
     dataset prove absent --value 1
     demo --model absent.safetensors
-    journal absent
     log compare absent log --policy policy
     log compare log copy --policy absent
     log list --log absent --policy policy
@@ -61,9 +60,8 @@ COMMANDS = """
     vault reveal {digest} --vault absent
     vault seal absent.json --vault vault
     verify absent --policy policy
-    verify-record absent --root {digest} --value 1
-    verify-step absent --steps-root {digest}
-    verify-tensor absent --root {digest}
+    verify absent --root {digest} --value 1
+    verify absent --root {digest}
 """
 
 

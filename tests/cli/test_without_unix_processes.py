@@ -87,7 +87,7 @@ def test_auditors_commands_work(place: Path) -> None:
     tuned = root("tuned").hex()
     commands: dict[str, list[str]] = {
         "verify": ["verify", "bundle", "--policy", "policy"],
-        "audit": ["audit", "replica", "--policy", "policy", "--against", "log"],
+        "audit": ["audit", "--log", "replica", "--policy", "policy", "--against", "log"],
         "find": ["log", "search", tuned, *there, "--proofs", "proofs"],
         "list": ["log", "list", "--log", "replica", "--policy", "policy"],
         "lineage": ["model", "lineage", tuned, *there, "--format", "svg"],
@@ -95,7 +95,7 @@ def test_auditors_commands_work(place: Path) -> None:
         "compare": ["log", "compare", "replica", "log", "--policy", "policy"],
         "trust": ["log", "policy", "show", "--policy", "policy"],
         "mirror export": ["log", "mirror", "export", "copy", "--log", "replica", "--policy", "policy"],
-        "mirror sync": ["log", "mirror", "sync", "log", "copy", "--policy", "policy"],
+        "mirror sync": ["log", "mirror", "sync", "--log", "log", "copy", "--policy", "policy"],
         "prove": ["log", "prove", str(len(Story().grow().genesis)), "--log", "replica", "-o", "again"],
         "light client": ["python", LIGHT],
         "report": [
@@ -112,8 +112,8 @@ def test_auditors_commands_work(place: Path) -> None:
             "-o",
             "r.html",
         ],
-        "verify-record": ["verify-record", "record.proof", "--value", "two", "--statement", "set.json"],
-        "verify-record of a file": ["verify-record", "record.proof", "two.txt", "--statement", "set.json"],
+        "verify a record": ["verify", "record.proof", "--value", "two", "--statement", "set.json"],
+        "verify a record of a file": ["verify", "record.proof", "two.txt", "--statement", "set.json"],
         "every --help": ["python", "from surface.commands import describe_commands; assert describe_commands()"],
     }
     ends = dict(zip(commands, run_there(place, list(commands.values())), strict=True))

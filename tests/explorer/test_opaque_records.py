@@ -154,7 +154,7 @@ def test_exclusion_of_one_record_is_refused_and_undecided_if_forced(opaque: dict
     status, said = command("dataset", "prove", dataset.index, "--value", TEXT, "-o", proof)
     assert (status, said[:7]) == (2, "DATA-33")
     assert command("dataset", "prove", dataset.index, "--value", TEXT, "-o", proof, "--any-form")[0] == 0
-    status, said = command("verify-record", proof, "--value", TEXT, "--statement", statement, "--json")
+    status, said = command("verify", proof, "--value", TEXT, "--statement", statement, "--json")
     assert (status, json.loads(said)["verdict"]) == (3, "undecided")
 
 

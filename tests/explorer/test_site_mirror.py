@@ -116,7 +116,7 @@ def test_policy_that_is_trusted_stays_and_the_check_says_that_it_is_old(tmp_path
     site = mirror(world, tmp_path)
     world.change(renew=["institute-2.example"])
     write_mirror(world, tmp_path / "source")
-    status, said = glasslog("log", "mirror", "sync", tmp_path / "source", site, "--policy", site / "policy")
+    status, said = glasslog("log", "mirror", "sync", "--log", tmp_path / "source", site, "--policy", site / "policy")
     assert (status, "is your own" in said) == (0, True)
     assert (site / "policy").read_bytes() == world.policies[1].format()
     assert check(site) == (2, ["SITE-04 policy is for epoch 1, but the log is in epoch 2"])
@@ -129,12 +129,12 @@ def test_users_own_files_are_left_alone(tmp_path: Path) -> None:
     site.mkdir()
     (site / "policy").write_bytes(own)
     (site / "index.html").write_text("<h1>Our mirror</h1>")
-    status, said = glasslog("log", "mirror", "sync", source, site, "--site")
+    status, said = glasslog("log", "mirror", "sync", "--log", source, site, "--site")
     assert (status, said[:7], (site / "checkpoint").exists()) == (2, "SITE-02", False)
-    assert glasslog("log", "mirror", "sync", source, site)[0] == 0
+    assert glasslog("log", "mirror", "sync", "--log", source, site)[0] == 0
     assert (site / "index.html").read_text() == "<h1>Our mirror</h1>"
     (site / "index.html").unlink()
-    status, said = glasslog("log", "mirror", "sync", source, site, "--site", "--json")
+    status, said = glasslog("log", "mirror", "sync", "--log", source, site, "--site", "--json")
     assert (status, json.loads(said)["site"]["own_policy"], (site / "policy").read_bytes()) == (0, True, own)
     assert check(site) == (0, [])
 
@@ -161,7 +161,7 @@ def test_no_index_is_made_of_a_bundle_that_was_damaged_on_the_disk(made: Path, s
     shutil.rmtree(site / "index")
     bundle = site / "tile/entries/005"
     bundle.write_bytes(flip(bundle.read_bytes(), 100))
-    for words in (("sync", made, site), ("check", site)):
+    for words in (("sync", site, "--log", made), ("check", "--log", site)):
         status, said = glasslog("log", "mirror", *words)
         assert (status, "MIRROR-01 tile/entries/005 has entries" in said) == (1, True)
     assert not (site / "index/head").exists()
@@ -239,7 +239,7 @@ def test_validator_that_stated_a_false_index_is_named(site: Path, tmp_path: Path
     at = len(world.leaves)
     (liar,) = state(world, range(3, 4), indexed=IndexState(4096, bytes(32)))
     write_mirror(world, tmp_path / "source")
-    status, said = glasslog("log", "mirror", "sync", tmp_path / "source", site)
+    status, said = glasslog("log", "mirror", "sync", "--log", tmp_path / "source", site)
     assert (status, f"SITE-05      {liar} attested a different index" in said) == (0, True)
     assert "by institute-0.example, institute-1.example\n" in said
     status, said = glasslog("log", "mirror", "check", "--log", site)
@@ -254,7 +254,7 @@ def test_false_index_is_only_a_note_once_its_validator_has_stated_the_right_one(
     (validator,) = state(world, range(3, 4), indexed=IndexState(4096, bytes(32)))
     state(world, range(3, 4), page_of(world))
     write_mirror(world, tmp_path / "source")
-    assert glasslog("log", "mirror", "sync", tmp_path / "source", site)[0] == 0
+    assert glasslog("log", "mirror", "sync", "--log", tmp_path / "source", site)[0] == 0
     status, said = glasslog("log", "mirror", "check", "--log", site)
     assert (status, "SITE-05" in said) == (0, False)
     assert f"note         {validator} attested a wrong search index in entry {at}, and a correct one later\n" in said

@@ -121,8 +121,8 @@ def test_best_checkpoint_of_mid_run(trained: Trained, tmp_path: Path) -> None:
     assert "after step 2 of 4" in line
     assert said.recorded[0].step == 2
     assert invoke("attest", "run", trained.journal, "-o", tmp_path / "run.jsonl").exit_code == 0
-    words = ("--statement", tmp_path / "run.jsonl", "--model", tmp_path / "best")
-    done = invoke("verify-step", tmp_path / "proof", *words)
+    words = ("--statement", tmp_path / "run.jsonl", "--content", tmp_path / "best")
+    done = invoke("verify", tmp_path / "proof", *words)
     assert done.exit_code == 0, (done.output, done.exception)
 
 

@@ -91,13 +91,13 @@ def test_a_checkpoint_of_mid_run_is_found_and_proved(tmp_path: Path) -> None:
 
     stated = tmp_path / "run.jsonl"
     assert glasslog("attest", "run", tmp_path / "run.journal", "-o", stated).exit_code == 0
-    done = glasslog("verify-step", proof, "--statement", stated, "--model", kept)
+    done = glasslog("verify", proof, "--statement", stated, "--content", kept)
     assert done.exit_code == 0, done.output
     assert "recorded step 5: record 2 of 3 of its segment" in done.stdout
     other = save(tmp_path / "other.safetensors", state(4))
-    refused = glasslog("verify-step", proof, "--statement", stated, "--model", other)
+    refused = glasslog("verify", proof, "--statement", stated, "--content", other)
     assert str(refused.exception).startswith("STEP-14")
-    refused = glasslog("verify-step", proof, "--steps-root", "00" * 32)
+    refused = glasslog("verify", proof, "--root", "00" * 32)
     assert str(refused.exception).startswith("PROOF-")
 
 

@@ -106,7 +106,7 @@ def shows_every_line(node: testnets.TestnetNode, keys: list[str]) -> bool:
 def sync_and_judge(network: testnets.Testnet, node: testnets.TestnetNode, folder: Path, keys: list[str]) -> list[bool]:
     """Mirror one node's log; return which log keys, each alone, find their line there."""
     address = f"http://{node.config.http.bind}"
-    done = run_cli("log", "mirror", "sync", address, folder, "--policy", network.policy_path)
+    done = run_cli("log", "mirror", "sync", "--log", address, folder, "--policy", network.policy_path)
     assert done.returncode == 0, done.stderr
     note = (folder / "checkpoint").read_bytes()
     return [holds(key, note) for key in keys]

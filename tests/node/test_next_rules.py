@@ -49,6 +49,6 @@ async def test_network_takes_any_in_toto_statement_after_a_change_of_its_rules(t
             await author.wait(sent.submission, Stage.PUBLISHED)
         headers = [decode_header_leaf(leaf)[0] for leaf in leaves(nodes[name]) if leaf.startswith(HEADER_START)]
     assert [header.epoch for header in headers] == [None, 2]
-    command = f"audit {testnet.validators[0].config.data} --policy {testnet.folder}/policy --json"
+    command = f"audit --log {testnet.validators[0].config.data} --policy {testnet.folder}/policy --json"
     status, printed, said = await trio.to_thread.run_sync(run_command, command)
     assert (status, json.loads(printed)["verdict"]) == (0, "intact"), said

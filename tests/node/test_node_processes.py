@@ -124,15 +124,8 @@ def test_ready_tells_the_truth_over_the_life_of_a_network(tmp_path: Path) -> Non
             with trio.fail_after(PATIENCE):
                 while not has_settled(made):
                     await trio.sleep(0.2)
-                withdraw = [*COMMAND, "node", "withdraw-rules", "--node", str(fourth.config_path)]
-                done = await trio.run_process(withdraw, capture_stdout=True)
-                assert b"Next: stop the node" in done.stdout
-                await fleet.kill(fourth.name)
-                await fleet.start(fourth)
-                while declared(first)[fourth.name] < 2:
-                    await trio.sleep(0.2)
             await trio.sleep(3)  # time enough for whoever would say it again
 
     trio.run(test)
     once = {node.name: 1 for node in made.validators}
-    assert declared(first) == once | {fourth.name: 2}, "once, whatever was killed or lost, and again once withdrawn"
+    assert declared(first) == once, "once, whatever was killed or lost"

@@ -30,7 +30,7 @@ def show(text: str) -> None:
 
 
 def judge(*arguments: object) -> tuple[int, dict[str, Any]]:
-    result = run_cli("audit", *arguments, "--json")
+    result = run_cli("audit", "--log", *arguments, "--json")
     assert len(result.stdout.splitlines()) == 1, result.stderr
     return result.returncode, json.loads(result.stdout)
 
@@ -75,8 +75,10 @@ def test_audit_detects_two_quorum_checkpoints_and_names_the_culprits(network: Ne
     """f = 1 of n = 4 is exceeded: two keys signed both. Each replica alone is intact; together they are not."""
     for replica in (network.first, network.second):
         assert judge(replica, "--policy", network.policy)[0] == 0
-    result = run_cli("audit", network.first, "--policy", network.policy, "--against", network.second)
-    show(f"\n$ glasslog audit paris --policy policy --against lyon   (status {result.returncode})\n{result.stdout}")
+    result = run_cli("audit", "--log", network.first, "--policy", network.policy, "--against", network.second)
+    show(
+        f"\n$ glasslog audit --log paris --policy policy --against lyon   (status {result.returncode})\n{result.stdout}"
+    )
     assert result.returncode == 1, result.stderr
     lines = result.stdout.splitlines()
     assert lines[0].startswith("BROKEN")
@@ -200,7 +202,7 @@ def test_replica_and_its_later_self_are_intact(tmp_path: Path) -> None:
 
 def test_larger_note_alone_is_undecided_and_says_so(network: Network) -> None:
     path = network.write("larger.note", network.other.note or b"")
-    result = run_cli("audit", network.first, "--policy", network.policy, "--against", path)
+    result = run_cli("audit", "--log", network.first, "--policy", network.policy, "--against", path)
     assert result.returncode == 3
     assert result.stdout.startswith("UNDETERMINED: a comparison could not rule out a split view")
     assert "undecided: no given copy has the log" in result.stdout
@@ -239,7 +241,7 @@ def test_audit_since_an_earlier_note_says_what_is_new(network: Network) -> None:
     assert status == 0
     assert value["since"] == {"size": len(earlier.leaves), "heights": 2, "entries": {"lab-1.example": 84}}
     assert [one["relation"] for one in value["comparisons"]] == ["prefix"]
-    text = run_cli("audit", network.first, "--policy", network.policy, "--since", old).stdout
+    text = run_cli("audit", "--log", network.first, "--policy", network.policy, "--since", old).stdout
     assert f"  since        size {len(earlier.leaves)}: 2 heights, 84 of lab-1.example" in text
 
 

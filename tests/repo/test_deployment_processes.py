@@ -129,7 +129,7 @@ def test_third_party_audits_and_verifies_through_the_proxy(network: Network, tmp
     trust = {"SSL_CERT_FILE": str(tmp_path / "fullchain.pem")}
     verified = run_process("verify", files, "--publisher", node.name, "--policy", policy, "--log", url, env=trust)
     assert (verified.returncode, verified.stdout[:13]) == (0, "VERIFIED: a@1"), verified
-    audited = run_process("audit", url, "--policy", policy, env=trust)
+    audited = run_process("audit", "--log", url, "--policy", policy, env=trust)
     assert audited.returncode == 0, audited
     context = ssl.create_default_context(cafile=trust["SSL_CERT_FILE"])
     assert {get_status(url + path, verify=context) for path in ("/v1/status", "/metrics", "/v1/epoch")} == {404}

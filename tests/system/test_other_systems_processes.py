@@ -142,11 +142,11 @@ def test_model_on_the_hub_is_pinned_and_verified(scene, download):
 
 
 def test_log_is_audited_over_http_and_as_a_mirror(scene):
-    assert scene.system.run("audit", scene.log, "--state", "audit-state").stdout.startswith("INTACT")
-    scene.system.run("log", "mirror", "sync", scene.log, "mirror", "--site")
+    assert scene.system.run("audit", "--log", scene.log, "--state", "audit-state").stdout.startswith("INTACT")
+    scene.system.run("log", "mirror", "sync", "--log", scene.log, "mirror", "--site")
     publish_files(scene, "later")
-    scene.system.run("log", "mirror", "sync", scene.log, "mirror", "--site")
-    assert scene.system.run("audit", scene.folder / "mirror").stdout.startswith("INTACT")
+    scene.system.run("log", "mirror", "sync", "--log", scene.log, "mirror", "--site")
+    assert scene.system.run("audit", "--log", scene.folder / "mirror").stdout.startswith("INTACT")
     assert run_cli("log", "mirror", "check", "--log", "mirror", "--policy", scene.network.policy_path).returncode == 0
 
 

@@ -30,7 +30,7 @@ def test_the_generated_trainings_are_distinct_and_consistent(tmp_path):
     with create_replica(tmp_path, maker) as store:
         store.commit(maker.add_height(attestations))
         store.commit([maker.publish()])
-    audited = run_cli("audit", tmp_path / "replica", "--policy", tmp_path / "policy", "--json")
+    audited = run_cli("audit", "--log", tmp_path / "replica", "--policy", tmp_path / "policy", "--json")
     rules = {rule["rule"]: rule["counts"] for rule in json.loads(audited.stdout)["judgement"]["rules"]}
     assert [rules[name] for name in ("step-gap", "output-mismatch")] == [{"pass": 3, "fail": 0, "unable": 0}] * 2
     assert rules["dangling-reference"] == {"pass": 1, "fail": 0, "unable": 0}
@@ -67,7 +67,7 @@ def test_an_audit_credits_the_sustained_load_and_finds_no_fault(tmp_path):
     with create_replica(tmp_path, maker) as store:
         store.commit(maker.add_height(logged))
         store.commit([maker.publish()])
-    audited = run_cli("audit", tmp_path / "replica", "--policy", tmp_path / "policy", "--json")
+    audited = run_cli("audit", "--log", tmp_path / "replica", "--policy", tmp_path / "policy", "--json")
     judgement = json.loads(audited.stdout)["judgement"]
     rules = {rule["rule"]: rule["counts"] for rule in judgement["rules"]}
     assert judgement["statements"] == len(attestations)

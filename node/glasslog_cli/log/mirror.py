@@ -151,7 +151,7 @@ def _describe_attesters(statements: Sequence[IndexAttestation]) -> Iterator[str]
 
 def export(
     folder: _Folder,
-    replica: Annotated[str, typer.Option("--log", "--from", metavar="REPLICA", help="A node's data folder or backup.")],
+    replica: Annotated[str, typer.Option("--log", metavar="REPLICA", help="A node's data folder or backup.")],
     policy: _Policy = None,
     site: _Site = False,
     copies: _Copies = None,

@@ -196,7 +196,7 @@ function describePage(screen: Screen, log: Log): Child {
     others.length > 0 && [paragraph(say("site.record.page.others")), list(others)],
     offerPolicy(screen, log),
     paragraph(say("site.record.page.check")),
-    command("audit", log.source.name, "--policy", POLICY_FILE),
-    command("log", "mirror", "check", log.source.name, "--policy", POLICY_FILE),
+    command("audit", "--log", log.source.name, "--policy", POLICY_FILE),
+    command("log", "mirror", "check", "--log", log.source.name, "--policy", POLICY_FILE),
   ];
 }

@@ -292,7 +292,7 @@ async function offerActions(screen: Screen, opened: Visit, content: ModelPage): 
     element("h3", {}, say("site.model.court")),
     paragraph(say("site.model.court.about")),
     offerPolicy(screen, log),
-    command("log", "report", copy, "--model", root, ...publisher, ...order, "-o", "report.pdf"),
+    command("log", "report", "--log", copy, "--model", root, ...publisher, ...order, "-o", "report.pdf"),
   ];
   const files = `${href("file", toHex(addressOf(thing)))}/${encodeURIComponent(thing.author ?? "")}`;
   return [

@@ -96,7 +96,7 @@ def _hash_part(replica: Path, number: int, count: int) -> None:
 
 def _audit(folder: Path, processes: int) -> tuple[float, int]:
     """Run an audit, and return its seconds without Python's start-up and the peak memory of all its processes."""
-    words = ["audit", str(folder / "replica"), "--policy", str(folder / "policy"), "--json"]
+    words = ["audit", "--log", str(folder / "replica"), "--policy", str(folder / "policy"), "--json"]
     command = [sys.executable, "-P", "-m", "glasslog_cli", *words, "--processes", str(processes)]
     peak = 0
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as process:  # noqa: S603 - our own command

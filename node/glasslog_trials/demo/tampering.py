@@ -79,7 +79,7 @@ async def altered_replica(scene: DemoResult, folder: Path) -> TamperAttempt:
     content = data.read_bytes()
     name = scene.model.name.encode()
     data.write_bytes(content.replace(name, name[:-1] + b"?"))
-    answer = await glasslog("audit", str(copy), "--policy", str(scene.testnet.policy_path), "--json")
+    answer = await glasslog("audit", "--log", str(copy), "--policy", str(scene.testnet.policy_path), "--json")
     findings: list[dict[str, object]] = answer.value.get("findings") or [{}]
     says = f"log entry {findings[0].get('leaf')}: {findings[0].get('fact')}"
     code = str(findings[0].get("rule", "")) if answer.status == 1 else ""

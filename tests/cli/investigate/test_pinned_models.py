@@ -79,7 +79,7 @@ def test_a_pin_of_a_claimed_model_changes_no_result(log):
     value = log.run("model", "assess", root("tuned").hex(), "--json").json
     assert (value["status"], value["publisher"], value["contested"]) == (0, LAB, False)
     assert [status["objections"] for status in value["release_status"]] == [[]]
-    audited = run_cli("audit", log.site, "--policy", log.policy, "--json").json
+    audited = run_cli("audit", "--log", log.site, "--policy", log.policy, "--json").json
     assert audited["judgement"]["result"] == "consistent"
 
 

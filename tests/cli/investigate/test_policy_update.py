@@ -53,8 +53,8 @@ def read_current(path: Path) -> Policy:
     return replace(Policy.parse(path.read_bytes()), earlier=())
 
 
-def run(*arguments: object) -> Result:
-    return invoke("log", "policy", "update", *arguments)
+def run(policy: Path, log: Path, *options: object) -> Result:
+    return invoke("log", "policy", "update", "--policy", policy, "--log", log, *options)
 
 
 def test_policy_follows_every_change_and_the_old_one_is_kept(mirror: Path, tmp_path: Path) -> None:
@@ -122,18 +122,18 @@ def test_mirror_takes_over_what_leads_over_changes(tmp_path: Path) -> None:
         (served / "change" / str(epoch)).write_bytes(data)
     policy = write_policy(tmp_path, 3)
     for _ in range(2):
-        result = invoke("log", "mirror", "sync", str(served), str(copy), "--policy", str(policy))
+        result = invoke("log", "mirror", "sync", "--log", str(served), str(copy), "--policy", str(policy))
         assert result.exit_code == 0, result.exception or result.output
     for name in ("handover/1", "handover/2", "change/1", "change/2"):
         assert (copy / name).read_bytes() == (served / name).read_bytes()
-    result = invoke("audit", str(copy), "--policy", str(policy), "--verbose")
+    result = invoke("audit", "--log", str(copy), "--policy", str(policy), "--verbose")
     assert (result.exit_code, result.output.count("approved by institute-0.example")) == (0, 2)
 
 
 def test_mirror_refuses_what_is_not_of_its_log(tmp_path: Path) -> None:
     swapped = {1: world().hand_overs[2]}
     served = write_mirror(tmp_path / "served", swapped)
-    result = invoke("log", "mirror", "sync", str(served), str(tmp_path / "copy"))
+    result = invoke("log", "mirror", "sync", "--log", str(served), str(tmp_path / "copy"))
     assert "MIRROR-01 handover/1" in str(result.exception or result.output)
     assert not (tmp_path / "copy" / "handover").exists()
 

@@ -40,7 +40,7 @@ def test_killed_commands_block_nothing_and_leave_nothing(tmp_path):
     log.folder.mkdir()
     assert run_until_rename(log, "config.toml", "init", OPERATOR, "--folder", log.folder) == 137
     init_log(tmp_path)
-    assert [path.name for path in log.governance.iterdir()] == ["governance.key"]
+    assert [path.name for path in log.governance.iterdir() if not path.match("approved-*")] == ["governance.key"]
     assert not list(log.folder.glob(".*"))
     assert "FILE-10" in log.run("init", "b.example", "--folder", "b", "--governance", log.governance, status=2)
     assert not list(tmp_path.glob(".*"))

@@ -86,13 +86,13 @@ def test_a_folder_is_all_its_runs_and_what_was_not_watched(tmp_path: Path) -> No
         ) as recorder:
             Training().run(recorder, 2)
         paths.append(tmp_path / f"{recorder.start.name}.journal")
-    shown = invoke("journal", str(tmp_path)).output
+    shown = invoke("verify", str(tmp_path)).output
     assert shown.startswith("1 run of world size 2; 1 model not watched\nrun.journal:\n")
     assert "every update of rank 1's copy of First (1 tensor) up to step 2 is committed" in shown
     assert "Second: not watched, sharded" in shown
-    runs = json.loads(invoke("journal", str(tmp_path), "--json").output)["runs"]
+    runs = json.loads(invoke("verify", str(tmp_path), "--json").output)["runs"]
     assert [one.pop("file") for one in runs] == [path.name for path in paths]
-    assert runs[0] == json.loads(invoke("journal", str(paths[0]), "--json").output)
+    assert runs[0] == json.loads(invoke("verify", str(paths[0]), "--json").output)
     for more in ([], ["--follow"]):
         done = invoke("attest", "run", str(tmp_path), "--spool", str(tmp_path / "spool"), *more)
         assert done.exit_code == 0, done.output

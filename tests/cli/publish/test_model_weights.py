@@ -163,10 +163,10 @@ def test_one_tensor_is_proved_and_verified_with_the_protocol_alone(model: Path, 
     statement = tmp_path / "statement.json"
     statement.write_text(run("attest", "model", model, "--no-cache").stdout)
     for words in (["--root", ROOT], ["--statement", statement], ["--root", ROOT, "--content", raw]):
-        done = run("verify-tensor", proof, *words)
+        done = run("verify", proof, *words)
         assert done.returncode == 0, done.stderr
         assert done.stdout.startswith("layers.2.mlp (F32, 2 x 2) is tensor 2 of 5 of this model")
-    found = json.loads(run("verify-tensor", proof, "--root", ROOT, "--content", model, "--json").stdout)
+    found = json.loads(run("verify", proof, "--root", ROOT, "--content", model, "--json").stdout)
     assert (found["verified"], found["contentChecked"], found["blake3"]) == (True, True, one.content.hex())
 
 
@@ -178,18 +178,18 @@ def test_what_does_not_verify_is_refused(model: Path, tmp_path: Path) -> None:
     (tmp_path / "long").write_bytes(bytes(70_000))
     (tmp_path / "s.json").write_text("{}")
     (tmp_path / "x.safetensors").write_bytes(make_safetensors({"x": make_given("U8", (1,))}))
-    assert run("verify-tensor", proof, "--root", "00" * 32).stderr.startswith("PROOF-")
-    refuse("WEIGHTS-02", "verify-tensor", proof, "--root", ROOT, "--content", tmp_path / "raw")
-    refuse("WEIGHTS-06", "verify-tensor", proof, "--root", ROOT, "--content", tmp_path / "x.safetensors")
-    refuse("WEIGHTS-01", "verify-tensor", tmp_path / "not", "--root", ROOT)
-    refuse("FILE-09", "verify-tensor", tmp_path / "long", "--root", ROOT)
-    refuse("FILE-01", "verify-tensor", tmp_path / "none", "--root", ROOT)
-    refuse("WEIGHTS-09", "verify-tensor", proof)
-    refuse("WEIGHTS-09", "verify-tensor", proof, "--root", "abc")
-    refuse("WEIGHTS-07", "verify-tensor", proof, "--statement", tmp_path / "s.json")
-    refuse("WEIGHTS-06", "prove-tensor", model, "layers.9.mlp", "-o", proof, "--no-cache")
-    refuse("FILE-08", "prove-tensor", model, "layers.2.mlp", "-o", tmp_path / "no" / "p", "--no-cache")
-    refuse("WEIGHTS-07", "diff", tmp_path / "raw", model, "--no-cache")
+    assert run("verify", proof, "--root", "00" * 32).stderr.startswith("PROOF-")
+    refuse("WEIGHTS-02", "verify", proof, "--root", ROOT, "--content", tmp_path / "raw")
+    refuse("WEIGHTS-06", "verify", proof, "--root", ROOT, "--content", tmp_path / "x.safetensors")
+    refuse("WEIGHTS-01", "verify", tmp_path / "not", "--root", ROOT)
+    refuse("FILE-09", "verify", tmp_path / "long", "--root", ROOT)
+    refuse("FILE-01", "verify", tmp_path / "none", "--root", ROOT)
+    refuse("WEIGHTS-09", "verify", proof)
+    refuse("WEIGHTS-09", "verify", proof, "--root", "abc")
+    refuse("WEIGHTS-07", "verify", proof, "--statement", tmp_path / "s.json")
+    refuse("WEIGHTS-06", "model", "prove", model, "layers.9.mlp", "-o", proof, "--no-cache")
+    refuse("FILE-08", "model", "prove", model, "layers.2.mlp", "-o", tmp_path / "no" / "p", "--no-cache")
+    refuse("WEIGHTS-07", "model", "diff", tmp_path / "raw", model, "--no-cache")
 
 
 def test_refusals_of_attest(model: Path, tmp_path: Path) -> None:

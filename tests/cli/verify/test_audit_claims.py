@@ -20,7 +20,7 @@ def write_story(folder: Path, story: Story) -> list[str]:
     (folder / "log").mkdir(parents=True)
     write_tiles_folder(story.grow(), folder / "log")
     (folder / "policy").write_bytes(story.world.policy.format())
-    return [str(folder / "log"), "--policy", str(folder / "policy")]
+    return ["--log", str(folder / "log"), "--policy", str(folder / "policy")]
 
 
 @pytest.fixture(scope="module")
@@ -74,7 +74,7 @@ def test_dates_and_clocks_are_shown_and_leave_the_status_alone(tmp_path: Path) -
     timed = gone_back(honest_clocks())
     write_tiles_folder(timed.world, tmp_path)
     (tmp_path / "policy").write_bytes(timed.world.policy.format())
-    arguments = str(tmp_path), "--policy", str(tmp_path / "policy")
+    arguments = "--log", str(tmp_path), "--policy", str(tmp_path / "policy")
     result, value = run_cli("audit", *arguments, "--verbose"), run_cli("audit", *arguments, "--json").json
     assert "  clocks       CLOCK-02 " in run_cli("audit", *arguments).stdout
     assert (result.returncode, value["status"], value["verdict"]) == (0, 0, "intact")

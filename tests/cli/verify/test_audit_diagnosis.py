@@ -33,7 +33,7 @@ def write_mirror(world, name):
 
 
 def audit(*words):
-    result = run_cli("audit", *words, "--policy", "policy", "--processes", 1)
+    result = run_cli("audit", "--log", *words, "--policy", "policy", "--processes", 1)
     return result.returncode, result.stdout.splitlines()
 
 
@@ -150,7 +150,9 @@ def test_validators_are_blamed_only_for_leaves_that_they_signed(world, is_signed
     assert status == 1
     assert (lines[0] == "BROKEN  forged: the log breaks its own rules") == is_signed
     assert lines[2].startswith("Next: keep this copy unchanged" if is_signed else "Next: download")
-    assert "its own rules" not in run_cli("audit", "forged", "--processes", 1).stdout  # anybody may have signed it
+    assert (
+        "its own rules" not in run_cli("audit", "--log", "forged", "--processes", 1).stdout
+    )  # anybody may have signed it
 
 
 def test_verbose_has_the_same_verdict_and_next_step():

@@ -147,18 +147,18 @@ def mirror(tmp_path: Path, world: World) -> Path:
 def test_audit_command_says_intact(
     mirror: Path, files: tuple[Path, Path], capsys: pytest.CaptureFixture[str], world: World
 ) -> None:
-    assert run(["audit", str(mirror), "--policy", str(files[1]), "--verbose"]) == 0
+    assert run(["audit", "--log", str(mirror), "--policy", str(files[1]), "--verbose"]) == 0
     lines = capsys.readouterr().out.splitlines()
     assert lines[0].startswith("INTACT")
     assert world.state.root.hex() in "".join(lines)
     assert any(line.startswith("  not checked") for line in lines)
-    assert run(["audit", str(mirror), "--policy", str(files[1]), "--json"]) == 0
+    assert run(["audit", "--log", str(mirror), "--policy", str(files[1]), "--json"]) == 0
     value = json.loads(capsys.readouterr().out)
     assert (value["verdict"], value["status"], value["size"]) == ("intact", 0, world.state.size)
 
 
 def test_audit_command_without_policy_is_status_3(mirror: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert run(["audit", str(mirror)]) == 3
+    assert run(["audit", "--log", str(mirror)]) == 3
     assert capsys.readouterr().out.startswith("UNCONFIRMED: the log is")
 
 
@@ -167,7 +167,7 @@ def test_audit_command_says_broken_and_where(
 ) -> None:
     tile = next((mirror / "tile/entries/000.p").iterdir())
     tile.write_bytes(flip(tile.read_bytes(), tile.stat().st_size - 100))
-    assert run(["audit", str(mirror), "--policy", str(files[1])]) == 1
+    assert run(["audit", "--log", str(mirror), "--policy", str(files[1])]) == 1
     out = capsys.readouterr().out
     assert out.startswith("BROKEN")
     assert "AUDIT-12" in out
@@ -176,11 +176,11 @@ def test_audit_command_says_broken_and_where(
 def test_audit_command_that_cannot_read_is_status_2(
     tmp_path: Path, files: tuple[Path, Path], mirror: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert run(["audit", str(tmp_path / "nothing"), "--json"]) == 2
+    assert run(["audit", "--log", str(tmp_path / "nothing"), "--json"]) == 2
     value = json.loads(capsys.readouterr().out)
     assert (value["verdict"], value["code"]) == ("unable", "FILE-01")
     files[1].write_bytes(b"quorum none\n")
-    assert run(["audit", str(mirror), "--policy", str(files[1])]) == 2
+    assert run(["audit", "--log", str(mirror), "--policy", str(files[1])]) == 2
     out, err = capsys.readouterr()
     assert not out
     assert err.startswith("POLICY-10 ")
@@ -192,7 +192,7 @@ def test_progress_goes_to_standard_error(
 ) -> None:
     monkeypatch.setattr(sys.stderr, "isatty", lambda: terminal)
     monkeypatch.setattr(audit_command, "_PLAIN_SECONDS", 0.0)
-    assert run(["audit", str(mirror), "--json"]) == 3
+    assert run(["audit", "--log", str(mirror), "--json"]) == 3
     out, err = capsys.readouterr()
     assert out.count("\n") == 1
     assert "leaves" in err
@@ -201,5 +201,5 @@ def test_progress_goes_to_standard_error(
 def test_audit_does_not_call_altered_leaves_unpublished(mirror, files, capsys):
     tile = next((mirror / "tile/entries/000.p").iterdir())
     tile.write_bytes(flip(tile.read_bytes(), tile.stat().st_size - 100))
-    assert run(["audit", str(mirror), "--policy", str(files[1]), "--verbose"]) == 1
+    assert run(["audit", "--log", str(mirror), "--policy", str(files[1]), "--verbose"]) == 1
     assert "not yet published" not in capsys.readouterr().out

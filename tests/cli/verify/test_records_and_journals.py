@@ -1,4 +1,4 @@
-"""``glasslog verify`` takes journals, and the options of ``verify-record`` and ``verify-step``."""
+"""``glasslog verify`` takes record proofs and journals."""
 
 from __future__ import annotations
 
@@ -51,12 +51,13 @@ def journal(glasslog: Run) -> Path:
     ],
 )
 @pytest.mark.usefixtures("dataset")
-def test_record_proof_is_verified_as_by_verify_record(glasslog: Run, record: str) -> None:
+def test_record_proof_is_verified_by_the_printed_command_and_by_its_attestation(glasslog: Run, record: str) -> None:
     status, printed = glasslog(f"dataset prove index {record}")
     assert status == 0, printed
     assert glasslog(printed.partition("Next: glasslog ")[2])[0] == 0
     arguments = f"record.proof {record} --statement dataset.json --json"
-    assert glasslog(f"verify {arguments}") == (0, glasslog(f"verify-record {arguments}")[1])
+    status, printed = glasslog(f"verify {arguments}")
+    assert (status, json.loads(printed)["verified"]) == (0, True)
 
 
 @pytest.mark.usefixtures("dataset")
@@ -66,11 +67,10 @@ def test_only_a_failed_record_proof_has_status_1(glasslog: Run) -> None:
     assert glasslog("verify record.proof row.json --as json --statement row.json")[0] == 2
 
 
-def test_journal_is_verified_as_by_the_journal_command(glasslog: Run, journal: Path) -> None:
+def test_journal_is_verified_by_its_file_or_folder(glasslog: Run, journal: Path) -> None:
     for path in (journal, journal.parent):
         status, printed = glasslog(f"verify {path} --json")
-        assert (status, printed) == glasslog(f"journal {path} --json")
-        assert json.loads(printed)["verified"] is True
+        assert (status, json.loads(printed)["verified"]) == (0, True)
     damaged = bytearray(journal.read_bytes())
     damaged[len(MAGIC) + 12] ^= 1
     journal.write_bytes(damaged)
@@ -83,7 +83,7 @@ def test_journal_does_not_make_a_model_folder_pass(glasslog: Run, journal: Path)
     assert glasslog("verify records")[0] == 2
 
 
-@pytest.mark.parametrize("arguments", ["--value x", "--normal", "other-file", "--steps-root 00", "--model weights"])
+@pytest.mark.parametrize("arguments", ["--value x", "--normal", "other-file", "--root 00", "--content weights"])
 def test_option_that_would_be_ignored_is_rejected(glasslog: Run, journal: Path, arguments: str) -> None:
     for target in (journal, "records --publisher lab-1.example"):
         status, printed = glasslog(f"verify {target} {arguments}")

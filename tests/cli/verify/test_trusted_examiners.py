@@ -109,7 +109,12 @@ def test_a_validators_replay_in_a_proof_counts_also_after_the_validators_change(
     assert log.list_warnings(offline=True) == DIVERGED
     log.world.change([make_validator(4, governs=True)], [VALIDATOR])
     log.publish()
-    assert run_cli("log", "policy", "update", log.policy, log.site, "-o", tmp_path / "updated").returncode == 0
+    assert (
+        run_cli(
+            "log", "policy", "update", "--policy", log.policy, "--log", log.site, "-o", tmp_path / "updated"
+        ).returncode
+        == 0
+    )
     log.policy = tmp_path / "updated"
     assert log.list_warnings(offline=True) == DIVERGED
 

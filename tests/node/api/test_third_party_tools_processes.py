@@ -113,7 +113,7 @@ def test_log_passes_a_stranger_s_audit_wherever_it_is_served(
         glasslog("log", "witness", "feed", "--once", "--config", node.config_path)
         # Mirrored from the node, witnessed beside the mirror too.
         mirror = tmp_path / "mirror"
-        glasslog("log", "mirror", "sync", url, mirror, "--policy", network.policy_path)
+        glasslog("log", "mirror", "sync", "--log", url, mirror, "--policy", network.policy_path)
         glasslog("log", "witness", "feed", "--once", "--config", config, "--log", mirror, "-o", mirror / "witnessed")
         plain = stack.enter_context(serve_folder(mirror))
         urls = [url, f"{url}/witnessed", plain, f"{plain}/witnessed"]

@@ -113,7 +113,9 @@ def test_a_validator_moves_its_old_entries_and_goes_on(tmp_path: Path) -> None:
                 answer = await get(ours, path)
                 assert (answer.status_code, "ARCHIVE-01" in answer.text) == (503, True)
             assert (await trio.to_thread.run_sync(check))["code"] == "ARCHIVE-01"
-            assert json.loads(run("audit", data, "--json", "--policy", policy, status=2))["code"] == "ARCHIVE-01"
+            assert (
+                json.loads(run("audit", "--log", data, "--json", "--policy", policy, status=2))["code"] == "ARCHIVE-01"
+            )
             await until(said("the search index is paused"))
 
             # A lab begins from nothing, and has nobody else to ask.
@@ -130,7 +132,7 @@ def test_a_validator_moves_its_old_entries_and_goes_on(tmp_path: Path) -> None:
 
     trio.run(test)
     assert not said("state was lost")()
-    run("audit", data, "--policy", policy)
+    run("audit", "--log", data, "--policy", policy)
     run("node", "backup", tmp_path / "copy", *config)
     assert str(cold) in run("node", "backup", tmp_path / "full", "--full", *config)
     shutil.rmtree(data)
@@ -164,9 +166,9 @@ def test_a_mirror_is_an_archive_and_an_archive_gives_a_mirror(tmp_path: Path) ->
     run("log", "mirror", "export", tmp_path / "again", "--log", data)
     for folder in (mirror, tmp_path / "again"):
         assert {path.relative_to(folder): path.read_bytes() for path in folder.rglob("*") if path.is_file()} == files
-    run("audit", data, "--policy", policy)
+    run("audit", "--log", data, "--policy", policy)
     (mirror / "tile/entries/020").write_bytes(files[Path("tile/entries/000")])
-    found = json.loads(run("audit", data, "--policy", policy, "--json", status=2))
+    found = json.loads(run("audit", "--log", data, "--policy", policy, "--json", status=2))
     assert (found["verdict"], found["code"]) == ("unable", "ARCHIVE-03")
 
 

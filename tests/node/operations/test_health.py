@@ -162,7 +162,7 @@ async def test_every_cause_is_named_and_says_whether_clients_should_go_elsewhere
         runtime.replica.halt("AGREE-01", "two certificates")
         status = view.status()
         assert (codes(status), status.state, status.voting) == (["AGREE-01"], State.HALTED, False)
-        assert f": glasslog audit {testnet.validators[0].config.data}" in status.causes[0].next_step
+        assert f": glasslog audit --log {testnet.validators[0].config.data}" in status.causes[0].next_step
 
 
 async def test_misbehaviour_is_told_by_name_when_it_is_found_and_not_again_after_a_restart(

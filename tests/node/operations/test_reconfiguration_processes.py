@@ -21,9 +21,10 @@ from glasslog_host.keys.key_files import read_token
 from glasslog_reader.light import LightClient
 from glasslog_trials import testnet as testnets
 from support.command_line import COMMAND
+from support.consortium import Consortium
 from support.manual import is_quoted, read_page
 from support.paths import SPECS
-from support.running_testnet import find_free_ports, run_testnet
+from support.running_testnet import find_free_ports
 from support.waiting import PATIENCE, wait_until
 
 pytestmark = pytest.mark.journey
@@ -57,6 +58,7 @@ def prepare_newcomer(made: testnets.Testnet) -> None:
         f'listen = "127.0.0.1:{peer_port}"\n\n[network.peers]\n{peers}\n\n[http]\nbind = "127.0.0.1:{http_port}"\n'
     )
     with working_in(folder):
+        assert run(["node", "restore", f"http://{made.labs[0].config.http.bind}", "--node", "config.toml"]) == 0
         assert run(as_typed(REQUEST)) == 0
     member = load_change(made.folder / "e.candidate").following.member(NEWCOMER)
     assert member is not None
@@ -92,13 +94,18 @@ def test_fifth_validator_joins_and_nothing_submitted_is_lost(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with ExitStack() as stack:
-
-        def add_newcomer(made: testnets.Testnet) -> None:
-            prepare_newcomer(made)
-            stack.enter_context(running(made.folder / NEWCOMER))
-
         # Not the shared network: the test changes the set of validators.
-        made = stack.enter_context(run_testnet(tmp_path / "net", add_newcomer))
+        made = testnets.new_testnet(tmp_path / "net", validators=4, labs=1, time_ms=1_000)
+        network = stack.enter_context(Consortium(made.folder))
+        for node in made.nodes:
+            network.start(node.name)
+        network.wait_for_epoch(2)
+        prepare_newcomer(made)
+        for node in made.nodes:
+            network.stop(node.name)
+            network.start(node.name)
+        stack.enter_context(running(made.folder / NEWCOMER))
+        network.wait_for_epoch(2)
         homes = [node.folder for node in made.validators]
         with working_in(homes[0]):
             assert run(as_typed(ASSEMBLE)) == 0
@@ -119,8 +126,8 @@ def test_fifth_validator_joins_and_nothing_submitted_is_lost(
             with working_in(folder):
                 assert run(as_typed(APPLY)) == 0
         wait_until(lambda: is_published(made.labs[0], entry))
-        wait_until(lambda: ask(made.labs[0], "/handover/1").status_code == 200)
-        (tmp_path / "handover").write_bytes(ask(made.labs[0], "/handover/1").content)
+        wait_until(lambda: ask(made.labs[0], "/handover/2").status_code == 200)
+        (tmp_path / "handover").write_bytes(ask(made.labs[0], "/handover/2").content)
         client = LightClient.open(tmp_path / "seen", policy=made.policy_path)  # that of the four
         log = f"http://{made.labs[0].config.http.bind}"
         client.update(log, hand_overs=[tmp_path / "handover"])
@@ -128,7 +135,7 @@ def test_fifth_validator_joins_and_nothing_submitted_is_lost(
         with working_in(made.policy_path.parent):
             assert run(as_typed(UPDATE.replace("http://127.0.0.1:8001", log))) == 0
         for copy in (log, str(made.labs[0].folder / "data")):
-            assert run(["audit", copy, "--policy", str(made.policy_path)]) == 0
+            assert run(["audit", "--log", copy, "--policy", str(made.policy_path)]) == 0
 
 
 def close_all(homes: Sequence[Path]) -> None:

@@ -34,7 +34,7 @@ def test_the_rebuilt_store_equals_the_original_across_reconfigurations(tmp_path:
         world.change(renew=[validator.name])
     world.add_height(world.make_blocks(LAB, [5]))
     world.publish()
-    assert run_cli("log", "mirror", "sync", write_store(tmp_path / "original", world), mirror)[0] == 0
+    assert run_cli("log", "mirror", "sync", "--log", write_store(tmp_path / "original", world), mirror)[0] == 0
 
     def rebuild(data: Path) -> None:
         records = read_records(TilesFolder(mirror), world.genesis, world.policy, lambda *_: None)
@@ -63,7 +63,7 @@ async def test_a_validator_restores_from_a_url_catches_up_and_votes(tmp_path: Pa
     names, (victim, helper, *_), lab = [node.name for node in testnet.nodes], testnet.validators, testnet.labs[0]
     async with running(testnet, names, MemoryHub()) as nodes:
         await reach(nodes.values(), await publish(nodes[lab.name], 1))
-    assert run_cli("log", "mirror", "sync", lab.config.data, mirror)[0] == 0
+    assert run_cli("log", "mirror", "sync", "--log", lab.config.data, mirror)[0] == 0
     async with running(testnet, names, MemoryHub()) as nodes:
         await reach(nodes.values(), await publish(nodes[victim.name], 2))
     shutil.rmtree(victim.config.data)

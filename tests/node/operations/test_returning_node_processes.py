@@ -48,7 +48,7 @@ def test_founders_that_start_far_apart_leave_a_proof_for_the_first_trust_policy(
     wait_until(lambda: early <= set(network.count_logged(late)))
     network.change(late, "status", "--wait")
     LightClient.open("seen", policy="policy").update(network.url(late))
-    succeed("audit", network.url(late), "--policy", "policy")
+    succeed("audit", "--log", network.url(late), "--policy", "policy")
 
 
 def test_lab_returns_with_its_queue_after_its_rotation_and_another_change(network):

@@ -152,10 +152,12 @@ def test_keys_are_declared_replaced_and_found_by_the_policy_alone(network: testn
     config, log = ("--node", str(node.config_path)), address(network.validators[1])
     first = run_cli("node", "keys", "receipt", *config).stdout
     assert first in network.receipt_keys_path.read_text()
-    assert run_cli("log", "policy", "receipt-keys", log, "--policy", policy).stderr.startswith("KEY-11 ")
+    assert run_cli("log", "policy", "receipt-keys", "--log", log, "--policy", policy).stderr.startswith("KEY-11 ")
     replaced = run_cli("node", "keys", "receipt", "--new", *config)
     assert replaced.returncode == 0, replaced.stderr
     assert replaced.stdout != first
     wait_until(
-        lambda: run_cli("log", "policy", "receipt-keys", log, "--policy", policy).stdout == first + replaced.stdout
+        lambda: (
+            run_cli("log", "policy", "receipt-keys", "--log", log, "--policy", policy).stdout == first + replaced.stdout
+        )
     )

@@ -24,7 +24,7 @@ FIRST, SECOND = encode_statement(note(1)), encode_statement(note(2))
 ONE_A_DAY = replace(LIMITS, bytes_per_day=len(FIRST))
 TARGET = {STATEMENT: b"k" * 32}
 WITHDRAWAL = encode_statement(
-    Withdrawal(target=Resource(digest=TARGET), reason="other").statement(Subject(AUTHOR, TARGET))
+    Withdrawal(target=Resource(digest=TARGET), reason="other", since="2027-01-01").statement(Subject(AUTHOR, TARGET))
 )
 
 

@@ -100,7 +100,7 @@ def test_sealed_run_is_verified_opened_erased_and_still_verifies(network: testne
         assert not any(word.encode() in path.read_bytes() for path in files for word in SECRET_WORDS)
     copy = run_cli("node", "backup", str(tmp_path / "copy"), "--node", config)
     assert copy.returncode == 0, copy.stderr
-    audited = run_cli("audit", str(tmp_path / "copy"), "--policy", policy)
+    audited = run_cli("audit", "--log", str(tmp_path / "copy"), "--policy", policy)
     assert audited.returncode == 0, audited.stdout + audited.stderr
     salts = [part for _, item in kept for part in (item[3:35], item[37:])]
     assert not any(part in path.read_bytes() for path in (tmp_path / "copy").rglob("*.mdb") for part in salts)

@@ -121,7 +121,16 @@ def replica(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def audit(folder: Path, *words: str) -> dict[str, Any]:
-    command: list[str | Path] = [GLASSLOG, "audit", folder / "replica", "--policy", folder / "policy", "--json", *words]
+    command: list[str | Path] = [
+        GLASSLOG,
+        "audit",
+        "--log",
+        folder / "replica",
+        "--policy",
+        folder / "policy",
+        "--json",
+        *words,
+    ]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
     value: dict[str, Any] = json.loads(done.stdout)

@@ -52,7 +52,9 @@ def rotate(log, names=NAMES):
 
 def update(log, earlier="keep"):
     output = log.policy.with_name(f"{earlier}.policy")
-    outcome = run_cli("log", "policy", "update", log.policy, log.site, "-o", output, "--earlier-epochs", earlier)
+    outcome = run_cli(
+        "log", "policy", "update", "--policy", log.policy, "--log", log.site, "-o", output, "--earlier-epochs", earlier
+    )
     assert outcome.returncode == 0, outcome.stderr
     return output
 

@@ -107,7 +107,7 @@ def test_compressed_file_is_unreadable_with_the_cause(
     served = Site(site)
     try:
         for log in (str(site), served.url):
-            assert run(["audit", log, "--policy", str(site / "policy")]) == 2
+            assert run(["audit", "--log", log, "--policy", str(site / "policy")]) == 2
             assert f"is compressed with {name}" in "".join(capsys.readouterr())
     finally:
         served.close()

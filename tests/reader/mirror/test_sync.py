@@ -114,11 +114,11 @@ def files_of(folder: Path) -> dict[str, bytes]:
 
 def test_mirror_of_an_address_is_what_it_serves_and_passes_an_audit(tmp_path: Path, site: Site) -> None:
     policy, mirror = tmp_path / "policy", tmp_path / "mirror"
-    result = run_cli("log", "mirror", "sync", site.url, mirror, "--policy", policy, "--json")
+    result = run_cli("log", "mirror", "sync", "--log", site.url, mirror, "--policy", policy, "--json")
     assert result.returncode == 0, result.stderr
     assert json.loads(result.stdout)["origin_confirmed"] is True
     assert files_of(mirror) == files_of(site.folder)
-    assert run_cli("audit", mirror, "--policy", policy).returncode == 0
+    assert run_cli("audit", "--log", mirror, "--policy", policy).returncode == 0
 
 
 def test_replica_is_exported_as_the_same_files(tmp_path: Path, world: World, site: Site) -> None:
@@ -145,13 +145,13 @@ def test_replica_is_exported_as_the_same_files(tmp_path: Path, world: World, sit
 def test_next_run_asks_for_what_is_new_alone_and_old_partial_files_go(tmp_path: Path, world: World, site: Site) -> None:
     mirror = tmp_path / "mirror"
     sizes = [len(world.leaves)]
-    assert run_cli("log", "mirror", "sync", site.url, mirror).returncode == 0
+    assert run_cli("log", "mirror", "sync", "--log", site.url, mirror).returncode == 0
     for count in (90, 400):
         shutil.rmtree(site.folder / "tile")
         grow(world, count)
         write_tiles_folder(world, site.folder)
         site.asked.clear()
-        result = run_cli("log", "mirror", "sync", site.url, mirror, "--json")
+        result = run_cli("log", "mirror", "sync", "--log", site.url, mirror, "--json")
         assert result.returncode == 0, result.stderr
         assert json.loads(result.stdout)["before"] == sizes[-1]
         bundles = [path for path in site.asked if path.startswith("/tile/entries/")]
@@ -161,7 +161,7 @@ def test_next_run_asks_for_what_is_new_alone_and_old_partial_files_go(tmp_path: 
     assert files_of(site.folder).items() <= kept.items()
     others = kept.keys() - files_of(site.folder).keys()
     assert others == {tile_path(1, 0, size >> 8) for size in sizes[:-1]}  # only their full tile does not exist yet
-    assert run_cli("audit", mirror, "--policy", tmp_path / "policy").returncode == 0
+    assert run_cli("audit", "--log", mirror, "--policy", tmp_path / "policy").returncode == 0
 
 
 @pytest.mark.journey
@@ -169,7 +169,7 @@ def test_killed_run_leaves_no_checkpoint_and_the_next_goes_on(tmp_path: Path, si
     """What it left is verified again and not asked for again (P4)."""
     mirror = tmp_path / "mirror"
     site.handler.hold_after = 8  # of the ten requests needed; prefetching starts after the first bundle is written
-    command = [*COMMAND, "log", "mirror", "sync", site.url, str(mirror)]
+    command = [*COMMAND, "log", "mirror", "sync", "--log", site.url, str(mirror)]
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
         assert site.handler.stalled.wait(PATIENCE)
         process.send_signal(signal.SIGKILL)
@@ -180,7 +180,7 @@ def test_killed_run_leaves_no_checkpoint_and_the_next_goes_on(tmp_path: Path, si
     site.handler.hold_after = None
     site.handler.release.set()
     site.asked.clear()
-    assert run_cli("log", "mirror", "sync", site.url, mirror).returncode == 0
+    assert run_cli("log", "mirror", "sync", "--log", site.url, mirror).returncode == 0
     assert files_of(mirror) == files_of(site.folder)
     assert not {f"/{name}" for name in left if "entries" in name} & set(site.asked)
 
@@ -203,7 +203,7 @@ def test_nothing_that_is_not_of_the_tree_gets_its_name(
     else:
         path.write_bytes(flip(data, 40) if how == "flipped" else data[:-1])
     mirror = tmp_path / "mirror"
-    result = run_cli("log", "mirror", "sync", site.url, mirror, "--policy", tmp_path / "policy")
+    result = run_cli("log", "mirror", "sync", "--log", site.url, mirror, "--policy", tmp_path / "policy")
     assert result.returncode == status, result.stderr
     assert len(result.stderr.splitlines()) == 1
     code = result.stderr.split()[0]
@@ -230,11 +230,11 @@ def test_fork_changes_nothing_and_its_note_is_kept(tmp_path: Path) -> None:
         write_tiles_folder(world, folder)
     (tmp_path / "policy").write_bytes(one.policy.format())
     mirror = tmp_path / "mirror"
-    assert run_cli("log", "mirror", "sync", folders[0], mirror).returncode == 0
+    assert run_cli("log", "mirror", "sync", "--log", folders[0], mirror).returncode == 0
     before = files_of(mirror)
-    unproven = run_cli("log", "mirror", "sync", folders[1], mirror)
+    unproven = run_cli("log", "mirror", "sync", "--log", folders[1], mirror)
     assert (unproven.returncode, unproven.stderr.split()[0]) == (3, "MIRROR-05")
-    result = run_cli("log", "mirror", "sync", folders[1], mirror, "--policy", tmp_path / "policy")
+    result = run_cli("log", "mirror", "sync", "--log", folders[1], mirror, "--policy", tmp_path / "policy")
     assert (result.returncode, result.stderr.split()[0]) == (1, "MIRROR-05")
     kept = f"fork-{len(other.leaves)}.note"
     assert files_of(mirror) == before | {kept: other.note}
@@ -250,29 +250,29 @@ def test_older_checkpoint_other_log_and_itself_are_refused(tmp_path: Path, world
     shutil.copytree(site.folder, earlier)
     grow(world, 10)
     write_tiles_folder(world, site.folder)
-    assert run_cli("log", "mirror", "sync", site.url, mirror).returncode == 0
+    assert run_cli("log", "mirror", "sync", "--log", site.url, mirror).returncode == 0
     before = files_of(mirror)
     strange = tmp_path / "strange"
     shutil.copytree(earlier, strange)
     note = (strange / "checkpoint").read_bytes()
     (strange / "checkpoint").write_bytes(note.replace(b"ledger.example/audited\n", b"ledger.example/another\n", 1))
     for source, code in ((earlier, "MIRROR-04"), (strange, "MIRROR-03"), (mirror, "MIRROR-08")):
-        result = run_cli("log", "mirror", "sync", source, mirror)
+        result = run_cli("log", "mirror", "sync", "--log", source, mirror)
         assert (result.returncode, result.stderr.split()[0]) == (2, code)
     assert files_of(mirror) == before
 
 
 def test_folder_that_cannot_be_written_or_is_being_written(tmp_path: Path, site: Site) -> None:
     (tmp_path / "file").write_bytes(b"")
-    result = run_cli("log", "mirror", "sync", site.url, tmp_path / "file")
+    result = run_cli("log", "mirror", "sync", "--log", site.url, tmp_path / "file")
     assert (result.returncode, result.stderr.split()[0]) == (2, "MIRROR-06")
     mirror = tmp_path / "mirror"
     site.handler.hold_after = len(site.asked) + 1  # its checkpoint alone: it holds the folder by then
-    command = [*COMMAND, "log", "mirror", "sync", site.url, str(mirror)]
+    command = [*COMMAND, "log", "mirror", "sync", "--log", site.url, str(mirror)]
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
         assert site.handler.stalled.wait(PATIENCE)
         site.handler.hold_after = None
-        result = run_cli("log", "mirror", "sync", site.url, mirror)
+        result = run_cli("log", "mirror", "sync", "--log", site.url, mirror)
         process.kill()
     assert (result.returncode, result.stderr.split()[0]) == (2, "MIRROR-07")
 
@@ -284,7 +284,7 @@ def test_unconfirmed_checkpoint_is_refused_under_a_policy(tmp_path: Path) -> Non
     world.publish(signers=[0])
     write_tiles_folder(world, folder)
     (tmp_path / "policy").write_bytes(world.policy.format())
-    result = run_cli("log", "mirror", "sync", folder, tmp_path / "mirror", "--policy", tmp_path / "policy")
+    result = run_cli("log", "mirror", "sync", "--log", folder, tmp_path / "mirror", "--policy", tmp_path / "policy")
     assert (result.returncode, result.stderr[:7]) == (3, "POLICY-")
     assert not files_of(tmp_path / "mirror")
 
@@ -296,7 +296,7 @@ def test_mirror_is_all_that_find_and_assess_need(tmp_path: Path) -> None:
     write_tiles_folder(story.grow(), served)
     (tmp_path / "policy").write_bytes(story.world.policy.format())
     mirror = tmp_path / "mirror"
-    assert run_cli("log", "mirror", "sync", served, mirror).returncode == 0
+    assert run_cli("log", "mirror", "sync", "--log", served, mirror).returncode == 0
     shutil.rmtree(served)
     log = ("--log", mirror, "--policy", tmp_path / "policy")
     assert "found  10 attestations" in run_cli("log", "search", root("tuned").hex(), *log).stdout
@@ -307,7 +307,7 @@ def test_mirror_is_all_that_find_and_assess_need(tmp_path: Path) -> None:
 def test_bundles_are_made_from_a_mirror_and_verify(tmp_path: Path, site: Site, world: World, entry: str) -> None:
     """Of an entry in the middle of a block that reaches over three bundles."""
     mirror, policy, bundle = tmp_path / "mirror", tmp_path / "policy", tmp_path / "bundle"
-    assert run_cli("log", "mirror", "sync", site.url, mirror).returncode == 0
+    assert run_cli("log", "mirror", "sync", "--log", site.url, mirror).returncode == 0
     index = 600
     leaf = decode_leaf(world.leaves[index])
     assert isinstance(leaf, StatementEntry)

@@ -115,7 +115,7 @@ def policy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 def audit(*words: object) -> tuple[int, str]:
     """Run ``glasslog audit``; give its status and all that it prints."""
-    status, out, err = run_cli("audit", *words)
+    status, out, err = run_cli("audit", "--log", *words)
     said = out + err
     print(f"status {status}\n{said}")  # noqa: T201 - seen where a test fails
     assert "BROKEN" not in said

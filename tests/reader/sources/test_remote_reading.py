@@ -88,7 +88,7 @@ def mirror(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def audit(log: object, mirror: Path) -> tuple[object, ...]:
-    status, out, _ = run_cli("audit", log, "--policy", mirror / "policy", "--json")
+    status, out, _ = run_cli("audit", "--log", log, "--policy", mirror / "policy", "--json")
     report = json.loads(out)
     return status, report["verdict"], report["root"], report["findings"]
 

@@ -220,7 +220,7 @@ async def check_ledgers(testnet: Testnet, history: History, load: Load) -> Ledge
         if accusation.accused not in history.suspects:
             raise ViolationError(f"evidence of {accusation.fault.value} names {accusation.accused}, which is honest")
     for node in testnet.nodes:
-        answer = await glasslog("audit", node.config.data, "--policy", testnet.policy_path, "--json")
+        answer = await glasslog("audit", "--log", node.config.data, "--policy", testnet.policy_path, "--json")
         if answer.status != 0:
             words = f"{answer.out[:500]} {answer.err[:500]}"
             raise ViolationError(f"the audit of {node.name} ends with {answer.status}: {words}")

@@ -27,6 +27,7 @@ from glasslog.crypto.identity import Ed25519Key
 from glasslog.ledger.block import Ref
 from glasslog.ledger.block_body import Block, build_block
 from glasslog.ledger.entry import number_entry
+from glasslog.rule_versions import NEWEST, EpochRules
 from glasslog_host.keys.key_files import Purpose, read_key
 from glasslog_host.node_address import split_address
 from glasslog_node.network.frames import FRAME_BYTES_MAX
@@ -35,6 +36,8 @@ from glasslog_node.network.transport import Endpoint, Lane, PeerAddress
 from glasslog_trials.testnet_runner import Fleet
 from support.waiting import PATIENCE
 from system.chaos.rig import Node, statement_of
+
+EPOCH = 2  # of a new log
 
 
 class Mallory:
@@ -119,6 +122,7 @@ class Mallory:
             first=seq - 1,
             time=1,
             sign=self._author.sign,
+            term=EpochRules(EPOCH, NEWEST),
         )
 
     def lies(self, view: int, honest: str) -> dict[str, tuple[Message | bytes, str]]:
@@ -126,10 +130,10 @@ class Mallory:
         own, forged = self.block(), self.block(author=honest)
         foreign, stranger = self.block(genesis_hash=b"\1" * 32), self.block(author="stranger.example")
         ref = Ref(honest, 1, b"\2" * 32)
-        proposal = Proposal(1, view + 1, 1, view, b"\3" * 32, 1, (ref,), 9, b"\4" * 32)
-        quorum = Certificate(1, view + 1, VoteKind.FINALIZE, proposal.digest, (0, 1, 2), (bytes(64),) * 3)
+        proposal = Proposal(EPOCH, view + 1, 1, view, b"\3" * 32, 1, (ref,), 9, b"\4" * 32)
+        quorum = Certificate(EPOCH, view + 1, VoteKind.FINALIZE, proposal.digest, (0, 1, 2), (bytes(64),) * 3)
         line = Cosignature(1 << 40, b"\5" * 32, 1, bytes(64), bytes(64), bytes(2420), 0)
-        few = Certificate(1, view + 1, VoteKind.NULLIFY, b"", (0,), (bytes(64),))
+        few = Certificate(EPOCH, view + 1, VoteKind.NULLIFY, b"", (0,), (bytes(64),))
         return {
             "no CBOR": (b"\xff\xfe\xfd", "CBOR-06"),
             "CBOR of another shape": (b"\xa1\x01\x02", "WIRE-01"),
@@ -137,8 +141,8 @@ class Mallory:
             "a number not in its shortest form": (b"\x82\x08\x18\x01", "CBOR-08"),
             "bytes after the end": (encode_message(Have(())) + b"\x00", "CBOR-05"),
             "nothing but an array head of 2^32 elements": (b"\x9a\xff\xff\xff\xff", "CBOR-02"),
-            "an unsigned vote": (Vote(1, view, VoteKind.NULLIFY, b"", 0, bytes(64)), "VOTE-02"),
-            "a vote of nobody": (Vote(1, view, VoteKind.NULLIFY, b"", 63, bytes(64)), "VOTE-01"),
+            "an unsigned vote": (Vote(EPOCH, view, VoteKind.NULLIFY, b"", 0, bytes(64)), "VOTE-02"),
+            "a vote of nobody": (Vote(EPOCH, view, VoteKind.NULLIFY, b"", 63, bytes(64)), "VOTE-01"),
             "an unsigned proposal": (SignedProposal(proposal, bytes(64)), "VOTE-02"),
             "a forged certificate": (quorum, "VOTE-02"),
             "a certificate of too few": (few, "CERT-01"),

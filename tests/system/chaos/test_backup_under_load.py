@@ -43,7 +43,7 @@ def root_at(node: Node, size: int) -> bytes:
 
 
 async def audit(folder: Path, *more: object) -> tuple[int, dict[str, object]]:
-    answer = await glasslog("audit", folder, "--json", *more)
+    answer = await glasslog("audit", "--log", folder, "--json", *more)
     assert answer.status >= 0, f"the audit of {folder} died of signal {-answer.status}"
     assert "Traceback" not in answer.err, answer.err
     return answer.status, json.loads(answer.out) if answer.out.strip() else {}

@@ -23,7 +23,7 @@ from glasslog.consensus.messages import (
 )
 from glasslog_trials.testnet_runner import Fleet, open_client
 from support.waiting import PATIENCE
-from system.chaos.mallory import Mallory
+from system.chaos.mallory import EPOCH, Mallory
 from system.chaos.rig import (
     Load,
     Node,
@@ -46,15 +46,15 @@ AHEAD = 60  # views: votes for those at or below the floor are answered, not jud
 def questions(_number: int, author: str) -> list[Message]:
     """Cheap to ask, dear to answer."""
     views = tuple(range(1, 129))
-    return [RunRequest(1), CertificateRequest(1, views), BlockRequest(author, 1, 64, bytes(32))]
+    return [RunRequest(1), CertificateRequest(EPOCH, views), BlockRequest(author, 1, 64, bytes(32))]
 
 
 def statuses(number: int, _author: str) -> list[Message]:
-    return [Status(1, 1, 1, number % 20, number % 20, 0, clock=time.time_ns() // 1_000_000)] * 4
+    return [Status(EPOCH, 1, 1, number % 20, number % 20, 0, clock=time.time_ns() // 1_000_000)] * 4
 
 
 def forged_votes(number: int, _author: str) -> list[Message]:
-    return [Vote(1, AHEAD + number % 50, VoteKind.NULLIFY, NO_DIGEST, voter, bytes(64)) for voter in range(4)]
+    return [Vote(EPOCH, AHEAD + number % 50, VoteKind.NULLIFY, NO_DIGEST, voter, bytes(64)) for voter in range(4)]
 
 
 async def flood(mallory: Mallory, make: Callable[[int, str], list[Message]], author: str) -> None:

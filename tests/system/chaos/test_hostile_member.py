@@ -19,7 +19,7 @@ from glasslog_store.store import Store
 from glasslog_trials.bench.resource_usage import anonymous_rss
 from glasslog_trials.testnet_runner import Fleet, open_client
 from support.waiting import PATIENCE
-from system.chaos.mallory import OVERSIZED, Mallory
+from system.chaos.mallory import EPOCH, OVERSIZED, Mallory
 from system.chaos.rig import (
     Load,
     Node,
@@ -93,8 +93,8 @@ async def flood(mallory: Mallory, author: str) -> None:
         for height in range(1, 21):
             mallory.say(RunRequest(height))
             mallory.say(BlockRequest(author, 1, 64, bytes(32)))
-            mallory.say(CertificateRequest(1, tuple(range(1, 129))))
-            mallory.say(Status(1, 1, 1, height, height, 0, clock=time.time_ns() // 1_000_000))
+            mallory.say(CertificateRequest(EPOCH, tuple(range(1, 129))))
+            mallory.say(Status(EPOCH, 1, 1, height, height, 0, clock=time.time_ns() // 1_000_000))
         await mallory.said()
 
 
@@ -115,7 +115,7 @@ def test_lying_babbling_flooding_member_harms_nobody_and_is_named(tmp_path: Path
                     for block in replayed_blocks(fleet):
                         mallory.say(block, Lane.BULK)
                     await wait_for_growth(fleet, nodes)
-                    boast = Status(1, 1, 1, 1 << 62, 1 << 62, 0, clock=time.time_ns() // 1_000_000)
+                    boast = Status(EPOCH, 1, 1, 1 << 62, 1 << 62, 0, clock=time.time_ns() // 1_000_000)
                     for node in nodes:
                         await until("the boast is heard", partial(has_heard, fleet, node, mallory, boast))
                         assert (await status_of(fleet, node))["state"] in {"finalizing", "idle", "waiting"}

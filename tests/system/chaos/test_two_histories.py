@@ -75,8 +75,8 @@ def test_network_that_lived_twice_with_two_common_keys_is_a_fork_by_these_two(tm
         await live(testnet, testnet.validators[0].name, replicas[1])
 
         for replica in replicas:
-            assert (await glasslog("audit", replica, "--policy", testnet.policy_path)).status == 0
-        arguments = ("audit", replicas[0], "--policy", testnet.policy_path, "--against", replicas[1])
+            assert (await glasslog("audit", "--log", replica, "--policy", testnet.policy_path)).status == 0
+        arguments = ("audit", "--log", replicas[0], "--policy", testnet.policy_path, "--against", replicas[1])
         answer = await glasslog(*arguments, "--json")
         value = json.loads(answer.out)
         assert (answer.status, value["verdict"]) == (1, "broken")

@@ -194,7 +194,7 @@ def test_what_waits_for_a_stopped_node_is_bounded_and_lost_with_it() -> None:
 def hand_over_block(cluster: Cluster) -> None:
     """One block that v0 keeps and tells the others of."""
     genesis_hash = cluster.network.membership.genesis_hash
-    block = make_block(genesis_hash, "lab", 1, genesis_hash, 0, 1)
+    block = make_block(genesis_hash, "lab", 1, genesis_hash, 0, 1, term=cluster.network.membership.term)
     cluster.blocks[block.hash] = block
     cluster.step("v0", PeerMessage("lab", BlockBody(block.leaf, block.entries)))
 
@@ -283,7 +283,7 @@ def lose(how: str, persists_between: int) -> tuple[bool, bool]:
     cluster = Cluster(replace(PLAIN, lost=how))
     node = cluster.nodes["v0"]
     genesis_hash = cluster.network.membership.genesis_hash
-    block = make_block(genesis_hash, "lab", 1, genesis_hash, 0, 1)
+    block = make_block(genesis_hash, "lab", 1, genesis_hash, 0, 1, term=cluster.network.membership.term)
     held = HeldBlock(block.ref, block.leaf, block.entries)
     cluster.blocks[block.hash] = block
     cluster.oracle.on_record("v0", held)

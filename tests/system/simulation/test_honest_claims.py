@@ -119,7 +119,7 @@ def run_seed(validators: int, seed: int, monkeypatch: pytest.MonkeyPatch) -> Clu
         return suite.seal_block(genesis_hash, author, seq, prev, first, entries, term=term)
 
     monkeypatch.setattr(authors, "make_block", make_block)
-    cluster = Cluster(draw(validators, seed))
+    cluster = Cluster(replace(draw(validators, seed), rules=1))  # an audit takes a log without a founding for that
     cluster.run()
     return cluster
 

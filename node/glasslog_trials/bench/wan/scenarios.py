@@ -330,7 +330,7 @@ async def _audit(network: _Network, host: int) -> float | None:
     network.setup.tell("auditing locally" if host == NEAREST else "auditing from a distance")
     url = f"http://{network.wan.hosts[NEAREST].address}:{PUBLIC_PORT}"
     direct = ("env", "no_proxy=*", "NO_PROXY=*")
-    words = ("audit", url, "--policy", str(network.log.policy_path), "--json")
+    words = ("audit", "--log", url, "--policy", str(network.log.policy_path), "--json")
     began = trio.current_time()
     with trio.move_on_after(network.setup.timeout):
         done = await trio.run_process(
