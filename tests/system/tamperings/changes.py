@@ -22,7 +22,7 @@ from glasslog.encoding import codec
 from glasslog.errors import ProtocolError
 from glasslog_host.errors import OperatingError
 from glasslog_reader.sources import open_source
-from glasslog_store import Store, create_guard, default_guard_path
+from glasslog_store import Store, create_guard, default_guard_path, schema
 from glasslog_store.lmdb_environment import LedgerDatabases, open_environment
 from support.audit_ledger import LAB, ORIGIN, OTHER_LAB, World, flip
 from system.tamperings.published import ServedFiles, files_of
@@ -89,6 +89,8 @@ def audit_rows(parts: Parts) -> str:
 READ_FROM = {"blocks": 4, "heights": 8, "meta/published": 8}  # the numbers before that are the node's own
 PUBLISHED = f"meta/{b'published'.hex()}"
 NODE_S_OWN = ("chains", "indices", "meta/finalize", "meta/floor", "meta/generation", "meta/genesis", "notes")
+CHECKS = ("meta/checksums", "meta/epoch-start/")  # only the node compares its rows with these (storage.md, S21)
+SCHEMA = f"meta/{b'schema'.hex()}"
 
 
 def trusted_rows(parts: Parts) -> Parts:
@@ -100,8 +102,12 @@ def trusted_rows(parts: Parts) -> Parts:
     for name, value in parts.items():
         database, _, key = name.partition("/")
         kind = f"meta/{bytes.fromhex(key).decode(errors='replace')}" if database == "meta" else database
+        if kind.startswith(CHECKS):
+            continue
         if kind not in NODE_S_OWN and (database != "certificates" or rows().get(name) != value):
             found[name] = value[READ_FROM.get(kind, 0) :]
+    if found.get(SCHEMA) in [schema.u64(version) for version in range(1, schema.SCHEMA_VERSION)]:
+        found[SCHEMA] = schema.u64(schema.SCHEMA_VERSION)  # all versions have one layout
     spans = sorted(name for name in found if name.startswith("spans/"))
     found |= {name: found[name][:1] + found[name][5:] for name in spans[:-1]}  # the last one's count makes the size
     return found | ({PUBLISHED: trusted_note(found[PUBLISHED])} if PUBLISHED in found else {})
