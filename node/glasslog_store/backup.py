@@ -305,8 +305,11 @@ class StagedCopy:
         """Install the copy as the node's store.
 
         Raises:
-            StoreError: STORE-05.
+            StoreError: STORE-03 one of its own rows is wrong, STORE-05.
         """
+        # Whoever wrote the copy also wrote its checksums, and an audit does not read all of these rows.
+        with closing(open_environment(self.folder, readonly=True)) as environment:
+            verify_own_rows(environment)
         data = self.folder.parent
         with store_errors("writing", data):
             give_to_node_owner(data)  # root may have created it as a mount point

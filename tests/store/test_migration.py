@@ -442,6 +442,18 @@ def test_a_version_that_damage_has_lowered_is_repaired_and_starts_no_migration(m
         assert (store.migrated_from, list(store.repaired)) == (None, ["the table meta"])
 
 
+@pytest.mark.parametrize("backup", [backup_replica, backup_full])
+def test_a_copy_with_a_wrong_row_and_matching_checksums_is_not_restored(sample, tmp_path, backup):
+    with Store.open(sample.data, readonly=True) as store:
+        backup(store, tmp_path / "copy")
+    change_row(tmp_path / "copy", "meta", schema.META_FINALIZE, -1)
+    with edit_rows(tmp_path / "copy") as (txn, db):
+        own_rows.protect(txn, db)
+    with stage_copy(tmp_path / "copy", tmp_path / "data", LAB) as staged, pytest.raises(StoreError, match="STORE-03"):
+        staged.put_in_place()
+    assert not (tmp_path / "data").exists()
+
+
 def test_a_missing_table_is_damage(migrated):
     with edit_rows(migrated.data) as (txn, db):
         txn.delete(schema.META_CHECKSUMS, db=db.meta)
