@@ -52,6 +52,8 @@ def test_checksums_cover_every_file_of_the_index_and_show_damage(tmp_path: Path)
     files = [path for path in (site / "index").rglob("*") if path.is_file() and path.name != CHECKSUMS]
     assert files
     checked = CheckedFolder(site)
+    assert checked.has_all_checksums()
+    checked.mark()  # as its next writer does: until then, a released folder's checksums do not count
     for path in files:
         name, data = path.relative_to(site).as_posix(), path.read_bytes()
         assert not checked.is_damaged(name, data)
