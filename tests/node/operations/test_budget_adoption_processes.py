@@ -11,15 +11,15 @@ import pytest
 
 from glasslog.ledger.budget import BURST_MS
 from glasslog_node.config import load_config
-from glasslog_store import Store
+from glasslog_store import Store, own_rows
 from glasslog_store.budget_rows import put_budgets
 from glasslog_trials.testnet import new_testnet
 from node.operations.log_readers import Readers
 from node.operations.test_online_change_processes import check_nothing_lost
-from store.test_budget_rows import edit_rows
 from support.command_line import run_cli
 from support.consortium import Consortium, SteadyLoad, succeed
 from support.older_rules import with_rules
+from support.stored_ledger import edit_rows
 from support.waiting import wait_until
 
 NEW_LAB = "lab-se.example"
@@ -83,6 +83,7 @@ def test_restarted_restored_archived_and_new_nodes_agree_on_every_budget(tmp_pat
         succeed("node", "backup", "full", "--full", "--node", network.config(network.lab))
         with edit_rows(shutil.copytree(network.folder / "replica", network.folder / "refilled")) as (txn, db):
             put_budgets(txn, db, [(network.lab, 1)])
+            own_rows.protect(txn, db)  # so that only the audit can find it
         assert f"budget of {network.lab}" in run_cli("audit", "--log", "refilled").stdout
         network.publish(restarted)  # so that the backups are behind
         network.stop(restarted, signal.SIGKILL)

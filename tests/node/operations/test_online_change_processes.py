@@ -14,7 +14,6 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from random import Random
 
-import lmdb
 import pytest
 
 from glasslog.consensus import messages as m
@@ -28,12 +27,13 @@ from glasslog_cli.network import epoch_transition
 from glasslog_host.files.reconfiguration_file import load_change
 from glasslog_host.keys.key_files import Purpose, read_key
 from glasslog_node.config import load_config
-from glasslog_store import Store, schema
+from glasslog_store import Store, own_rows, schema
 from glasslog_trials.testnet import load_testnet, new_testnet
 from support.command_line import COMMAND, run_cli
 from support.consortium import Consortium, SteadyLoad, succeed
 from support.older_rules import with_rules
 from support.running_testnet import wait_until_idle
+from support.stored_ledger import edit_rows
 from support.waiting import wait_until
 
 VALIDATOR, LAB = "institute-ke.example", "lab-se.example"
@@ -154,10 +154,10 @@ def delete_finalize_certificates(data, heights):
     """Leave a store as if a later certificate had finalized all these heights at once."""
     with Store.open(data, readonly=True) as store:
         proposals = [store.finalized_height(height).proposal for height in heights]
-    with lmdb.open(str(data), max_dbs=32) as environment, environment.begin(write=True) as txn:
-        table = environment.open_db(b"certificates", txn, create=False)
+    with edit_rows(data) as (txn, db):
         for proposal in proposals:
-            txn.delete(schema.view_kind_key(proposal.epoch, proposal.view, m.VoteKind.FINALIZE), db=table)
+            txn.delete(schema.view_kind_key(proposal.epoch, proposal.view, m.VoteKind.FINALIZE), db=db.certificates)
+        own_rows.protect(txn, db)
     with Store.open(data, readonly=True) as store:
         assert store.run(heights[0]) is None
 
