@@ -60,7 +60,8 @@ def _suggest(group: Entry, typo: str) -> str:
     """Return a sentence that names similar commands below the group."""
     from difflib import get_close_matches
 
-    deeper = [(entry.name.rpartition(" ")[2], entry) for entry in group.list_descendants()]
+    shortest_first = sorted(group.list_descendants(), key=lambda entry: len(entry.name))
+    deeper = [(entry.name.rpartition(" ")[2], entry) for entry in shortest_first]
     for candidates, cutoff in ((deeper, 1.0), (group.children.items(), 0.7), (deeper, 0.7)):
         closest = get_close_matches(typo, [word for word, _ in candidates], 1, cutoff)
         if names := dict.fromkeys(f"'glasslog {entry.name}'" for word, entry in candidates if word in closest):

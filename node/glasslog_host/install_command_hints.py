@@ -37,6 +37,7 @@ _EXTRA_OF = {
     "pkcs11": "pkcs11",
     "distributed": "cluster",
 }
+_TRIAL_MODULES = ("glasslog_trials", "glasslog_cli.demo", "glasslog_cli.bench", "glasslog_cli.network.testnet")
 _LAB_MODULES = (
     "glasslog_artifacts",
     "glasslog_lab",
@@ -65,7 +66,7 @@ def advise_import(error: ModuleNotFoundError) -> str:
     if module in _FRAMEWORKS:
         return advise_packages(module)
     importers = {str(frame.f_globals.get("__name__")) for frame, _ in walk_tb(error.__traceback__)}
-    if any("trials" in name for name in importers):  # demo, testnet and bench need several extras
+    if any(name.startswith(_TRIAL_MODULES) for name in importers):  # these need several extras
         return advise_extra("all")
     is_lab = any(name.startswith(_LAB_MODULES) for name in importers)
     return advise_extra(_EXTRA_OF.get(module, "lab" if is_lab and module == "httpx" else "all"))

@@ -178,7 +178,7 @@ def test_commands_take_hub_locations(hub: Hub) -> None:
     hub.push("datasets/lab/sums", Path("data"))
     (model,) = run_json("attest model hf://lab/base")["statements"]
     assert model["statement"]["subject"][0] == {"name": "base", "digest": {TENSORS: BASE_ROOT}}
-    difference = run_json("diff hf://lab/base tuned", status=1)
+    difference = run_json("model diff hf://lab/base tuned", status=1)
     assert (difference["values"], len(difference["near"])) == (["b.weight"], 1)
     assert run_json("model prove hf://lab/base b.weight")["root"] == BASE_ROOT
     assert run_json(f"verify tensor.proof --root {BASE_ROOT} --content hf://lab/base")["contentChecked"]

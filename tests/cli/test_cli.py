@@ -183,7 +183,7 @@ def test_debug_shows_the_traceback(monkeypatch: pytest.MonkeyPatch, capsys: pyte
         (["log", "policy", "show", "--policy", "none"], "FILE-01"),
         (["node", "status"], "CLIENT-03"),
         (["node", "status", "--node", "http://127.0.0.1:1"], "CLIENT-01"),
-        (["node", "status", "--node", "nonsense"], "CLIENT-01"),
+        (["node", "status", "--node", "unix:nonsense"], "CLIENT-01"),
         (["log", "submit", "none.json", "--node", "http://127.0.0.1:1"], "FILE-01"),
         (["log", "prove", "3", "-o", "x", "--node", "http://127.0.0.1:1"], "CLIENT-01"),
     ],

@@ -108,14 +108,14 @@ def stored_file() -> Path:
 
 # --- the command table ----------------------------------------------------------------------------
 
-FLAGS = {"--node", "--config", "--token-file", "--log", "--from", "--policy"}
+FLAGS = {"--node", "--config", "--token-file", "--log", "--policy"}
 ARGUMENT_HELP = re.compile(r"\b(replicas?|mirror's|a log|tiles|policy)\b", re.IGNORECASE)
 
 
 def names_a_setting(parameter: Any) -> bool:
     if parameter.param_type_name == "argument":
         return parameter.name not in ("entry", "folder") and bool(ARGUMENT_HELP.search(parameter.help or ""))
-    return parameter.expose_value and bool(FLAGS & set(parameter.opts)) and parameter.metavar != "DAY"
+    return parameter.expose_value and bool(FLAGS & set(parameter.opts))
 
 
 def test_every_parameter_that_names_a_node_log_or_policy_has_a_decision() -> None:
@@ -220,7 +220,7 @@ def test_bad_settings_are_refused(cli: Cli, ledger: Path, node: StubNode, words:
 def test_a_damaged_file_is_reported_and_kept(cli: Cli, ledger: Path, text: str, cause: str) -> None:
     stored_file().parent.mkdir(parents=True)
     stored_file().write_text(text)
-    for words in ("list", f"context add lab --policy {ledger}/policy"):
+    for words in ("log list", f"context add lab --policy {ledger}/policy"):
         refused = cli(words)
         assert (refused.returncode, str(stored_file()) in refused.stderr) == (2, True)
         assert re.match(cause, refused.stderr)
@@ -329,7 +329,7 @@ def test_a_node_on_a_socket_is_read_through_its_replica(cli: Cli, ledger: Path) 
 
 def test_prove_uses_the_log_if_there_is_no_node(cli: Cli, ledger: Path) -> None:
     cli(f"context add lab --log {ledger}/replica")
-    assert cli("log prove 10 -o bundle").returncode == 0
+    assert cli("log prove latest -o bundle").returncode == 0
 
 
 @pytest.mark.parametrize("words", ["node restore copy", "node archive old", "network change apply change"])

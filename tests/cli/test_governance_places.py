@@ -20,7 +20,9 @@ from pkcs11.exceptions import TemplateInconsistent
 from glasslog.consensus.closing_statement import ClosingStatement
 from glasslog.crypto.identity import Ed25519Key
 from glasslog.reconfiguration.approvals import check_approvals
+from glasslog.reconfiguration.validation import decide_members
 from glasslog.reconfiguration_file import ChangeFile
+from glasslog.rule_versions import NEWEST
 from glasslog_host.errors import OperatingError
 from glasslog_host.files.locks import hold_lock
 from glasslog_host.files.reconfiguration_file import load_change, write_change
@@ -122,7 +124,7 @@ def found(**places: str) -> ChangeFile:
     do(f"node init a genesis {cards} {cards.replace('.card', '.signature')}")  # which checks all signatures
     genesis = read_bootstrap_files([Path("genesis")]).genesis
     assert genesis is not None
-    empty = ChangeFile(genesis.leaves[0], genesis.membership, 2)
+    empty = ChangeFile(genesis.leaves[0], decide_members(genesis.membership, (), (), NEWEST.version), NEWEST.version)
     write_change(Path("empty"), empty)
     return empty
 
@@ -172,7 +174,7 @@ def test_key_that_was_never_in_a_file_founds_a_network_and_approves_one_change(
     first, second = decide(empty, "first"), decide(empty, "second", token=1)
     check_approved("first", first, uri())
     do(f"{first} {at(uri())}")  # the same one again
-    (label,) = re.findall(r"label: +'(.*)'", tool("--list-objects --type data"))
+    (label,) = re.findall(r"label: +'(.*epoch-2)'", tool("--list-objects --type data"))
     assert tool(f"--read-object --type data --label {label}") == load_change(Path("first")).decided().digest.hex()
 
     Path("elsewhere").mkdir(mode=0o700)
@@ -187,7 +189,7 @@ def test_key_that_was_never_in_a_file_founds_a_network_and_approves_one_change(
 def test_key_is_rotated_from_a_file_into_a_token_and_within_it() -> None:
     empty = found()
     assert "add --new-key governance" in refused(ask(at(uri())), "PKCS11-10")
-    assert not Path("a/keys/epoch-2").exists()
+    assert not Path("a/keys/epoch-3").exists()
     rotate = ask("--new-key governance")
     assert "made in the token our safe" in do(f"{rotate} {at(uri())}")
     asked = load_change(Path("asked"))
@@ -422,7 +424,7 @@ def test_encrypted_key_signs_is_renewed_and_approves(monkeypatch: pytest.MonkeyP
     monkeypatch.setenv(variable, "glasslog-passphrase" if variable.endswith("FILE") else ".")
     found()
     do(ask("--new-key governance --new-key author"))
-    made = sorted(Path().glob("a*/**/epoch-2/*.key"))
+    made = sorted(Path().glob("a*/**/epoch-3/*.key"))
     assert [is_encrypted(path.read_text()) for path in made] == [True, True]
     approve = decide(load_change(Path("asked")), "first")
     check_approved("first", approve, "a.governance")
@@ -438,7 +440,7 @@ def test_node_and_governance_key_may_have_a_passphrase_each(monkeypatch: pytest.
     asked = type_in(monkeypatch, "of the node", "of the board", "another")
     do(ask(f"--new-key vote --new-key log --new-key governance {at('a.governance')}"))
     assert asked == [f"passphrase of the keys in {folder}: " for folder in (Path.cwd() / "a/keys", "a.governance")]
-    path = key_path(Path("a.governance/epoch-2"), Purpose.GOVERNANCE)
+    path = key_path(Path("a.governance/epoch-3"), Purpose.GOVERNANCE)
     monkeypatch.setattr(passphrases, "_typed", [b"of the node"])
     with pytest.raises(OperatingError, match="PASS-02"):
         decode_key(path.read_text(), path)

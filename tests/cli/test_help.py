@@ -78,15 +78,10 @@ def test_help_marks_required_options_and_groups_long_lists() -> None:
     assert max(len(re.findall(r"^  -", block, re.MULTILINE)) for block in blocks) <= 15
 
 
-def test_help_command_takes_a_command_in_either_spelling() -> None:
+def test_help_command_takes_a_command() -> None:
     expected = run_command("log mirror sync --help")
     assert "Usage: glasslog log mirror sync [OPTIONS] " in expected[1]
-    assert (
-        run_command("help log mirror sync")
-        == run_command("help mirror sync")
-        == run_command("mirror sync -h")
-        == expected
-    )
+    assert run_command("help log mirror sync") == run_command("log mirror sync -h") == expected
     assert run_command("help nothing")[0] == 2
 
 
@@ -102,7 +97,7 @@ def test_help_topics() -> None:
         "130",
         "141",
     }
-    assert run_command("help errors FILE-01") == run_command("errors FILE-01")
+    assert run_command("help errors FILE-01")[1].startswith("FILE-01 ")
     for topic in ("exit-codes", "environment"):
         assert max(map(len, run_command(f"help {topic}")[1].splitlines())) <= 100
     source = "".join(path.read_text() for path in ROOT.glob("node/glasslog_*/**/*.py") if path.stem != "help_topics")
@@ -119,7 +114,7 @@ def test_help_topics() -> None:
         ("log lst", "'glasslog log list'"),
         ("search", "'glasslog log search'"),
         ("stauts", "'glasslog node status'"),
-        ("coin", "'glasslog watermark'"),
+        ("testnet", "'glasslog network testnet'"),
     ],
 )
 def test_typo_gets_a_suggestion(typed: str, suggested: str) -> None:
@@ -145,7 +140,7 @@ def test_misused_node_or_log_is_a_usage_error(line: str, message: str) -> None:
     [
         ("v", ["vault", "verify"]),
         ("log mirror ", ["export", "sync", "check"]),
-        ("mirror s", ["sync"]),
+        ("log mirror s", ["sync"]),
         ("help e", ["exit-codes", "environment", "errors"]),
         ("help log m", ["mirror"]),
         ("node status --", ["--node", "--why", "--json", "--wait", "--wait-for", "--wait-while", "--help"]),

@@ -91,7 +91,5 @@ def test_one_missing_file_has_one_code(
 def test_the_code_is_explained(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["help", "errors", "file-01"]) == 0
     assert capsys.readouterr().out.startswith("FILE-01  ")
-    assert run(["help", "errors", "TRUST-01"]) == 0, "what it was called before leads to it"
-    assert capsys.readouterr().out.startswith("FILE-01  ")
     assert run(["help", "errors", "NONE-01"]) == EXIT_UNABLE
     assert "`glasslog help errors`" in capsys.readouterr().err

@@ -19,7 +19,6 @@ def greet(name: str) -> None:
 WORDS = {
     "greet": ("Say a name.", "added_words:greet"),
     "verify": ("Another verify.", "added_words:greet"),
-    "prove": ("Another prove.", "added_words:greet"),
     "more": ("A group.", {"greet": ("Say a name.", "added_words:greet")}),
 }
 '''

@@ -63,7 +63,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
     make_replica(made, 10)
     (made / "rows.jsonl").write_text('{"a": 1}\n')
     (made / "w.safetensors").write_bytes(make_safetensors({"a": make_given("F32", (2,))}))
-    assert run(["log", "prove", "10", "--log", str(made / "replica"), "-o", str(made / "bundle")]) == 0
+    assert run(["log", "prove", "latest", "--log", str(made / "replica"), "-o", str(made / "bundle")]) == 0
     assert run(["attest", "model", str(made / "w.safetensors"), "--no-cache", "-o", str(made / "m.json")]) == 0
     return made
 

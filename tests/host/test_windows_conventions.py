@@ -72,7 +72,7 @@ def test_requirements_name_commands_and_the_manual_lists_them():
 @pytest.mark.parametrize(
     ("platform", "command", "fact"),
     [
-        ("win32", "testnet up", "`glasslog network testnet up` needs Linux, and this is Windows"),
+        ("win32", "network testnet up", "`glasslog network testnet up` needs Linux, and this is Windows"),
         ("darwin", "init", "`glasslog init` needs Linux, and this is macOS"),
         ("win32", "record", "`glasslog record` needs Linux or macOS, and this is Windows"),
     ],

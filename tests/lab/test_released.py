@@ -96,9 +96,9 @@ def test_a_checkpoint_of_mid_run_is_found_and_proved(tmp_path: Path) -> None:
     assert "recorded step 5: record 2 of 3 of its segment" in done.stdout
     other = save(tmp_path / "other.safetensors", state(4))
     refused = glasslog("verify", proof, "--statement", stated, "--content", other)
-    assert str(refused.exception).startswith("STEP-14")
+    assert (refused.exit_code, "STEP-14" in refused.output) == (1, True)
     refused = glasslog("verify", proof, "--root", "00" * 32)
-    assert str(refused.exception).startswith("PROOF-")
+    assert (refused.exit_code, "PROOF-" in refused.output) == (1, True)
 
 
 @pytest.mark.parametrize(

@@ -46,8 +46,7 @@ def make(number: int, padding: int = 0) -> Statement:
 class FakeNode:
     """Takes submissions as a node does: each key once; what ``faults`` says happens to the next requests."""
 
-    def __init__(self, rules: int | None = None) -> None:
-        self.rules = rules  # of its log's rules the version, which older nodes do not say
+    def __init__(self) -> None:
         self.taken: dict[str, bytes] = {}
         self.ledger: list[bytes] = []
         self.faults: list[str] = []
@@ -82,8 +81,6 @@ class FakeNode:
 
     def _follow(self, request: httpx.Request) -> httpx.Response:
         key = request.url.path.rpartition("/")[2]
-        if key == "status":
-            return httpx.Response(200, json={} if self.rules is None else {"rules": self.rules})
         if key not in self.taken:
             return httpx.Response(404, json={"code": "HTTP-10", "fact": "no such", "next": "x"})
         at = self.ledger.index(self.taken[key])
@@ -352,24 +349,14 @@ def test_what_the_node_has_already_is_not_judged_again(tmp_path: Path) -> None:
     assert node.ledger == [waiting.body]
 
 
-def test_statement_that_only_later_rules_have_a_form_for_goes_where_they_hold(tmp_path: Path) -> None:
+def test_statements_are_encoded_by_the_newest_rules(tmp_path: Path) -> None:
     unnamed: Statement = {**make(1), "subject": [{"digest": {"sha256": b"\x01" * 32}}]}
-    for node in (None, FakeNode(), FakeNode(1)):
-        client = Client(spool=tmp_path / "kept") if node is None else node.client(None)
-        with client, pytest.raises(OperatingError, match=r"STMT-10 .*a network with version 2 of the rules accepts it"):
-            client.submit([unnamed])
-    later = FakeNode(2)
-    with later.client(None) as client:
+    node = FakeNode()
+    with node.client(None) as client:
         (receipt,) = client.submit([unnamed])
-    spool = tmp_path / "spool"
-    spool.mkdir()
-    (spool / "named by hand.json").write_text(to_json(unnamed))
-    with FakeNode(1).client(spool) as client:
-        assert [one.code for one in client.send_spool().problems] == ["SPOOL-04"]
-    with later.client(spool) as client:
+    (tmp_path / "named by hand.json").write_text(to_json(unnamed))
+    with node.client(tmp_path) as client:
         assert client.send_spool().receipts == (receipt,)
-    with FakeNode(99).client(None) as client, pytest.raises(OperatingError, match="RULES-01"):
-        client.submit([unnamed])
 
 
 @settings(max_examples=few(40), deadline=None)
@@ -471,8 +458,7 @@ def test_attestations_in_a_subfolder_get_a_warning(tmp_path):
     assert str(tmp_path / "rank0" / "deep" / "job.jsonl") in warning
 
 
-@pytest.mark.parametrize("rules", [3, 4])
-def test_a_full_queue_gets_a_withdrawal_and_its_target_before_any_waiting(tmp_path: Path, rules: int) -> None:
+def test_a_full_queue_gets_a_withdrawal_and_its_target_before_any_waiting(tmp_path: Path) -> None:
     target = make(1)
     digest = {STATEMENT: sha256(encode_statement(target)).digest()}
     withdrawal = make(2) | {"predicateType": Withdrawal.type_uri(), "predicate": {"target": {"digest": digest}}}
@@ -480,7 +466,7 @@ def test_a_full_queue_gets_a_withdrawal_and_its_target_before_any_waiting(tmp_pa
     for second, file in enumerate(files):
         Spool(tmp_path).put(file)
         os.utime(tmp_path / f"{file.key}.cbor", (second, second))
-    node = FakeNode(rules)
+    node = FakeNode()
     taken_before_pauses: list[list[str]] = []
 
     def answer(request: httpx.Request) -> httpx.Response:
@@ -494,4 +480,4 @@ def test_a_full_queue_gets_a_withdrawal_and_its_target_before_any_waiting(tmp_pa
     client = Client("http://node", spool=tmp_path, transport=httpx.MockTransport(answer), sleep=pause)
     with client, pytest.raises(ClientError, match="SUBMIT-02"):
         client.send_spool(as_is=True)
-    assert taken_before_pauses[0] == list(node.taken) == ([files[1].key, files[3].key] if rules == 4 else [])
+    assert taken_before_pauses[0] == list(node.taken) == [files[1].key, files[3].key]

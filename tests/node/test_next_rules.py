@@ -38,7 +38,7 @@ async def test_network_takes_any_in_toto_statement_after_a_change_of_its_rules(t
         await publish(nodes[name], 1)
         author = nodes[name].author
         assert author is not None
-        with pytest.raises(StatementRefusedError, match="a network with version 2 of the rules accepts it"):
+        with pytest.raises(StatementRefusedError, match="adopt the newest rules"):
             read_json_batch(body, author.rules)
         await end_epoch(testnet, nodes, ChangeFile(testnet.genesis.leaves[0], testnet.genesis.membership, 2), name)
     async with running(testnet, names, MemoryHub()) as nodes:

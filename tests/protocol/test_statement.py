@@ -186,7 +186,7 @@ def _nest(levels: int) -> Any:
 )
 def test_encode_statement_refuses_what_is_no_statement(edit: Callable[[dict[str, Any]], object], code: str) -> None:
     with pytest.raises(DecodeError) as caught:
-        encode_statement(_change(edit))
+        encode_statement(_change(edit), FIRST)
     assert caught.value.code == code
 
 
@@ -215,11 +215,11 @@ def test_decode_statement_judges_as_encode_does() -> None:
         lambda s: s.update(digest="abcd"),
     ],
 )
-def test_only_version_2_of_the_rules_takes_whatever_in_toto_allows(edit: Callable[[dict[str, Any]], object]) -> None:
+def test_only_rules_version_1_refuses_some_of_what_in_toto_allows(edit: Callable[[dict[str, Any]], object]) -> None:
     statement = _change(edit)
-    with pytest.raises(DecodeError, match=r"\(a network with version 2 of the rules accepts it\)"):
-        encode_statement(statement)
-    data = encode_statement(statement, NEWEST)
+    with pytest.raises(DecodeError, match="which rules version 1 refuses"):
+        encode_statement(statement, FIRST)
+    data = encode_statement(statement)
     assert decode_statement(data) == from_json(to_json(statement)) == statement
 
 

@@ -158,7 +158,7 @@ def test_prove_says_what_it_wrote(tmp_path: Path, capsys: pytest.CaptureFixture[
     arguments = ["log", "prove", str(index), "--log", str(tmp_path), "-o", str(out)]
     assert run(arguments) == 0
     assert is_dated(out.read_bytes())
-    assert "add --format bundle" in capsys.readouterr().out.splitlines()[1]
+    assert "Next: glasslog verify" in capsys.readouterr().out
     assert run([*arguments, "--format", "bundle"]) == 0
     assert out.read_bytes() == make_bundle(world.reader(), index)
     assert len(capsys.readouterr().out.splitlines()) == 1

@@ -17,7 +17,7 @@ from surface.commands import describe_commands
 
 DEPLOY = ROOT / "deploy"
 UNIT = (DEPLOY / "glasslog.service").read_text()
-RUNS = ["node", "run", "--node", "/srv/glasslog/config.toml"]
+RUNS = ["node", "run", "--config", "/srv/glasslog/config.toml"]
 
 
 def read_instruction(name: str) -> list[str]:
@@ -34,7 +34,7 @@ def test_service_and_container_run_one_command() -> None:
     node = yaml.safe_load((DEPLOY / "compose.yaml").read_text())["services"]["node"]
     assert node["healthcheck"]["test"] == ["CMD", "glasslog", "node", "ready", "--node", RUNS[-1]]
     assert node["restart"] == "unless-stopped"
-    assert "--node" in describe_commands()["node run"]["options"]
+    assert "--config" in describe_commands()["node run"]["options"]
 
 
 def test_image_is_built_on_a_base_that_is_pinned_by_digest() -> None:

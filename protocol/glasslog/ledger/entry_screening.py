@@ -89,4 +89,4 @@ def _cut_steps(entries: Sequence[bytes]) -> Iterator[tuple[int, int]]:
 
 
 def _name_entry(error: ProtocolError, author: str, seq: int) -> ProtocolError:
-    return type(error)(error.code, f"entry {seq} of {author}: {error.fact}")
+    return type(error)(error.code, f"entry {seq} of {author}: {error.fact}", error.next_step)

@@ -41,6 +41,7 @@ from glasslog_cli.dataset.prove import prove_record
 from glasslog_cli.verify.record_proof import verify_record
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.croissant_input import open_croissant, read_croissant_facts
+from support.command_line import run_cli
 
 ROWS: list[dict[str, Any]] = [{"id": number, "text": f"row {number} é"} for number in range(700)]
 
@@ -551,10 +552,9 @@ def test_records_that_are_none_are_refused(data: Path, arguments: list[str], cod
 
 def test_file_that_is_no_proof_is_refused(data: Path) -> None:
     (data / "p").write_bytes(b"\x80")
-    for file, code in (("p", "DATA-01"), ("absent", "FILE-01")):
-        said = run("verify", data / file, "--root", "00" * 32, "--value", "x", ok=False)
-        assert said.startswith(code)
-        assert "Next: " in said
+    for file, code in (("p", "VERIFY-04"), ("absent", "FILE-01")):
+        status, _, said = run_cli("verify", data / file, "--root", "00" * 32, "--value", "x")
+        assert (status, said.split()[0], "Next: " in said) == (2, code, True)
 
 
 def test_index_within_the_folder_is_no_part_of_it(data: Path) -> None:

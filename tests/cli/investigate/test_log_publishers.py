@@ -132,6 +132,6 @@ def test_prove_writes_a_publisher_bundle(story, tmp_path, form, through_node):
         outcome = run_cli(
             "log", "prove", story.moved, source, served.url, "-o", output, "--format", form, "--leaf", leaf
         )
-    assert "publisher bundle" in outcome.stdout, outcome
+    assert outcome.returncode == 0, outcome
     verified = verify_bundle(output.read_bytes(), story.world.policy)
     assert (verified.author, verified.leaf, is_dated(output.read_bytes())) == (MOVED, leaf.read_bytes(), dated)

@@ -141,7 +141,9 @@ def test_policy_for_other_programs_has_one_log_line_and_addresses(
     assert all(each[word] in said for each in shown for word in ("address", "vkey"))
 
 
-@pytest.mark.parametrize("option", [["--log", "who"], ["--address", "who=https://a"], ["--address", "institute-1"]])
+@pytest.mark.parametrize(
+    "option", [["--validator", "who"], ["--address", "who=https://a"], ["--address", "institute-1"]]
+)
 def test_policy_of_a_validator_that_is_not_there_is_refused(
     folder: Path, capsys: pytest.CaptureFixture[str], option: list[str]
 ) -> None:

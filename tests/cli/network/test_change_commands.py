@@ -106,7 +106,17 @@ def test_member_asks_for_new_keys_and_a_newcomer_for_a_place(
     assert run([*CHANGE, "propose", "--self", "-o", "../b.candidate"]) == 0
     newcomer = tmp_path / "e.toml"
     newcomer.write_text(member.config_path.read_text().replace(member.name, "e.example", 1).replace('"../', '"net/'))
-    place = ["--self", "--jurisdiction", "ZA", "--governance", str(tmp_path / "offline"), "--node", str(newcomer)]
+    assert run([*CHANGE, "propose", "-o", "current"]) == 0  # the newcomer has no copy of the log
+    place = [
+        "current",
+        "--self",
+        "--jurisdiction",
+        "ZA",
+        "--governance",
+        str(tmp_path / "offline"),
+        "--node",
+        str(newcomer),
+    ]
     assert run([*CHANGE, "propose", *place, "-o", "../e.candidate"]) == 0
     monkeypatch.chdir(other.folder)
     parts = ["--put", "../b.candidate", "--put", "../e.candidate", "--quota", "lab-1.example=5,70000"]

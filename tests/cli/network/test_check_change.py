@@ -28,7 +28,9 @@ def test_newcomer_in_a_member_s_country_can_ask_and_only_the_whole_change_is_jud
     heir.parent.mkdir()
     heir.write_text(member.config_path.read_text().replace(member.name, "heir.example", 1))
     monkeypatch.chdir(member.folder)
-    place = ["--self", "--jurisdiction", member.jurisdiction, "--node", str(heir)]
+    assert run([*CHANGE, "propose", "-o", "current"]) == 0  # the newcomer has no copy of the log
+    capsys.readouterr()
+    place = ["current", "--self", "--jurisdiction", member.jurisdiction, "--node", str(heir)]
     reason = f"{member.jurisdiction} holds 2 of 5 validators and could halt the network"
     for words in (["propose", *place, "-o", "candidate"], ["show", "candidate"]):
         assert run([*CHANGE, *words]) == 0

@@ -10,6 +10,7 @@ import pytest
 from glasslog.consensus.durable_state import Epoch
 from glasslog_cli.__main__ import run
 from glasslog_cli.network import check_change
+from glasslog_node.operations.reconfiguration import skip_founding
 from glasslog_trials.testnet import new_testnet
 
 CHANGE = ["network", "change"]
@@ -25,7 +26,10 @@ def test_check_refuses_new_keys_in_the_own_name_that_do_not_lie_here(
         monkeypatch.chdir(net.folder / who)
         assert run([*CHANGE, "propose", "--self", "-o", f"../{who}.change"]) == 0
     peers = [{"name": node.name, "connected": True, "height": 0, "standing": "votes"} for node in others]
-    status, epoch = {"name": own.name, "height": 0, "peers": peers}, Epoch(net.genesis.membership)
+    status, epoch = (
+        {"name": own.name, "height": 0, "peers": peers},
+        Epoch(skip_founding(own.config, net.genesis.membership)),
+    )
     here = check_change._LocalState(status, {"standing": "votes"}, epoch, frozenset(), size=0, handover={})
     monkeypatch.setattr(check_change, "read_local_state", lambda *_: here)  # what the node answers
     monkeypatch.chdir(own.folder)

@@ -9,10 +9,12 @@ from pathlib import Path
 import pytest
 
 from glasslog.consensus.durable_state import Epoch
+from glasslog.ledger.membership import Membership
 from glasslog_cli.network import check_change
 from glasslog_host.http.client_errors import ClientError
 from glasslog_host.keys.key_files import Purpose, read_key
 from glasslog_host.keys.membership_requests import signing_key
+from glasslog_node.operations.reconfiguration import skip_founding
 from glasslog_trials.testnet import Testnet as Network
 from glasslog_trials.testnet import new_testnet
 from support.command_line import run_cli
@@ -32,21 +34,25 @@ def net(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Network:
     return made
 
 
+def list_first_members(net: Network) -> Membership:
+    return skip_founding(net.validators[0].config, net.genesis.membership)
+
+
 def make_state(net: Network, *, connected: bool = True) -> State:
     own, *others = net.validators
     usual = {"role": "validator", "connected": connected, "height": 0, "standing": "votes", "last_error": None}
     peers = [{"name": node.name, "jurisdiction": node.jurisdiction, **usual} for node in others]
     status = {"name": own.name, "height": 0, "peers": peers, "why": []}
     ending = {"standing": "votes", "closing": None, "change": None, "approved": []}
-    return State(status, ending, Epoch(net.genesis.membership), frozenset(), size=0, handover={})
+    return State(status, ending, Epoch(list_first_members(net)), frozenset(), size=0, handover={})
 
 
 def make_rotated(net: Network) -> State:
-    """Return the state in the second epoch, in which the new vote key counts."""
-    name, members = net.validators[0].name, net.genesis.membership
-    key = signing_key(read_key(Path("keys/epoch-2"), Purpose.VOTE, name)).public
+    """Return the state in the next epoch, in which the new vote key counts."""
+    name, members = net.validators[0].name, list_first_members(net)
+    key = signing_key(read_key(Path("keys/epoch-3"), Purpose.VOTE, name)).public
     renewed = tuple(replace(each, vote_key=key) if each.name == name else each for each in members.members)
-    return replace(make_state(net), epoch=Epoch(replace(members, epoch=2, members=renewed)), handover={0: b"", 1: b""})
+    return replace(make_state(net), epoch=Epoch(replace(members, epoch=3, members=renewed)), handover={0: b"", 1: b""})
 
 
 def answer(monkeypatch: pytest.MonkeyPatch, *states: State | None) -> list[State | None]:

@@ -87,7 +87,7 @@ def test_a_folder_is_all_its_runs_and_what_was_not_watched(tmp_path: Path) -> No
             Training().run(recorder, 2)
         paths.append(tmp_path / f"{recorder.start.name}.journal")
     shown = invoke("verify", str(tmp_path)).output
-    assert shown.startswith("1 run of world size 2; 1 model not watched\nrun.journal:\n")
+    assert "\n1 run of world size 2; 1 model not watched\nrun.journal:\n" in shown
     assert "every update of rank 1's copy of First (1 tensor) up to step 2 is committed" in shown
     assert "Second: not watched, sharded" in shown
     runs = json.loads(invoke("verify", str(tmp_path), "--json").output)["runs"]

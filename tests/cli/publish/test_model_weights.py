@@ -2,14 +2,11 @@
 
 from __future__ import annotations
 
-import io
 import json
-import runpy
 import subprocess
 import sys
-from contextlib import redirect_stderr, redirect_stdout
 from pathlib import Path
-from typing import Any, NamedTuple, cast
+from typing import Any, cast
 
 import pytest
 from blake3 import blake3
@@ -20,6 +17,7 @@ from glasslog.predicates.base import statement_id
 from glasslog.predicates.model import Model
 from glasslog.weights.tensor_proofs import TensorProof, decode_list, encode_list, prove_tensor, verify_tensor
 from glasslog.weights.tensors import CONTENT_ROOT, content_root
+from support.command_line import run_cli
 from support.weights_files import (
     Given,
     make_given,
@@ -34,28 +32,8 @@ MODEL = {f"layers.{number}.mlp": make_given("F32", (2, 2), number) for number in
 ROOT = content_root(tensors_of(MODEL)).hex()
 
 
-class Done(NamedTuple):
-    returncode: int
-    stdout: str
-    stderr: str
-
-
-def run(*words: object) -> Done:
-    """Run ``python -m glasslog_cli`` in this process, which is a third of a second quicker."""
-    out, err, argv, status = io.StringIO(), io.StringIO(), sys.argv, 0
-    sys.argv = ["glasslog_cli", *map(str, words)]
-    try:
-        with redirect_stdout(out), redirect_stderr(err):
-            runpy.run_module("glasslog_cli", run_name="__main__")
-    except SystemExit as exit_:
-        status = exit_.code if isinstance(exit_.code, int) else int(exit_.code is not None)
-    finally:
-        sys.argv = argv
-    return Done(status, out.getvalue(), err.getvalue())
-
-
 def refuse(code: str, *words: object) -> str:
-    done = run(*words)
+    done = run_cli(*words)
     assert (done.returncode, done.stdout, done.stderr.count("\n")) == (2, "", 1), done
     assert done.stderr.startswith(f"{code} ")
     assert ". Next: " in done.stderr
@@ -70,7 +48,7 @@ def model(tmp_path: Path) -> Path:
 
 
 def test_attest_prints_the_statement_the_bytes_and_the_id_without_a_node(model: Path) -> None:
-    done = run("attest", "model", model, "--dry-run", "--json", "--no-cache", "--license", "MIT", "--name", "tiny")
+    done = run_cli("attest", "model", model, "--dry-run", "--json", "--no-cache", "--license", "MIT", "--name", "tiny")
     assert (done.returncode, done.stderr) == (0, "")
     [stated] = json.loads(done.stdout)["statements"]
     statement = from_json(json.dumps(stated["statement"]))
@@ -90,7 +68,7 @@ def test_attest_in_a_process_of_its_own(model: Path) -> None:
 
 
 def test_attest_alone_prints_what_can_be_submitted(model: Path) -> None:
-    done = run("attest", "model", model.parent, "--no-cache", "--digest", "tensors", "--digest", "sha256")
+    done = run_cli("attest", "model", model.parent, "--no-cache", "--digest", "tensors", "--digest", "sha256")
     statement: Any = from_json(done.stdout)
     assert Model.read(statement).name == model.parent.name
     assert list(statement["predicate"]["files"][0]["digest"]) == ["sha256"]
@@ -103,7 +81,7 @@ def test_all_facts_stand_in_the_statement(model: Path, tmp_path: Path) -> None:
     bases = ["--base-model", ROOT, "--base-model", "pkg:huggingface/a/b", "--base-model", "a b"]
     listed = tmp_path / "tensors.cbor"
     words = ["--tokenizer", tmp_path / "tokenizer.json", "--tensors", listed, "--no-cache", "--json"]
-    done = run("attest", "model", model, *facts, *bases, *words)
+    done = run_cli("attest", "model", model, *facts, *bases, *words)
     assert done.returncode == 0, done.stderr
     read = Model.read(from_json(json.dumps(json.loads(done.stdout)["statements"][0]["statement"])))
     assert (read.version, read.architecture, read.base_model_relation, read.description) == ("1", "Llama", "merge", "d")
@@ -123,28 +101,28 @@ def test_diff_names_the_tensor(model: Path, tmp_path: Path) -> None:
     data[0] ^= 1
     other = tmp_path / "other.pt"
     other.write_bytes(torch_zip_of({**MODEL, "layers.3.mlp": Given("F32", (2, 2), bytes(data))}))
-    done = run("model", "diff", model, other, "--no-cache")
+    done = run_cli("model", "diff", model, other, "--no-cache")
     line, near = done.stdout.splitlines()
     assert (done.returncode, line) == (1, "WEIGHTS-04 layers.3.mlp differs; 4 of 5 tensors match")
     assert near.startswith("  'layers.3.mlp': ")
     assert "75.0 % of its numbers are the same" in near
-    found = json.loads(run("model", "diff", model, other, "--no-cache", "--json").stdout)
+    found = json.loads(run_cli("model", "diff", model, other, "--no-cache", "--json").stdout)
     assert (found["values"], found["matching"], found["total"], found["same"]) == (["layers.3.mlp"], 4, 5, False)
     (tmp_path / "tensors.cbor").write_bytes(encode_list(tensors_of(MODEL)))
     for path in (model, tmp_path / "tensors.cbor"):
-        same = run("model", "diff", path, model, "--no-cache")
+        same = run_cli("model", "diff", path, model, "--no-cache")
         assert (same.returncode, same.stdout) == (0, "all 5 tensors match\n")
 
 
 def test_diff_with_a_statement_compares_roots(model: Path, tmp_path: Path) -> None:
     statement = tmp_path / "statement.json"
-    statement.write_text(run("attest", "model", model, "--no-cache").stdout)
+    statement.write_text(run_cli("attest", "model", model, "--no-cache").stdout)
     (tmp_path / "statement.cbor").write_bytes(encode_statement(from_json(statement.read_bytes())))
     other = tmp_path / "other.safetensors"
     other.write_bytes(make_safetensors({"x": make_given("U8", (1,))}))
     for path in (statement, tmp_path / "statement.cbor"):
-        assert run("model", "diff", path, model, "--no-cache").stdout == "all 5 tensors match\n"
-        done = run("model", "diff", other, path, "--no-cache")
+        assert run_cli("model", "diff", path, model, "--no-cache").stdout == "all 5 tensors match\n"
+        done = run_cli("model", "diff", other, path, "--no-cache")
         assert done.returncode == 1
         assert done.stdout.startswith("WEIGHTS-05 ")
         assert done.stdout.count("\n") == 1
@@ -152,7 +130,7 @@ def test_diff_with_a_statement_compares_roots(model: Path, tmp_path: Path) -> No
 
 def test_one_tensor_is_proved_and_verified_with_the_protocol_alone(model: Path, tmp_path: Path) -> None:
     name, proof = "layers.2.mlp", tmp_path / "p"
-    done = run("model", "prove", model, name, "-o", proof, "--no-cache")
+    done = run_cli("model", "prove", model, name, "-o", proof, "--no-cache")
     assert (done.returncode, done.stderr) == (0, "")
     assert f"--root {ROOT}" in done.stdout
     one = next(tensor for tensor in tensors_of(MODEL) if tensor.name == name)
@@ -161,24 +139,24 @@ def test_one_tensor_is_proved_and_verified_with_the_protocol_alone(model: Path, 
     raw = tmp_path / "raw"
     raw.write_bytes(MODEL[name].data)
     statement = tmp_path / "statement.json"
-    statement.write_text(run("attest", "model", model, "--no-cache").stdout)
+    statement.write_text(run_cli("attest", "model", model, "--no-cache").stdout)
     for words in (["--root", ROOT], ["--statement", statement], ["--root", ROOT, "--content", raw]):
-        done = run("verify", proof, *words)
+        done = run_cli("verify", proof, *words)
         assert done.returncode == 0, done.stderr
         assert done.stdout.startswith("layers.2.mlp (F32, 2 x 2) is tensor 2 of 5 of this model")
-    found = json.loads(run("verify", proof, "--root", ROOT, "--content", model, "--json").stdout)
+    found = json.loads(run_cli("verify", proof, "--root", ROOT, "--content", model, "--json").stdout)
     assert (found["verified"], found["contentChecked"], found["blake3"]) == (True, True, one.content.hex())
 
 
 def test_what_does_not_verify_is_refused(model: Path, tmp_path: Path) -> None:
     proof = tmp_path / "p"
-    assert run("model", "prove", model, "layers.2.mlp", "-o", proof, "--no-cache").returncode == 0
+    assert run_cli("model", "prove", model, "layers.2.mlp", "-o", proof, "--no-cache").returncode == 0
     (tmp_path / "raw").write_bytes(b"other")
     (tmp_path / "not").write_bytes(codec.encode(["x"]))
     (tmp_path / "long").write_bytes(bytes(70_000))
     (tmp_path / "s.json").write_text("{}")
     (tmp_path / "x.safetensors").write_bytes(make_safetensors({"x": make_given("U8", (1,))}))
-    assert run("verify", proof, "--root", "00" * 32).stderr.startswith("PROOF-")
+    assert run_cli("verify", proof, "--root", "00" * 32).stderr.startswith("PROOF-")
     refuse("WEIGHTS-02", "verify", proof, "--root", ROOT, "--content", tmp_path / "raw")
     refuse("WEIGHTS-06", "verify", proof, "--root", ROOT, "--content", tmp_path / "x.safetensors")
     refuse("WEIGHTS-01", "verify", tmp_path / "not", "--root", ROOT)
@@ -199,12 +177,12 @@ def test_refusals_of_attest(model: Path, tmp_path: Path) -> None:
     refuse("FILE-08", "attest", "model", model, "--tensors", tmp_path / "no" / "t.cbor")
     (tmp_path / "b.safetensors").write_bytes(make_safetensors({"x": make_given("U8", (1,))}))
     assert "--main" in refuse("MODEL-01", "attest", "model", tmp_path)
-    assert run("attest", "model", tmp_path, "--main", "b.safetensors", "--no-cache").returncode == 0
+    assert run_cli("attest", "model", tmp_path, "--main", "b.safetensors", "--no-cache").returncode == 0
     for number in range(70):
         (tmp_path / str(number)).touch()
     assert "--manifest" in refuse("MODEL-03", "attest", "model", tmp_path, "--as-files")
     manifest = tmp_path.parent / f"{tmp_path.name}.ndjson"
-    assert run("attest", "model", tmp_path, "--as-files", "--manifest", manifest).returncode == 0
+    assert run_cli("attest", "model", tmp_path, "--as-files", "--manifest", manifest).returncode == 0
     assert len(manifest.read_text().splitlines()) == 72
 
 
@@ -217,7 +195,7 @@ def test_content_of_a_tensor_is_plain_blake3() -> None:
 def test_what_is_not_read_has_no_tensors_to_compare_list_or_count(tmp_path: Path) -> None:
     path = tmp_path / "model.joblib"
     path.write_bytes(b"\x80\x04.")
-    done = run("attest", "model", path, "--no-cache")
+    done = run_cli("attest", "model", path, "--no-cache")
     assert Model.read(from_json(done.stdout)).tensors is None
     assert done.stderr.startswith(
         "'model.joblib' is a pickle, which cannot be read without running it; its tensors are not read."
@@ -231,7 +209,7 @@ def test_which_weights_of_a_checkpoint_are_the_model_is_said(tmp_path: Path) -> 
     path = tmp_path / "last.pt"
 
     def attest(*more: str) -> tuple[str, str]:
-        done = run("attest", "model", path, "--no-cache", "--json", *more)
+        done = run_cli("attest", "model", path, "--no-cache", "--json", *more)
         assert done.returncode == 0, done.stderr
         model = Model.read(from_json(json.dumps(json.loads(done.stdout)["statements"][0]["statement"])))
         assert model.content_root is not None
@@ -268,5 +246,5 @@ def test_which_weights_of_a_checkpoint_are_the_model_is_said(tmp_path: Path) -> 
     ],
 )
 def test_options_are_checked_before_a_model_is_read(tmp_path: Path, options: list[str], code: str) -> None:
-    done = run("attest", "model", tmp_path / "absent", "--no-cache", *options)
+    done = run_cli("attest", "model", tmp_path / "absent", "--no-cache", *options)
     assert (done.returncode, done.stderr.partition(" ")[0]) == (2, code)

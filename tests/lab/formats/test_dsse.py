@@ -259,10 +259,10 @@ def test_predicate_of_ours_never_becomes_the_importer_s_word(signed: bool) -> No
 
 
 def test_statement_that_the_ledger_cannot_carry_is_kept_as_evidence() -> None:
-    strange = change(slsa(), "unknownMember", 1)
+    strange = change(slsa(), "subject", [{"name": "no digest"}])
     imported = import_envelope(make(PRIVATE[:1], strange), "e.json", PUBLIC)
     assert imported.statements == ()
-    assert "kept as evidence only: STMT-07" in imported.notes[0]
+    assert "kept as evidence only: STMT-11" in imported.notes[0]
     assert len(make_statements(imported)) == 1
 
 

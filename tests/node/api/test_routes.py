@@ -171,7 +171,7 @@ def test_bad_body_is_refused_with_its_code(
 
 
 @pytest.mark.parametrize(("term", "status"), [(FIRST_TERM, 422), (EpochRules(2, NEWEST), 202)])
-def test_any_in_toto_statement_is_taken_by_version_2_of_the_rules(
+def test_any_in_toto_statement_is_taken_or_refused_with_the_step_to_the_newest_rules(
     tmp_path: Path, term: EpochRules, status: int
 ) -> None:
     office = Office.new(tmp_path / "store", term=term)
@@ -185,7 +185,7 @@ def test_any_in_toto_statement_is_taken_by_version_2_of_the_rules(
         ]
         assert [answer.status_code for answer in sent] == [status] * 3
         if status == 422:
-            assert all("a network with version 2 of the rules accepts it" in answer.json()["fact"] for answer in sent)
+            assert all("adopt the newest rules" in answer.json()["next"] for answer in sent)
             return
         name = sent[-1].json()["submission"]
         await api.client.get(f"/v1/submissions/{name}", params={"wait": "sealed"})
@@ -196,8 +196,10 @@ def test_any_in_toto_statement_is_taken_by_version_2_of_the_rules(
     office.close()
 
 
-@pytest.mark.parametrize(("term", "entered"), [(FIRST_TERM, 1), (EpochRules(2, NEWEST), 2)])
-def test_import_asks_by_which_rules_a_signed_statement_enters(tmp_path: Path, term: EpochRules, entered: int) -> None:
+@pytest.mark.parametrize(("term", "entered"), [(FIRST_TERM, 0), (EpochRules(2, NEWEST), 2)])
+def test_import_logs_a_signed_statement_or_names_the_step_to_the_newest_rules(
+    tmp_path: Path, term: EpochRules, entered: int
+) -> None:
     office, signer = Office.new(tmp_path / "store", term=term), Ed25519PrivateKey.generate()
     unnamed = {**json.loads(json_of(0)), "subject": [{"digest": {"sha256": "5e" * 32}}]}
     (tmp_path / "e.json").write_bytes(dump_json(make_envelope(json.dumps(unnamed).encode(), [signer])))
@@ -210,9 +212,10 @@ def test_import_asks_by_which_rules_a_signed_statement_enters(tmp_path: Path, te
         place = f"--key {tmp_path}/key.pem --node {api.client.base_url} --token-file {tmp_path}/token"
         command = f"attest import {tmp_path}/e.json {place} --json"
         status, printed, said = await trio.to_thread.run_sync(run_command, command)
-        assert status == 0, said
-        assert len(json.loads(printed)["statements"]) == entered, "its record, and the statement itself"
-        assert ("a network with version 2 of the rules accepts it" in said) is (entered == 1)
+        if entered:
+            assert (status, len(json.loads(printed)["statements"])) == (0, entered), "its record, and the statement"
+        else:
+            assert (status, "adopt the newest rules" in said) == (2, True), said
         assert office.store.spool_depth().unfinal == entered
 
     with_api(office, work)

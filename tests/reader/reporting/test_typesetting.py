@@ -256,7 +256,7 @@ def bundle(tmp_path_factory: pytest.TempPathFactory) -> Path:
     write_tiles_folder(story.grow(), folder / "log")
     (folder / "policy").write_bytes(story.world.policy.format())
     (folder / "reply.txt").write_text(f"{ARABIC}\n異議があります。\n")
-    done = glasslog(folder, "log", *ASKED, "--reply", "reply.txt", "--bundle", "b.zip", "-o", "r.json")
+    done = glasslog(folder, "--log", "log", *ASKED, "--reply", "reply.txt", "--bundle", "b.zip", "-o", "r.json")
     assert done.returncode == 0, done.stderr
     return folder
 
