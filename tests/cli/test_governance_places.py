@@ -174,7 +174,7 @@ def test_key_that_was_never_in_a_file_founds_a_network_and_approves_one_change(
     first, second = decide(empty, "first"), decide(empty, "second", token=1)
     check_approved("first", first, uri())
     do(f"{first} {at(uri())}")  # the same one again
-    (label,) = re.findall(r"label: +'(.*epoch-2)'", tool("--list-objects --type data"))
+    (label,) = re.findall(r"label: +'(.*epoch-2.*)'", tool("--list-objects --type data"))
     assert tool(f"--read-object --type data --label {label}") == load_change(Path("first")).decided().digest.hex()
 
     Path("elsewhere").mkdir(mode=0o700)

@@ -552,9 +552,9 @@ def test_records_that_are_none_are_refused(data: Path, arguments: list[str], cod
 
 def test_file_that_is_no_proof_is_refused(data: Path) -> None:
     (data / "p").write_bytes(b"\x80")
-    for file, code in (("p", "VERIFY-04"), ("absent", "FILE-01")):
+    for file, expected in (("p", (1, "BUNDLE-01")), ("absent", (2, "FILE-01"))):
         status, _, said = run_cli("verify", data / file, "--root", "00" * 32, "--value", "x")
-        assert (status, said.split()[0], "Next: " in said) == (2, code, True)
+        assert (status, said.split()[0], "Next: " in said) == (*expected, True)
 
 
 def test_index_within_the_folder_is_no_part_of_it(data: Path) -> None:

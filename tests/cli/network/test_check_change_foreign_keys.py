@@ -30,7 +30,9 @@ def test_check_refuses_new_keys_in_the_own_name_that_do_not_lie_here(
         {"name": own.name, "height": 0, "peers": peers},
         Epoch(skip_founding(own.config, net.genesis.membership)),
     )
-    here = check_change._LocalState(status, {"standing": "votes"}, epoch, frozenset(), size=0, handover={})
+    here = check_change._LocalState(
+        status, {"standing": "votes"}, epoch, frozenset(), size=0, handover={0: b"", 1: b""}
+    )
     monkeypatch.setattr(check_change, "read_local_state", lambda *_: here)  # what the node answers
     monkeypatch.chdir(own.folder)
     assert run([*CHANGE, "check", f"../{own.name}.change"]) == 0

@@ -44,7 +44,7 @@ def make_state(net: Network, *, connected: bool = True) -> State:
     peers = [{"name": node.name, "jurisdiction": node.jurisdiction, **usual} for node in others]
     status = {"name": own.name, "height": 0, "peers": peers, "why": []}
     ending = {"standing": "votes", "closing": None, "change": None, "approved": []}
-    return State(status, ending, Epoch(list_first_members(net)), frozenset(), size=0, handover={})
+    return State(status, ending, Epoch(list_first_members(net)), frozenset(), size=0, handover={0: b"", 1: b""})
 
 
 def make_rotated(net: Network) -> State:

@@ -32,9 +32,9 @@ MODEL = {f"layers.{number}.mlp": make_given("F32", (2, 2), number) for number in
 ROOT = content_root(tensors_of(MODEL)).hex()
 
 
-def refuse(code: str, *words: object) -> str:
+def refuse(code: str, *words: object, status: int = 2) -> str:
     done = run_cli(*words)
-    assert (done.returncode, done.stdout, done.stderr.count("\n")) == (2, "", 1), done
+    assert (done.returncode, done.stdout, done.stderr.count("\n")) == (status, "", 1), done
     assert done.stderr.startswith(f"{code} ")
     assert ". Next: " in done.stderr
     return done.stderr
@@ -157,12 +157,12 @@ def test_what_does_not_verify_is_refused(model: Path, tmp_path: Path) -> None:
     (tmp_path / "s.json").write_text("{}")
     (tmp_path / "x.safetensors").write_bytes(make_safetensors({"x": make_given("U8", (1,))}))
     assert run_cli("verify", proof, "--root", "00" * 32).stderr.startswith("PROOF-")
-    refuse("WEIGHTS-02", "verify", proof, "--root", ROOT, "--content", tmp_path / "raw")
+    refuse("WEIGHTS-02", "verify", proof, "--root", ROOT, "--content", tmp_path / "raw", status=1)
     refuse("WEIGHTS-06", "verify", proof, "--root", ROOT, "--content", tmp_path / "x.safetensors")
-    refuse("WEIGHTS-01", "verify", tmp_path / "not", "--root", ROOT)
-    refuse("FILE-09", "verify", tmp_path / "long", "--root", ROOT)
+    refuse("BUNDLE-01", "verify", tmp_path / "not", "--root", ROOT, status=1)
+    refuse("BUNDLE-01", "verify", tmp_path / "long", "--root", ROOT, status=1)
     refuse("FILE-01", "verify", tmp_path / "none", "--root", ROOT)
-    refuse("WEIGHTS-09", "verify", proof)
+    refuse("VERIFY-06", "verify", proof)
     refuse("WEIGHTS-09", "verify", proof, "--root", "abc")
     refuse("WEIGHTS-07", "verify", proof, "--statement", tmp_path / "s.json")
     refuse("WEIGHTS-06", "model", "prove", model, "layers.9.mlp", "-o", proof, "--no-cache")

@@ -14,6 +14,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from glasslog.encoding.statement import from_json, to_json
+from glasslog.limits import STATEMENT_BYTES_MAX
 from glasslog.predicates.base import list_subjects, statement_id
 from glasslog.predicates.field_types import STATEMENT
 from glasslog.predicates.import_record import ImportRecord
@@ -259,10 +260,10 @@ def test_predicate_of_ours_never_becomes_the_importer_s_word(signed: bool) -> No
 
 
 def test_statement_that_the_ledger_cannot_carry_is_kept_as_evidence() -> None:
-    strange = change(slsa(), "subject", [{"name": "no digest"}])
+    strange = change(slsa(), "padding", "x" * STATEMENT_BYTES_MAX)
     imported = import_envelope(make(PRIVATE[:1], strange), "e.json", PUBLIC)
     assert imported.statements == ()
-    assert "kept as evidence only: STMT-11" in imported.notes[0]
+    assert "kept as evidence only: STMT-01" in imported.notes[0]
     assert len(make_statements(imported)) == 1
 
 
