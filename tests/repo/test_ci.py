@@ -63,12 +63,14 @@ def test_parts_together_run_the_stages_of_the_extended_tier_once(tmp_path):
         assert done.returncode == 0
         assert list(stages)[:2] == ["system packages", "system packages --extended"]
         test_stages += list(stages)[2:]
-    parts = [f"test --extended --splits 2 --group {part}" for part in (1, 2)]
+    parts = [f"test --extended --splits 2 --group {part} --splitting-algorithm least_duration" for part in (1, 2)]
     assert test_stages == [*parts, "frameworks --extended"]
 
 
 def test_failed_part_fails_the_run(tmp_path):
-    done, _ = run_ci(tmp_path, "--full", "1", failing="test --extended --splits 2 --group 1")
+    done, _ = run_ci(
+        tmp_path, "--full", "1", failing="test --extended --splits 2 --group 1 --splitting-algorithm least_duration"
+    )
     assert done.returncode == 1
 
 
