@@ -32,13 +32,6 @@ from glasslog_host.errors import OperatingError
 TYPED_WORDS = "glasslog.words"  # the key of a command's unparsed arguments in its context's ``meta``
 _NUMBERS = {int: re.compile(r"0|[1-9][0-9]{0,14}"), float: re.compile(r"(0|[1-9][0-9]{0,14})(\.[0-9]{1,15})?")}
 _TYPER_ONLY_SETTINGS = ("parser", "clamp", "exists", "writable", "resolve_path", "allow_dash", "path_type")
-_OPTIONAL_NAMES = {
-    "audit": ("--log",),
-    "log mirror sync": ("--log",),
-    "log policy update": ("--policy", "--log"),
-    "log policy receipt-keys": ("--log",),
-}
-"""For each command, the options whose values may also be given without their names, as the first arguments."""
 
 
 class _NotPlainError(Exception):
@@ -125,29 +118,17 @@ class Command(TyperCommand):
         return read_plainly(super().get_params(ctx))
 
     def make_parser(self, ctx: Any) -> Any:  # noqa: ANN401 - as above
-        """Return a parser that also takes values without their options' names, and cleans pasted values."""
+        """Return a parser that cleans pasted values."""
         parser: Any = super().make_parser(ctx)
         parser.parse_args = partial(self._parse_values, parser.parse_args)
         return parser
 
     def _parse_values(self, parse: Callable[..., Any], args: list[str]) -> tuple[dict[str, Any], Any, Any]:
         values, surplus, order = parse(args=args)
-        self._assign_surplus(values, surplus)
         for parameter in self.params:
             if parameter.name in values:
                 values[parameter.name] = clean_parameter(parameter, values[parameter.name])
         return values, surplus, order
-
-    def _assign_surplus(self, values: dict[Any, Any], surplus: list[str]) -> None:
-        """While there are too many arguments, give the first one to an option whose name may be left out."""
-        arguments = [parameter.name for parameter in self.params if parameter.param_type_name == "argument"]
-        options = {parameter.opts[0]: parameter.name for parameter in self.params}
-        for spelling in _OPTIONAL_NAMES.get(self.entry.name, ()):
-            option = options[spelling]
-            if surplus and values.get(option) is None:
-                words = [values[argument] for argument in arguments]
-                words.append(surplus.pop(0))
-                values.update(zip([option, *arguments], words, strict=True))
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:  # noqa: ANN401 - as above
         """Parse the arguments, and add the defaults from the environment and the context."""
