@@ -259,7 +259,8 @@ class Runtime:
             nursery.start_soon(self._expire_keys)
             if self.index is not None:
                 nursery.start_soon(self._keep_index, self.index)
-            if self.author is not None:
+            # Before the founding reconfiguration, the author only fills the queue, from which the next epoch's takes.
+            if self.author is not None and self.author.epoch == self.replica.membership.epoch:
                 self.author.on_progress(self.published_size)
                 nursery.start_soon(self._run_author, self.author)
             task_status.started()

@@ -77,7 +77,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
         ("node status --json --node {address}", LOGS + KEYS + "glasslog.encoding.codec"),
         ("log submit m.json --node {address}", LOGS + KEYS + "glasslog.predicates.dataset"),
         ("verify bundle --policy policy", LOGS + "http"),
-        ("audit replica --policy policy", "glasslog_artifacts glasslog_lab glasslog_node.network"),
+        ("audit --log replica --policy policy", "glasslog_artifacts glasslog_lab glasslog_node.network"),
         ("attest dataset rows.jsonl --source synthetic", LOGS + KEYS + "http glasslog_lab.formats.croissant"),
         (
             "attest model w.safetensors --no-cache",

@@ -91,7 +91,7 @@ def test_auditors_commands_work(place: Path) -> None:
         "find": ["log", "search", tuned, *there, "--proofs", "proofs"],
         "list": ["log", "list", "--log", "replica", "--policy", "policy"],
         "lineage": ["model", "lineage", tuned, *there, "--format", "svg"],
-        "assess": ["assess", tuned, *there],
+        "assess": ["model", "assess", tuned, *there],
         "compare": ["log", "compare", "replica", "log", "--policy", "policy"],
         "trust": ["log", "policy", "show", "--policy", "policy"],
         "mirror export": ["log", "mirror", "export", "copy", "--log", "replica", "--policy", "policy"],

@@ -198,7 +198,7 @@ def test_question_has_no_word_of_the_text_and_its_command_works_as_typed(
     assert (status, said.splitlines()[-1]) == (0, f"Next: send {written.name} to the sender of the question")
     assert dataset.verify(written.read_bytes(), POEM)["verdict"] == "in"
     status, said = command("verify", written, "--value", POEM)
-    assert (status, f"verify {written} --statement STATEMENT --content TEXT" in said) == (2, True), said
+    assert (status, "--value does not apply" in said) == (2, True), said
     counts = json.loads(command(*words, dataset.index, "--json")[1])
     assert [counts[name] for name in ("asked", "answered", "found", "buckets")] == [11, 11, 1, 0]
     refusals = {

@@ -17,7 +17,7 @@ from glasslog_host.keys.governance_approval import find_governance_key
 from glasslog_host.keys.key_files import Purpose, key_path
 from glasslog_host.keys.membership_requests import MEMBER_KEYS, MemberRequest, create_candidate, signing_key
 from glasslog_node import startup as node_module
-from glasslog_node.operations.reconfiguration import ReconfigurationService, decide_change
+from glasslog_node.operations.reconfiguration import ReconfigurationService, decide_change, skip_founding
 from glasslog_node.runtime import Runtime
 from glasslog_node.startup import timing_of
 from glasslog_node.submission.request_body_parser import read_json_batch
@@ -46,6 +46,17 @@ def approve(change: ChangeFile, validators: tuple[testnets.TestnetNode, ...]) ->
     return replace(change, approvals=tuple(approvals))
 
 
+def propose_nothing(testnet: testnets.Testnet) -> ChangeFile:
+    present = skip_founding(testnet.nodes[0].config, testnet.genesis.membership)
+    return ChangeFile(testnet.genesis.leaves[0], present, present.version)
+
+
+def has_heard_all(node: Runtime) -> bool:
+    """Return whether a node has passed the founding, and knows where the three others stand since then."""
+    epochs = [status.epoch for status in node.replica.peers.statuses.values()]
+    return [node.replica.membership.epoch, *epochs] == [2] * 4
+
+
 async def end_epoch(
     testnet: testnets.Testnet, nodes: dict[str, Runtime], asked: ChangeFile, whole: str, *, at_once: bool = False
 ) -> ChangeFile:
@@ -71,9 +82,10 @@ async def end_epoch(
 async def test_validator_gets_new_keys_and_publishes_what_waited(tmp_path: Path) -> None:
     testnet = testnets.new_testnet(tmp_path / "net", validators=4, labs=0, time_ms=1_000)
     names, (first, *_) = [node.name for node in testnet.nodes], testnet.validators
-    asked = ChangeFile(testnet.genesis.leaves[0], testnet.genesis.membership, 2)
-    asked = asked.ask(
-        create_candidate(first.name, MemberRequest(), asked.present, dict.fromkeys(MEMBER_KEYS, first.config.keys))
+    asked = propose_nothing(testnet).ask(
+        create_candidate(
+            first.name, MemberRequest(), propose_nothing(testnet).present, dict.fromkeys(MEMBER_KEYS, first.config.keys)
+        )
     )
     async with running(testnet, names, MemoryHub()) as nodes:
         await publish(nodes[first.name], 1)
@@ -101,7 +113,7 @@ async def test_validator_gets_new_keys_and_publishes_what_waited(tmp_path: Path)
         assert author is not None
         with trio.fail_after(PATIENCE):
             await author.wait(waiting.submission, Stage.PUBLISHED)
-            while (handed := reader.hand_over(1)) is None:
+            while (handed := reader.hand_over(2)) is None:
                 await trio.sleep(0.01)
     assert EpochTransitionProof.decode(handed).members == nodes[first.name].replica.membership.leaves()
 
@@ -120,13 +132,15 @@ async def test_network_goes_on_after_two_of_four_lost_their_disks(
         rmtree(lost.config.data)
         default_guard_path(lost.config.data).unlink()
     async with running(testnet, names, MemoryHub()) as nodes:
-        asked = ChangeFile(testnet.genesis.leaves[0], testnet.genesis.membership, 2)
-        change = await end_epoch(testnet, nodes, asked, third.name, at_once=True)
+        with trio.fail_after(PATIENCE):
+            while not all(has_heard_all(nodes[name]) for name in names):
+                await trio.sleep(0.01)
+        change = await end_epoch(testnet, nodes, propose_nothing(testnet), third.name, at_once=True)
         assert [closing.name for closing in change.closings if closing.kept] == names[2:]
     async with running(testnet, names, MemoryHub()) as nodes:
         with trio.fail_after(PATIENCE):  # those without their state fetch the log, then apply the change
             for node in nodes.values():
-                if node.replica.membership.epoch == 1:
+                if node.replica.membership.epoch == 2:
                     await node.over.wait()
     async with running(testnet, names, MemoryHub()) as nodes:
         await publish(nodes[first.name], 2)

@@ -29,7 +29,7 @@ def test_lab_that_reaches_one_validator_publishes(network, size):
         network.separate(network.lab, name)
     for name in (*network.validators, network.lab):
         network.start(name)
-    network.wait_for_epoch(1, network.validators)
+    network.wait_for_epoch(2, network.validators)
     for _ in network.validators:  # the leader changes each time
         network.publish(network.lab, size)
     assert network.list_connected(network.lab) == network.validators[:1]
@@ -51,7 +51,7 @@ def test_leader_that_withholds_a_block_and_repeats_its_header_does_not_halt_the_
     withholding = [sys.executable, Path(__file__).with_name("withholding_node.py")]
     for name in (*network.validators, network.lab):
         network.start(name, withholding if name == faulty else COMMAND)
-    network.wait_for_epoch(1)
+    network.wait_for_epoch(2)
     while (view := network.status(faulty)["view"]) % len(network.validators):
         network.publish(author)
         wait_until_idle(load_testnet(network.folder))

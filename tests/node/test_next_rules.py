@@ -1,4 +1,4 @@
-"""A network moves to version 2 of the rules by a change, and takes from then on what version 1 refused."""
+"""Valid in-toto statements that rules version 1 refuses: in a new network, and after an old one has changed."""
 
 from __future__ import annotations
 
@@ -11,13 +11,16 @@ import trio
 from glasslog.ledger.block import decode_header_leaf
 from glasslog.ledger.entry import HEADER_START
 from glasslog.reconfiguration_file import ChangeFile
+from glasslog_node.operations.health import HealthMonitor
+from glasslog_node.operations.status import State
 from glasslog_node.submission.request_body_parser import StatementRefusedError, read_json_batch
 from glasslog_store.spool import Stage
 from glasslog_trials import testnet as testnets
 from node.memory_transport import MemoryHub
 from node.test_epochs import end_epoch
-from node.test_runtime import leaves, publish, running
+from node.test_runtime import faults, leaves, publish, run_from_disks, running
 from support.command_line import run_command
+from support.older_rules import with_rules
 from support.waiting import PATIENCE
 
 pytestmark = pytest.mark.trio
@@ -31,7 +34,7 @@ UNNAMED = {
 
 
 async def test_network_takes_any_in_toto_statement_after_a_change_of_its_rules(tmp_path: Path) -> None:
-    testnet = testnets.new_testnet(tmp_path / "net", validators=4, labs=0, time_ms=1_000)
+    testnet = with_rules(testnets.new_testnet(tmp_path / "net", validators=4, labs=0, time_ms=1_000), 1)
     names, body = [node.name for node in testnet.nodes], json.dumps(UNNAMED).encode()
     name = names[0]
     async with running(testnet, names, MemoryHub()) as nodes:
@@ -52,3 +55,17 @@ async def test_network_takes_any_in_toto_statement_after_a_change_of_its_rules(t
     command = f"audit --log {testnet.validators[0].config.data} --policy {testnet.folder}/policy --json"
     status, printed, said = await trio.to_thread.run_sync(run_command, command)
     assert (status, json.loads(printed)["verdict"]) == (0, "intact"), said
+
+
+async def test_founder_that_waits_for_the_others_accepts_what_the_newest_rules_do(tmp_path: Path) -> None:
+    testnet = testnets.new_testnet(tmp_path / "net", validators=4, labs=0, time_ms=1_000)
+    names, body = [node.name for node in testnet.nodes], json.dumps(UNNAMED).encode()
+    async with run_from_disks(testnet, names[:1], MemoryHub()) as nodes:
+        alone = nodes[names[0]]
+        assert (alone.replica.membership.epoch, HealthMonitor(alone).status().state) == (1, State.FOUNDING)
+        sent = await alone.author.submit(read_json_batch(body, alone.author.rules), key=None)
+    async with run_from_disks(testnet, names, MemoryHub()) as nodes:
+        with trio.fail_after(PATIENCE):
+            while nodes[names[0]].author.state(sent.submission).stage is not Stage.PUBLISHED:
+                await trio.sleep(0.01)
+        assert not any(map(faults, nodes.values()))

@@ -38,6 +38,7 @@ from glasslog_node.operations.telemetry import Metrics
 from glasslog_node.runtime import Runtime, take_waiting
 from glasslog_node.startup import assemble
 from glasslog_node.submission.request_body_parser import read_cose_batch, read_json_batch
+from glasslog_store.lmdb_environment import store_exists
 from glasslog_store.operator_requests import OperatorRequests
 from glasslog_store.spool import AdoptTip, Stage
 from glasslog_store.store import Store
@@ -66,22 +67,52 @@ def testnet(tmp_path: Path) -> testnets.Testnet:
 async def running(
     testnet: testnets.Testnet, names: Iterable[str], hub: MemoryHub
 ) -> AsyncGenerator[dict[str, Runtime]]:
-    """Run these nodes from what is on their disks."""
+    """Run these nodes from what is on their disks, after the founding if the network has never run."""
+    if not any(store_exists(node.config.data) for node in testnet.nodes):
+        await found(testnet)
+    async with run_from_disks(testnet, names, hub) as runtimes:
+        yield runtimes
+
+
+async def found(testnet: testnets.Testnet) -> None:
+    """Run all nodes until they have published the first checkpoint under the founders' rules."""
+    if OperatorRequests(testnet.nodes[0].config.data).founding(testnet.genesis.membership) is None:
+        return
+    async with run_from_disks(testnet, [node.name for node in testnet.nodes], MemoryHub()) as runtimes:
+        with trio.fail_after(PATIENCE):
+            while not all(len(each.store.handover(1)) == 2 and each.published_size for each in runtimes.values()):
+                await trio.sleep(0.02)
+
+
+@asynccontextmanager
+async def run_from_disks(
+    testnet: testnets.Testnet, names: Iterable[str], hub: MemoryHub
+) -> AsyncGenerator[dict[str, Runtime]]:
+    runtimes: dict[str, Runtime] = {}
+
+    async def run(node: testnets.TestnetNode, store: Store, task_status: trio.TaskStatus[None]) -> None:
+        """Run a node. It passes the founding by itself, as a real one does; the tests begin all later epochs."""
+        while True:
+            runtime = assemble(node.config, testnet.genesis, store, hub.transport(node.name), Metrics())
+            runtimes[node.name] = runtime
+            wishes, epoch = OperatorRequests(node.config.data), runtime.replica.membership.epoch
+            is_founding = bool(runtime.operator_requests)
+            runtime.operator_requests += wishes.list(epoch)
+            runtime.last_line, runtime.save_cosignature = wishes.last_line(epoch), wishes.save_cosignature
+            async with trio.open_nursery() as nursery:
+                await nursery.start(runtime.run)
+                task_status.started()
+                task_status = trio.TASK_STATUS_IGNORED
+                if is_founding:
+                    await runtime.over.wait()
+                    nursery.cancel_scope.cancel()
+
     with ExitStack() as stack:
         async with trio.open_nursery() as nursery:
-            runtimes: dict[str, Runtime] = {}
             for node in testnet.nodes:
-                if node.name not in set(names):
-                    continue
-                store = Store.open(node.config.data, create=True, genesis=testnet.genesis.leaves)
-                stack.enter_context(store)
-                transport = hub.transport(node.name)
-                runtimes[node.name] = assemble(node.config, testnet.genesis, store, transport, Metrics())
-                runtime, wishes = runtimes[node.name], OperatorRequests(node.config.data)
-                epoch = runtime.replica.membership.epoch
-                runtime.operator_requests, runtime.last_line = wishes.list(epoch), wishes.last_line(epoch)
-                runtime.save_cosignature = wishes.save_cosignature
-                await nursery.start(runtime.run)
+                if node.name in set(names):
+                    store = Store.open(node.config.data, create=True, genesis=testnet.genesis.leaves)
+                    await nursery.start(run, node, stack.enter_context(store))
             yield runtimes
             nursery.cancel_scope.cancel()
 
@@ -156,7 +187,7 @@ async def test_two_of_four_stop_and_say_who_is_missing(testnet: testnets.Testnet
         (cause,) = HealthMonitor(validator).status().causes
         assert str(cause).startswith("QUORUM-01 2 of 3 validators needed")
         assert all(f"{node.name} ({node.jurisdiction})" in cause.fact for node in missing)
-        assert validator.replica.branches.last_final.height == 0
+        assert validator.replica.branches.last_final.height == 1, "only the founding"
 
 
 async def test_a_cut_link_heals_and_nothing_is_lost(testnet: testnets.Testnet) -> None:
@@ -179,7 +210,7 @@ async def test_garbage_is_counted_against_its_sender_and_survived(testnet: testn
     hub = MemoryHub()
     rogue = hub.transport(testnet.labs[0].name)
     names = [node.name for node in testnet.validators]
-    vote = Vote(1, 1, VoteKind.FINALIZE, b"\x01" * 32, 0, bytes(64))
+    vote = Vote(2, 1, VoteKind.FINALIZE, b"\x01" * 32, 0, bytes(64))
     async with trio.open_nursery() as nursery, running(testnet, names, hub) as nodes:
         await nursery.start(rogue.run)
         with trio.fail_after(PATIENCE):
@@ -192,7 +223,7 @@ async def test_garbage_is_counted_against_its_sender_and_survived(testnet: testn
             for node in nodes.values():
                 while not {"WIRE-02", "VOTE-02", "HAVE-01"} <= faults(node) or len(faults(node)) < 4:
                     await trio.sleep(0.01)
-            rogue.send(names, encode_message(Status(1, 1, 0, 7, 9, 0, clock=0)))
+            rogue.send(names, encode_message(Status(2, 1, 0, 7, 9, 0, clock=0)))
             for node in nodes.values():  # a right message after the wrong ones is still taken in
                 while rogue.name not in node.replica.peers.statuses:
                     await trio.sleep(0.01)

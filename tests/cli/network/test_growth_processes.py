@@ -57,7 +57,7 @@ def prepare_newcomers(log, names, *options):
 def test_an_idle_log_rotates_its_keys_and_grows_within_one_country(tmp_path):
     log = init_log(tmp_path)
     log.run(*PROPOSE, "--self", "--close", "-o", "change", "--node", log.config)
-    assert "is in epoch 2" in approve_and_apply(log)
+    assert "is in epoch 3" in approve_and_apply(log)
     assert publish(log, "first")["kind"] == "single-operator"
     log.run("log", "policy", "update", "--policy", log.policy)
     assert log.list_nodes() == []
@@ -101,7 +101,7 @@ def test_a_running_log_admits_a_lab_and_keeps_its_waiver(tmp_path):
     with running(log, "lab/config.toml"), running(log, log.config):
         assert "One operator" in log.run("node", "status", "--wait")
         log.run(*PROPOSE, *requests, *cards, "--close", "-o", "change", "--node", log.config)
-        assert "is in epoch 2" in approve_and_apply(log)
+        assert "is in epoch 3" in approve_and_apply(log)
         log.run("network", "change", "apply", "change", "approval", "--node", "lab/config.toml")
         save_model(log.top / "model", "lab")
         log.run("publish", "model", "--name", "m@1", "--license", "MIT", "--node", "lab/config.toml")

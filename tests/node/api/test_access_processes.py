@@ -17,6 +17,7 @@ from glasslog_host.http.http_client import NO_TLS
 from glasslog_lab.client import Client, ClientError
 from glasslog_trials import testnet as testnets
 from support.command_line import COMMAND
+from support.older_rules import with_rules
 from support.waiting import PATIENCE, wait_until
 
 NOTICE = "urn:glasslog:predicate:compromise-notice:v1"
@@ -25,7 +26,8 @@ NOTICE = "urn:glasslog:predicate:compromise-notice:v1"
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[testnets.TestnetNode]:
     folder = tmp_path_factory.mktemp("access") / ("deep" * 25)
-    found = testnets.new_testnet(folder, validators=4, labs=0, time_ms=1_000).validators[0]
+    # A lone founder has closed epoch 1, so only a log without a founding has an epoch that a request could close.
+    found = with_rules(testnets.new_testnet(folder, validators=4, labs=0, time_ms=1_000), 1).validators[0]
     with (found.folder / "node.log").open("wb") as log:
         process = subprocess.Popen([*COMMAND, "node", "run", "--node", str(found.config_path)], stderr=log)
     try:

@@ -72,7 +72,7 @@ def query(network):
             return len(ask("up == 1")) == len(targets)
         return False
 
-    options = "--node.file=prometheus.yaml", "--storage.tsdb.path=series", f"--web.listen-address={address}"
+    options = "--config.file=prometheus.yaml", "--storage.tsdb.path=series", f"--web.listen-address={address}"
     with running("prometheus", *options):
         wait_until(scrapes_all)
         yield ask

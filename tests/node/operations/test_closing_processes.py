@@ -103,7 +103,7 @@ def test_late_validator_approves_the_same_change_and_a_backup_needs_its_keys_or_
     spare = shutil.copytree(first.folder, network.folder / "spare", ignore=shutil.ignore_patterns("data*", "*.sock"))
     assert run_cli("node", "restore", "before", "--node", spare / "config.toml").returncode == 0
     shutil.rmtree(spare / "data")
-    (spare / "keys/epoch-2").rename(spare / "keys/epoch-1")  # no key is now for a later epoch than the backup's
+    (spare / "keys/epoch-3").rename(spare / "keys/epoch-2")  # no key is now for a later epoch than the backup's
     refused = run_cli("node", "restore", "before", "--node", spare / "config.toml")
     assert (refused.returncode, refused.stderr[:6], (spare / "data").exists()) == (2, "KEY-09", False)
     restored = run_cli("node", "restore", f"http://{second.config.http.bind}", "--node", spare / "config.toml")
@@ -121,7 +121,7 @@ def test_split_approvals_are_resolved_as_the_guide_says(network):
     assert {approve(node, file).returncode for node, file in zip(nodes, files, strict=True)} == {0}
     refused = approve(nodes[2], "chosen").stderr
     assert "Approvals are split" in refused
-    record = re.search(r"/\S+-epoch-1", refused)[0]
+    record = re.search(r"/\S+-epoch-2", refused)[0]
     subprocess.run(["sh", "-c", SET_RECORD_ASIDE], env={**os.environ, "RECORD": record}, check=True)
     assert approve(nodes[2], "chosen").returncode == 0
     apply_everywhere(network, "chosen")

@@ -62,7 +62,7 @@ def hear(runtime: Runtime, testnet: testnets.Testnet, count: int, height: int, *
     others = [node.name for node in testnet.validators if node.name != runtime.name][:count]
     for place, name in enumerate(others):
         standing = Participation.LOST if place in lost else Participation.VOTES
-        runtime.replica.peers.heard(name, Status(1, 1, 0, height, 6, 0, runtime.replica.now.wall, standing))
+        runtime.replica.peers.heard(name, Status(2, 1, 0, height, 6, 0, runtime.replica.now.wall, standing))
 
 
 @pytest.mark.extended
@@ -72,19 +72,19 @@ async def test_node_is_ready_once_it_hears_a_quorum_and_no_longer_when_it_does_n
     async with running(testnet, [first.name], hub) as alone:
         view = HealthMonitor(alone[first.name])
         status = view.status()
-        assert (status.state, codes(status), status.voting) == (State.FOUNDING, ["QUORUM-01"], True)
+        assert (status.state, codes(status), status.voting) == (State.WAITING, ["QUORUM-01"], True)
         assert status.unready is not None
         assert status.unready.next_step == "wait, this node has just started"
         assert status.lag is None, "nobody was heard: unknown is not 0"
         assert status.validators_spare == -2, "one of the three that are needed"
         async with running(testnet, rest, hub) as nodes:
             status = await until(view, State.IDLE)
-            assert (status.causes, status.lag, status.final_time_ms) == ((), 0, None), "a quiet network is ready"
+            assert (status.causes, status.lag, status.height) == ((), 0, 1), "a quiet network is ready"
             assert status.validators_spare is not None
             assert status.validators_spare >= 0
             await publish(nodes[testnet.labs[0].name], 1)
             status = await until(view, State.IDLE)
-            assert (status.height, status.causes) == (1, ())
+            assert (status.height, status.causes) == (2, ())
             assert status.final_time_ms is not None
         status = await until(view, State.WAITING)
         assert codes(status) == ["QUORUM-01"]
@@ -118,7 +118,7 @@ async def test_every_cause_is_named_and_says_whether_clients_should_go_elsewhere
         assert view.status().unready is None, "three still vote"
         hear(runtime, testnet, 3, 0, 0, 1)
         status = view.status()
-        assert (codes(status), status.state) == (["QUORUM-03"], State.FOUNDING)
+        assert (codes(status), status.state) == (["QUORUM-03"], State.WAITING)
         assert "institute-" in status.causes[0].fact.partition(" lost their state")[0]
         hear(runtime, testnet, 2, 0, 0)
         runtime.replica.peers.lost(testnet.validators[3].name)
@@ -132,10 +132,10 @@ async def test_every_cause_is_named_and_says_whether_clients_should_go_elsewhere
         hear(runtime, testnet, 3, 0)
         hear(runtime, testnet, 1, 1 << 60)
         assert view.status().causes == (), "one liar makes nobody lag"
-        hear(runtime, testnet, 2, 100)
+        hear(runtime, testnet, 2, 101)
         status = view.status()
         assert (codes(status), status.state, status.lag) == (["LAG-01"], State.CATCHING_UP, 100)
-        hear(runtime, testnet, 2, 2)
+        hear(runtime, testnet, 2, 3)
         assert view.status().unready is None, "two heights are on their way"
         view._moved_at = trio.current_time() - 20
         assert codes(view.status()) == ["LAG-02"]
@@ -207,7 +207,7 @@ async def test_status_uses_the_last_readings_while_a_disk_read_hangs(
         assert (codes(status)[0], status.disk_free_bytes, len(calls)) == ("DISK-02", before, 1)
         assert status.causes[0].fact.startswith("the disk is stalled: a read from ")
         released.set()
-        assert (await until(view, State.FOUNDING)).disk_free_bytes == 1 << 50
+        assert (await until(view, State.WAITING)).disk_free_bytes == 1 << 50
 
 
 async def test_clocks_and_twins_are_named(testnet: testnets.Testnet) -> None:
@@ -270,7 +270,7 @@ async def test_who_has_caught_up_is_not_ready_before_it_has_a_checkpoint_to_read
         size, view = await publish(runtime, 1), HealthMonitor(runtime)
         height = runtime.replica.branches.state.height
         for node in testnet.validators:
-            runtime.replica.peers.heard(node.name, Status(1, 1, 0, height, size, size, runtime.replica.now.wall))
+            runtime.replica.peers.heard(node.name, Status(2, 1, 0, height, size, size, runtime.replica.now.wall))
         assert view.status().unready is None
         runtime.replica.publication.published = None
         assert codes(view.status()) == ["LAG-01"]
@@ -337,6 +337,6 @@ async def test_catch_up_has_an_estimate_only_once_a_rate_is_known(testnet: testn
         view._samples += [(0.0, 0, 1_100), (10.0, 200, 1_000)]  # 20 heights a second, but the log grows by 10
         status = view.status()
         assert status.catch_up == CatchUpStatus(1_000, 20.0, 100)
-        assert status.causes[0].fact.endswith("at height 0 of 1000, fetching 20 a second, about 100 s left")
+        assert status.causes[0].fact.endswith("at height 1 of 1000, fetching 20 a second, about 100 s left")
         view._samples.append((20.0, 400, 1_100))
         assert view.status().catch_up == CatchUpStatus(1_000, 20.0, None), "it is not gaining"

@@ -68,7 +68,7 @@ def test_a_single_operator_starts_in_a_token_and_rotates_within_it_and_out_of_it
     log = init_log(tmp_path, "--checkpoint-keys", uri)
     check_only_token_has_keys(log.config)
     first = shutil.copy(log.policy, tmp_path / "first.policy")
-    for epoch, options in ((2, ()), (3, ("--checkpoint-keys", "files"))):
+    for epoch, options in ((3, ()), (4, ("--checkpoint-keys", "files"))):
         change, approval = f"change-{epoch}", f"approval-{epoch}"
         log.run("network", "change", "propose", "--self", "--close", *options, "-o", change, "--node", log.config)
         fingerprint = log.run_json("network", "change", "show", change)["fingerprint"]
@@ -112,9 +112,9 @@ def test_a_single_operator_ends_an_epoch_only_with_its_token(tmp_path, uri):
             worker.kill()
             with log.start("network", "change", "apply", "change", "approval", "--node", log.config) as applying:
                 wait_until(lambda: "PKCS11-04" in list_causes())
-                assert run_cli("node", "status", "--json", "--node", log.config).json["epoch"] == 1
+                assert run_cli("node", "status", "--json", "--node", log.config).json["epoch"] == 2
                 Path("pin").write_text(f"{PIN}\n")
-                assert "is in epoch 2" in applying.communicate(timeout=PATIENCE)[0]
+                assert "is in epoch 3" in applying.communicate(timeout=PATIENCE)[0]
             succeed("network", "change", "status", "--wait", "--node", log.config)
             succeed("log", "policy", "update", "--policy", log.policy, "--log", log.folder / "data", "-o", "updated")
         finally:
