@@ -19,7 +19,7 @@ from glasslog_store.rollback_guard import create_guard, default_guard_path
 from glasslog_store.store import Store
 from support.waiting import PATIENCE
 from system.chaos.links import Weather
-from system.chaos.rig import Node, last_event, log_of, status_of, until, wait_for_growth
+from system.chaos.rig import EPOCH, Node, last_event, log_of, status_of, until, wait_for_growth
 from system.chaos.world import World, fill_disk, free_disk, make_twin, set_clock
 
 CLOCK_JUMP = 3_600  # seconds
@@ -98,7 +98,7 @@ def own_votes(node: Node) -> set[bytes]:
 def signed_views(witness: Node, index: int, first: int, last: int) -> set[int]:
     """The views of these in whose archived certificates validator ``index`` signs."""
     with Store.open(witness.config.data, readonly=True) as store:
-        certificates = [certificate for view in range(first, last) for certificate in store.certificates(1, view)]
+        certificates = [certificate for view in range(first, last) for certificate in store.certificates(EPOCH, view)]
     return {certificate.view for certificate in certificates if index in certificate.signers}
 
 

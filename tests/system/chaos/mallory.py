@@ -35,9 +35,7 @@ from glasslog_node.network.libp2p import Libp2pTransport
 from glasslog_node.network.transport import Endpoint, Lane, PeerAddress
 from glasslog_trials.testnet_runner import Fleet
 from support.waiting import PATIENCE
-from system.chaos.rig import Node, statement_of
-
-EPOCH = 2  # of a new log
+from system.chaos.rig import EPOCH, Node, statement_of
 
 
 class Mallory:
@@ -132,7 +130,7 @@ class Mallory:
         ref = Ref(honest, 1, b"\2" * 32)
         proposal = Proposal(EPOCH, view + 1, 1, view, b"\3" * 32, 1, (ref,), 9, b"\4" * 32)
         quorum = Certificate(EPOCH, view + 1, VoteKind.FINALIZE, proposal.digest, (0, 1, 2), (bytes(64),) * 3)
-        line = Cosignature(1 << 40, b"\5" * 32, 1, bytes(64), bytes(64), bytes(2420), 0)
+        line = Cosignature(1 << 40, b"\5" * 32, 1, bytes(64), bytes(64), bytes(2420), 0, EPOCH)
         few = Certificate(EPOCH, view + 1, VoteKind.NULLIFY, b"", (0,), (bytes(64),))
         return {
             "no CBOR": (b"\xff\xfe\xfd", "CBOR-06"),

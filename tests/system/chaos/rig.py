@@ -29,6 +29,7 @@ from support.waiting import PATIENCE
 Node: TypeAlias = TestnetNode  # under its own name pytest would take it for a test class
 
 _DIGEST_BYTES = 32
+EPOCH = 2  # of a new log
 
 
 def report(line: str) -> None:

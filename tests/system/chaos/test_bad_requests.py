@@ -111,7 +111,7 @@ def test_bad_submissions_are_refused_in_one_line_and_nothing_of_them_is_kept(tmp
                     assert LINE.fullmatch(line)
                     assert line.startswith(code)
             for name in IN_FULL:
-                await check_refused(dict_of_codes()[name], "submit", tmp_path / name, "--node", lab.config_path)
+                await check_refused(dict_of_codes()[name], "log", "submit", tmp_path / name, "--node", lab.config_path)
             await check_wrong_token(tmp_path, lab)
             status = await status_of(fleet, lab)
             assert status["spooled"] == 0
@@ -125,10 +125,10 @@ def test_bad_submissions_are_refused_in_one_line_and_nothing_of_them_is_kept(tmp
         token.write_text("f" * 64 + "\n")
         token.chmod(0o600)
         where = ("--node", f"http://{lab.config.http.bind}", "--token-file", token)
-        await check_refused("HTTP-02", "submit", good, *where)
+        await check_refused("HTTP-02", "log", "submit", good, *where)
         token.chmod(0o644)
-        await check_refused("KEY-02", "submit", good, *where)
-        await check_refused("FILE-01", "submit", folder / "absent.json", "--node", lab.config_path)
+        await check_refused("KEY-02", "log", "submit", good, *where)
+        await check_refused("FILE-01", "log", "submit", folder / "absent.json", "--node", lab.config_path)
 
     async def check_key_used_twice(folder: Path, lab: Node) -> None:
         good, other = folder / "good.json", folder / "other.json"
@@ -137,7 +137,7 @@ def test_bad_submissions_are_refused_in_one_line_and_nothing_of_them_is_kept(tmp
             answer = await glasslog("log", "submit", good, "--node", lab.config_path, "--key", "mine", "--json")
             assert answer.status == 0
         assert json.loads(answer.out)["repeated"] is True
-        await check_refused("SUBMIT-09", "submit", other, "--node", lab.config_path, "--key", "mine")
+        await check_refused("SUBMIT-09", "log", "submit", other, "--node", lab.config_path, "--key", "mine")
 
     run(test)
 

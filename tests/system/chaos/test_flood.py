@@ -23,8 +23,9 @@ from glasslog.consensus.messages import (
 )
 from glasslog_trials.testnet_runner import Fleet, open_client
 from support.waiting import PATIENCE
-from system.chaos.mallory import EPOCH, Mallory
+from system.chaos.mallory import Mallory
 from system.chaos.rig import (
+    EPOCH,
     Load,
     Node,
     check_exactly_once,

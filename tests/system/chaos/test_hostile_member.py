@@ -19,8 +19,9 @@ from glasslog_store.store import Store
 from glasslog_trials.bench.resource_usage import anonymous_rss
 from glasslog_trials.testnet_runner import Fleet, open_client
 from support.waiting import PATIENCE
-from system.chaos.mallory import EPOCH, OVERSIZED, Mallory
+from system.chaos.mallory import OVERSIZED, Mallory
 from system.chaos.rig import (
+    EPOCH,
     Load,
     Node,
     check_exactly_once,

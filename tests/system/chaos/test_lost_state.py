@@ -14,6 +14,7 @@ from glasslog_store.store import Store
 from glasslog_trials.testnet_runner import Fleet
 from support.waiting import PATIENCE
 from system.chaos.rig import (
+    EPOCH,
     Load,
     Node,
     check_exactly_once,
@@ -55,7 +56,7 @@ def signed_views(witness: Node, index: int) -> set[int]:
         last = store.finalized_height(store.height)
         assert last is not None
         for view in range(1, last.proposal.view + 1):
-            views |= {view for certificate in store.certificates(1, view) if index in certificate.signers}
+            views |= {view for certificate in store.certificates(EPOCH, view) if index in certificate.signers}
     return views
 
 
