@@ -17,7 +17,7 @@ def test_bench_audits_a_log_that_it_made_or_is_given(tmp_path: Path) -> None:
     command = [
         sys.executable,
         "-m",
-        "glasslog_node",
+        "glasslog_cli",
         "bench",
         "audit",
         "--rounds",

@@ -122,7 +122,9 @@ class Stage(Cluster):
         genesis_hash = self.network.membership.genesis_hash
         self.oracle.expect_faulty(author)
         for salt, readers in enumerate((first, second)):
-            block = make_block(genesis_hash, author, 1, genesis_hash, 0, 1, salt=salt)
+            block = make_block(
+                genesis_hash, author, 1, genesis_hash, 0, 1, salt=salt, term=self.network.membership.term
+            )
             self.blocks[block.hash] = block
             for name in sorted(self._names(readers)):
                 self.step(name, PeerMessage(author, BlockBody(block.leaf, block.entries)))
