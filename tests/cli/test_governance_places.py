@@ -404,7 +404,7 @@ def test_uri_is_read_as_it_is_printed() -> None:
 
 @pytest.mark.extended
 def test_without_the_extra_only_a_token_is_refused() -> None:
-    program = "attest import sys; sys.modules['pkcs11'] = None; from glasslog_cli.__main__ import run; "
+    program = "import sys; sys.modules['pkcs11'] = None; from glasslog_cli.__main__ import run; "
     program += f"print(run({[*new().split(), '--governance', uri()]}), run({new().split()}))"
     done = subprocess.run([sys.executable, "-c", program], check=True, capture_output=True, text=True)
     assert done.stdout.endswith("2 0\n")

@@ -137,7 +137,7 @@ def test_fine_tune_is_published_and_verified(
     undecided = {"undeclared-data": "unable", "split-view": "unable"}
     assert {rule: result for rule, result in results.items() if result in ("fail", "unable")} == undecided
     assert assessed["lineage"]["missing"] == []
-    assert run(["lineage", str(download)]) == 0
+    assert run(["model", "lineage", str(download)]) == 0
     shown = capsys.readouterr().out
     assert all(part in shown for part in (f"maker/{base}", "train.jsonl", "training run", f"pkg:generic/{name}"))
     assert not any(each.is_new for each in glasslog.publish(saved, name=name, license="MIT").attestations)

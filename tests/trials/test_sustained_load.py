@@ -92,7 +92,7 @@ def test_every_node_has_indexed_what_the_benchmark_counts(tmp_path):
 @pytest.mark.processes
 @pytest.mark.trio
 async def test_the_lookup_index_keeps_up_while_the_network_is_never_idle(tmp_path):
-    testnet, batch = create_network(THIS, tmp_path, 4), 512
+    testnet, batch = create_network(tmp_path, 4), 512
     lab = testnet.labs[0]
     async with connected(testnet, THIS):
         with ExitStack() as stack:

@@ -15,8 +15,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import typer
-from typer.testing import CliRunner
 
 from glasslog.crypto import merkle
 from glasslog.records import (
@@ -36,9 +34,6 @@ from glasslog_artifacts.datasets.dataset_digests import DatasetMeasurement, meas
 from glasslog_artifacts.datasets.facts import size_band
 from glasslog_artifacts.datasets.index.index_file import RecordsIndex
 from glasslog_artifacts.datasets.options import ReadOptions
-from glasslog_cli.attest.dataset import attest_dataset
-from glasslog_cli.dataset.prove import prove_record
-from glasslog_cli.verify.record_proof import verify_record
 from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.croissant_input import open_croissant, read_croissant_facts
 from support.command_line import run_cli
@@ -415,15 +410,15 @@ def test_size_bands_have_their_ends() -> None:
 # --- commands -------------------------------------------------------------------------------------
 
 
-def run(*arguments: object, ok: bool = True) -> str:
-    app = typer.Typer()
-    for name, function in (("attest", attest_dataset), ("prove", prove_record), ("verify", verify_record)):
-        app.command(name)(function)
-    done = CliRunner().invoke(app, [str(argument) for argument in arguments])
+COMMANDS = {"attest": ("attest", "dataset"), "prove": ("dataset", "prove"), "verify": ("verify",)}
+
+
+def run(command: str, *arguments: object, ok: bool = True) -> str:
+    done = run_cli(*COMMANDS[command], *arguments)
     if not ok:
-        assert isinstance(done.exception, OperatingError)
-        return str(done.exception)
-    assert done.exit_code == 0, done.output + repr(done.exception)
+        assert done.returncode in (1, 2), done
+        return done.stderr.rstrip()
+    assert done.returncode == 0, done
     return done.stdout
 
 
@@ -441,7 +436,7 @@ def test_commands_prove_one_record_in_and_one_out(data: Path, *, plain: bool) ->
     index, proof = data.parent / "index", str(data.parent / "proof")
     predicate = attest(data, *(["--plain"] if plain else []))["predicate"]
     assert (predicate["records"], predicate["blinded"]) == (700, not plain)
-    inside, outside = json.dumps(ROWS[7], indent=1), '{"id": 7, "text": "another"}'
+    inside, outside = json.dumps(ROWS[7], separators=(" , ", " : ")), '{"id": 7, "text": "another"}'
     (data.parent / "record.json").write_text(inside)
     run("prove", index, data.parent / "record.json", "--as", "json", "-o", proof)
     of = ["--statement", data.parent / "statement.json"]
@@ -454,7 +449,7 @@ def test_commands_prove_one_record_in_and_one_out(data: Path, *, plain: bool) ->
     assert "is not in the dataset" in run("verify", proof, "--root", root, "--digest", answer["record"])
     run("prove", index, "--as", "json", "--value", inside, "--position", "7", "-o", proof)
     assert "record 7 of 700" in run("verify", proof, *of, "--as", "json", "--value", inside)
-    assert "DATA-32" in run("verify", proof, "--value", inside, ok=False)
+    assert "VERIFY-06" in run("verify", proof, "--value", inside, ok=False)
 
 
 def test_blinded_statement_gives_no_digest_that_a_guess_can_be_held_against(data: Path) -> None:
@@ -514,7 +509,7 @@ def test_facts_that_cannot_be_are_refused(data: Path, facts: str) -> None:
 def test_statement_without_a_source_is_none(data: Path) -> None:
     write_jsonl(data / "a.jsonl", ROWS[:3])
     said = run("attest", data, "--index", data.parent / "index", ok=False)
-    assert said.startswith("DATA-28 the source of the data is not declared. Next: set `source` to")
+    assert said.startswith("DATA-28 the source of the data is not declared. Next: set --source to")
     for size in ("text", "text=-1", "cake=1", "text=nan"):
         assert "DATA-28" in run("attest", data, "--index", data.parent / "i", "--size", size, ok=False)
 

@@ -8,36 +8,29 @@ from typing import Any
 from unicodedata import normalize
 
 import pytest
-import typer
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
-from typer.testing import CliRunner
 
 from glasslog_artifacts.datasets.canonical_json import JsonError, parse
 from glasslog_artifacts.datasets.croissant import DigestCheck
 from glasslog_artifacts.datasets.dataset_digests import load_measurement
 from glasslog_artifacts.datasets.record_digests import digest_normal
-from glasslog_cli.attest.dataset import attest_dataset
-from glasslog_cli.dataset.prove import prove_record
-from glasslog_cli.verify.record_proof import verify_record
-from glasslog_host.errors import OperatingError
 from glasslog_lab.formats.croissant_input import open_croissant
+from support.command_line import run_cli
 from support.example_counts import few
 
 pytestmark = pytest.mark.main
 
 ROWS = [{"id": 1, "text": "Grüße  aus\u00a0Köln", "score": 0.5}, {"id": 2, "text": "yes", "score": 12.0}]
 
+COMMANDS = {"attest": ("attest", "dataset"), "prove": ("dataset", "prove"), "verify": ("verify",)}
 
-def run(*arguments: object) -> str:
+
+def run(command: str, *arguments: object) -> str:
     """What a command prints, or the line that it refuses with."""
-    app = typer.Typer()
-    for name, function in (("attest", attest_dataset), ("prove", prove_record), ("verify", verify_record)):
-        app.command(name)(function)
-    done = CliRunner().invoke(app, [str(argument) for argument in arguments])
-    if isinstance(done.exception, OperatingError):
-        return str(done.exception)
-    assert done.exit_code == 0, done.output + repr(done.exception)
+    done = run_cli(*COMMANDS[command], *arguments)
+    if done.returncode:
+        return done.stderr.splitlines()[-1]
     return done.stdout
 
 
