@@ -21,13 +21,14 @@ from node.network_rig import GENESIS, QUICK, Town, next_event, public_key_of, ru
 
 pytestmark = pytest.mark.processes
 ANY_PORT = Endpoint("127.0.0.1", 0)
+from support.older_rules import with_rules
 
 
 class Scene:
     """A validator with stored reconfigurations, and transports that use the keys in them."""
 
     def __init__(self, folder):
-        self.net = new_testnet(folder, validators=4, labs=0, time_ms=1_000)
+        self.net = with_rules(new_testnet(folder, validators=4, labs=0, time_ms=1_000), 1)  # so it stays in epoch 1
         self.node, self.other = self.net.validators[:2]
         self.present = self.net.genesis.membership
 
