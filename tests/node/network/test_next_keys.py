@@ -18,10 +18,10 @@ from glasslog_node.startup import assemble, make_transport, read_seed
 from glasslog_store.store import Store
 from glasslog_trials.testnet import new_testnet
 from node.network_rig import GENESIS, QUICK, Town, next_event, public_key_of, run, running, seed_of, until
+from support.older_rules import with_rules
 
 pytestmark = pytest.mark.processes
 ANY_PORT = Endpoint("127.0.0.1", 0)
-from support.older_rules import with_rules
 
 
 class Scene:

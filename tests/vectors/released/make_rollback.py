@@ -16,11 +16,11 @@ from pathlib import Path
 
 from packing import write_sample
 from store.test_other_releases import RELEASE_0_7, STEPS, create_store, log_one, run_here
+from support.released_sources import unpack_sources
 
 from glasslog.consensus.effects import StateRecovered
 from glasslog_store import Store
 from support.audit_ledger import LAB, World, make_statement
-from support.released_sources import unpack_sources
 
 SOURCES = unpack_sources(RELEASE_0_7, Path(tempfile.mkdtemp()))
 
