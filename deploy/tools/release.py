@@ -21,11 +21,9 @@ from hashlib import sha256
 from pathlib import Path
 from zipfile import ZipFile
 
-from tar_archives import extract_archive
-
 ROOT = Path(__file__).resolve().parents[2]
 # As deploy/run installs them: two are published as source, pure Python both.
-_HEAD = """# glasslog with {extras}, for Linux, Python 3.11 to 3.14.
+_HEAD = """# glasslog with {extras}, for Linux, Python 3.15.
 # In its folder: pip install --no-deps -r {name}
 --require-hashes
 --only-binary :all:
@@ -44,7 +42,7 @@ def main(folder: Path, *, with_kernel: bool = True) -> None:
     """Write a release into a folder; the program ends with git's or the builder's own words where one cannot."""
     with tempfile.TemporaryDirectory() as scratch:
         with tarfile.open(fileobj=io.BytesIO(_ask_git("archive", "HEAD"))) as archive:
-            extract_archive(archive, Path(scratch))
+            archive.extractall(scratch, filter="data")
         time = int(_ask_git("log", "-1", "--format=%ct"))
         wheel = build_wheel(Path(scratch), folder, time)
         lists = Path(scratch) / "deploy/locks"

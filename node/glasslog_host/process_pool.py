@@ -43,13 +43,11 @@ class ProcessPool:
         self.prefetch, self._shared, self._report = 2 * count, shared, report
         context = multiprocessing.get_context("fork") if can_fork() else _SpawnContext()
         self._pool = ProcessPoolExecutor(count, context, _prepare_worker, (shared,))
-        # The standard pool cannot kill its workers before Python 3.14, and forgets them once it is broken.
+        # The standard pool forgets its workers once it is broken, and then cannot kill them.
         internals: Any = self._pool
         self._workers: dict[int, BaseProcess] = internals._processes  # noqa: SLF001  see above
-        # Killed workers can leave half a message in a pipe. The pool's threads give up only when these ends are closed.
-        self._pipe_ends = [internals._result_queue._writer]  # noqa: SLF001  no public way
-        if sys.version_info < (3, 11, 5):
-            self._pipe_ends.append(internals._call_queue._reader)  # noqa: SLF001  later versions close it themselves
+        # Killed workers can leave half a message in this pipe. The pool's thread gives up only when it is closed.
+        self._result_writer = internals._result_queue._writer  # noqa: SLF001  no public way
         self._is_closed = False
 
     def start(self, function: Callable[[*_Arguments], _T], *arguments: *_Arguments) -> Task[_T]:
@@ -71,8 +69,7 @@ class ProcessPool:
         self._is_closed, workers = True, list(self._workers.values())
         for worker in workers:
             worker.kill()
-        for pipe_end in self._pipe_ends:
-            pipe_end.close()
+        self._result_writer.close()
         with suppress(RuntimeError):  # the pool's thread never started
             self._pool.shutdown()
         for worker in workers:

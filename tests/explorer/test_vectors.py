@@ -12,8 +12,6 @@ from pathlib import Path
 from typing import Any
 from unittest import mock
 
-from tar_archives import extract_archive
-
 from explorer.javascript import ask
 from explorer.python_verifier import Case, compare
 from glasslog.crypto import merkle, tiles
@@ -147,7 +145,7 @@ def test_log_of_the_first_rules_and_its_changed_copies() -> None:
 def test_what_the_release_wrote(tmp_path: Path) -> None:
     release = VECTORS / "released/0c148d4"
     with tarfile.open(release / "stored.tar.xz") as stored:
-        extract_archive(stored, tmp_path, (one for one in stored if not one.name.endswith(".mdb")))
+        stored.extractall(tmp_path, (one for one in stored if not one.name.endswith(".mdb")), filter="tar")
     policy, keys = [(tmp_path / "network" / name).read_text() for name in ("policy", "receipt-keys")]
     read = {path.name: path.read_bytes() for path in tmp_path.iterdir() if path.is_file()}
     expected = json.loads((release / "expected.json").read_text())["audit"]

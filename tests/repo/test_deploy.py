@@ -57,7 +57,7 @@ def test_every_declared_requirement_is_locked_to_a_version_it_allows() -> None:
     declared = {
         "runtime": runtime,
         "checkout": [*groups["build"], *groups["libp2p"], *groups["pytest"]],
-        "development": [*extras["s3"], *groups["test"], *groups["check"], *groups["docs"], *groups["fuzz"]],
+        "development": [*extras["s3"], *groups["test"], *groups["check"], *groups["docs"]],
         "frameworks": groups["released"],
     }
     pins = dict[str, str]()
@@ -241,7 +241,7 @@ def test_release_is_the_same_bytes_wherever_it_is_made(tmp_path: Path) -> None:
     assert write_page(wheel).read_bytes() == (ROOT / "node/glasslog_explorer/built/explorer.html").read_bytes()
 
 
-@pytest.mark.parametrize("script", ["run", "tools/lock", "tools/bare-debian-test"])
+@pytest.mark.parametrize("script", ["run", "tools/lock"])
 def test_script_is_posix_shell_and_executable(script: str) -> None:
     assert (DEPLOY / script).stat().st_mode & 0o111
     assert (DEPLOY / script).read_text().startswith("#!/bin/sh\n")

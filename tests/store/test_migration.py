@@ -15,7 +15,6 @@ from itertools import count
 
 import lmdb
 import pytest
-from tar_archives import extract_archive
 
 from glasslog.audit import Verdict, audit
 from glasslog.trust.policy import Policy
@@ -53,7 +52,7 @@ BATCHES = 3_000  # so that their copies need new pages
 
 def unpack(archive, folder):
     with tarfile.open(archive) as files:
-        extract_archive(files, folder)
+        files.extractall(folder, filter="tar")
     return folder
 
 

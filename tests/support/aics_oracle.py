@@ -1,4 +1,4 @@
-"""PyPI's aics-tlog in an environment of its own, as it needs Python 3.12 or later."""
+"""PyPI's aics-tlog in an environment of its own."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from support.third_party_clients import find_recent_python, make_environment
+from support.third_party_clients import make_environment
 
 RELEASE = "aics-tlog==0.2.1"
 
@@ -14,4 +14,4 @@ RELEASE = "aics-tlog==0.2.1"
 def install_oracle(pytestconfig: pytest.Config) -> Path:
     """The Python of an environment that holds aics-tlog and nothing else. Skips the test where it cannot be had."""
     name = RELEASE.replace("==", "-")
-    return make_environment(pytestconfig, name, [RELEASE], "aics_tlog", python=find_recent_python(RELEASE))
+    return make_environment(pytestconfig, name, [RELEASE], "aics_tlog")

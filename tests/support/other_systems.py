@@ -19,7 +19,7 @@ from support.command_line import Outcome
 from support.paths import ROOT, TESTS
 from support.waiting import PATIENCE
 
-WINDOWS_PYTHON = os.environ.get("GLASSLOG_TEST_WINDOWS_PYTHON", "3.12")
+WINDOWS_PYTHON = os.environ.get("GLASSLOG_TEST_WINDOWS_PYTHON", "3.15")
 MAIN = "from glasslog_cli.__main__ import main; main()"
 # Wine must not offer to download Mono and Gecko, or start its debugger. NumPy needs functions that Wine's C runtime
 # lacks, so Microsoft's is used, which comes with Python.

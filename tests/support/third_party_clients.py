@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import fcntl
 import os
-import shutil
 import subprocess
 import sys
 from collections.abc import Generator, Sequence
@@ -36,20 +35,8 @@ def clean_env() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
 
 
-def find_recent_python(wanted_by: str) -> str:
-    """A Python of at least 3.12: ``GLASSLOG_ORACLE_PYTHON``, on the path, or one that pyenv keeps; else a skip."""
-    names = [f"python3.{minor}" for minor in range(15, 11, -1)] + ["python3"]
-    candidates = [os.environ.get("GLASSLOG_ORACLE_PYTHON"), *map(shutil.which, names)]
-    candidates += sorted(map(str, Path("~/.pyenv/versions").expanduser().glob("3.*/bin/python")), reverse=True)
-    is_recent = "import sys, venv, ensurepip; sys.exit(sys.version_info < (3, 12))"
-    for candidate in candidates:
-        if candidate and subprocess.run([candidate, "-c", is_recent], capture_output=True, check=False).returncode == 0:
-            return candidate
-    pytest.skip(f"{wanted_by} needs Python 3.12 or later, and none is installed")
-
-
 def make_environment(
-    config: pytest.Config, name: str, releases: Sequence[str], imports: str, *, python: str = sys.executable
+    config: pytest.Config, name: str, releases: Sequence[str], imports: str
 ) -> Path:
     """Return the Python of an environment with these releases; skip the test, and say why, where there can be none."""
     kept: pytest.Cache | None = getattr(config, "cache", None)  # absent under -p no:cacheprovider
@@ -61,7 +48,7 @@ def make_environment(
         if _has(made, imports):
             return made
         steps = (
-            [python, "-m", "venv", "--clear", str(folder)],
+            [sys.executable, "-m", "venv", "--clear", str(folder)],
             [
                 str(made),
                 "-m",

@@ -14,7 +14,6 @@ from typing import Any
 
 import lmdb
 import pytest
-from tar_archives import extract_archive
 
 from glasslog_trials.testnet import Testnet, load_testnet
 from support.command_line import COMMAND
@@ -55,7 +54,7 @@ def make_cases(releases: Sequence[str]) -> list[Any]:
 def unpack_sample(release: str, sample: str, folder: Path) -> Path:
     """Unpack a sample into a folder, and return that folder."""
     with tarfile.open(FOLDER / release / f"{sample}.tar.xz") as archive:
-        extract_archive(archive, folder)
+        archive.extractall(folder, filter="tar")
     replace_root(folder, STORED_ROOT, str(folder))
     return folder
 

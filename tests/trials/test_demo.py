@@ -293,7 +293,7 @@ def test_the_whole_demo_keeps_its_released_fields_and_leaves_the_users_files_alo
 
 @pytest.mark.processes
 def test_with_only_the_node_extra_the_demo_passes_and_says_what_it_left_out(tmp_path: Path) -> None:
-    absent = ("numpy", "fsspec", "gguf", "huggingface_hub", "yaml", "zstandard", "warcio", "networkx", "pyarrow")
+    absent = ("numpy", "fsspec", "gguf", "huggingface_hub", "yaml", "warcio", "networkx", "pyarrow")
     (tmp_path / "sitecustomize.py").write_text(f"import sys\nsys.modules.update(dict.fromkeys({absent}))\n")
     value, told = run_demo(tmp_path / "kept", PYTHONPATH=str(tmp_path))
     assert value.keys() == RELEASED_FIELDS

@@ -10,7 +10,6 @@ from dataclasses import replace
 import numpy as np
 import pytest
 from pypdfium2 import PdfDocument
-from tar_archives import extract_archive
 
 from glasslog.encoding.statement import from_json
 from glasslog.predicates.base import Subject, statement_id
@@ -421,7 +420,7 @@ def test_a_longer_copy_does_not_hide_that_the_given_one_was_altered(scene, copie
 def test_a_signed_report_of_0_5_verifies_and_its_replay_says_that_it_now_concludes_otherwise(tmp_path):
     """0.5.0 wrote it on the log of `accused_by_rival`, with `log report --model --sign-key --bundle`."""
     with tarfile.open(FOLDER / "1ad9c754" / "signed_report.tar.xz") as archive:
-        extract_archive(archive, tmp_path)
+        archive.extractall(tmp_path, filter="tar")
     assert run_cli("log", "report", "--verify", tmp_path / "report.json").returncode == 0
     replayed = run_cli("log", "report", "--replay", tmp_path / "report.zip", "-o", tmp_path / "again.json")
     before, again = (json.loads((tmp_path / name).read_text()) for name in ("report.json", "again.json"))

@@ -207,7 +207,7 @@ def _stat_by_descriptor(place: str | Path) -> os.stat_result:
 stat_path: Callable[[str | Path], os.stat_result] = os.lstat if _IS_POSIX else _stat_by_descriptor
 """Return the status of the file that a path names now, in a form that can be compared with ``os.fstat``.
 
-On Windows, from Python 3.12 on, ``st_ctime`` is the time of creation in ``lstat``, but of the last change in ``fstat``.
+On Windows, ``st_ctime`` is the time of creation in ``lstat``, but of the last change in ``fstat``.
 """
 
 

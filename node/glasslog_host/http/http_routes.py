@@ -158,7 +158,7 @@ def load_authorities() -> ssl.SSLContext:
     A file that cannot be loaded is skipped, because the server may not need it. ``find_unusable_authorities`` names it.
     """
     context = ssl.create_default_context()  # also reads SSL_CERT_FILE and SSL_CERT_DIR
-    # Python 3.13 added strict checks, which reject the authorities of many companies that other programs accept.
+    # Python's strict checks reject the authorities of many companies that other programs accept.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     context.set_alpn_protocols(["http/1.1"])
     files = {os.environ.get(name) for name in AUTHORITY_VARIABLES}

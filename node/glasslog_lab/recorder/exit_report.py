@@ -27,7 +27,7 @@ _UNFINISHED = "unfinished-"  # followed by a digest of the journal's path
 _MODEL_FILES = "model.safetensors", "pytorch_model.bin", "adapter_model.safetensors", "adapter_model.bin", "model.onnx"
 _RULE = "=" * 100
 _NEXT_FOR_NO_PYTHON = (
-    "put `glasslog record --` directly before the Python command that trains (3.11 or later, without -I, -E or -S),"
+    "put `glasslog record --` directly before the Python command that trains (3.15 or later, without -I, -E or -S),"
     " inside any container, remote shell or background job; a wrapper script must extend PYTHONPATH, not replace it"
 )
 _NEXT_FOR_NO_STEP = (

@@ -10,10 +10,9 @@ import re
 from bisect import bisect_right
 from functools import cache
 from itertools import accumulate
-from unicodedata import normalize, unidata_version
+from unicodedata import normalize
 
 PINNED_READING = 3  # earlier reading versions follow the Unicode version of the interpreter
-_IS_NATIVE = unidata_version == "14.0.0"
 _BMP_END = 0x10000
 # Unassigned ranges in the ideograph planes. The table omits them and the emoji blocks, where nothing composes.
 _IDEOGRAPH_EDGES = (
@@ -70,8 +69,8 @@ def is_newer(code: int) -> bool:
 
 def compose(text: str) -> str:
     """Return a text in NFC as Unicode 14 defines it; newer characters are neither changed nor moved."""
-    if _IS_NATIVE:
-        return normalize("NFC", text)
+    if text.isascii():
+        return text
     parts, start = list[str](), 0
     for found in _compile_candidates().finditer(text):
         if is_newer(ord(found[0])):
@@ -82,7 +81,9 @@ def compose(text: str) -> str:
 
 def mask_newer(text: str) -> str:
     """Return a text in which no character added after Unicode 14 can be part of a word."""
-    return text if _IS_NATIVE else _compile_candidates().sub(_mask, text)
+    if text.isascii():
+        return text
+    return _compile_candidates().sub(_mask, text)
 
 
 def _mask(found: re.Match[str]) -> str:

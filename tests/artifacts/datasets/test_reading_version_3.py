@@ -9,13 +9,13 @@ import lzma
 import random
 import shlex
 from collections.abc import Callable
+from compression import zstd
 from hashlib import sha256
 from importlib import import_module
 from pathlib import Path
 from typing import Any
 
 import pytest
-import zstandard
 
 from explorer.text_questions import attest, command
 from glasslog.detection.overlap.ngrams import decode_texts, split_words
@@ -54,10 +54,10 @@ def with_window(exponent: int) -> bytes:
 @pytest.mark.parametrize(
     ("name", "data"),
     [
-        ("a.jsonl.zstd", zstandard.compress(ROWS)),
-        ("a.json.zstd", zstandard.compress(ROWS)),
+        ("a.jsonl.zstd", zstd.compress(ROWS)),
+        ("a.json.zstd", zstd.compress(ROWS)),
         ("a.jsonl.zst", with_window(31)),
-        ("a.jsonl.zst", b"\x50\x2a\x4d\x18\0\0\0\0" + zstandard.compress(ROWS)),
+        ("a.jsonl.zst", b"\x50\x2a\x4d\x18\0\0\0\0" + zstd.compress(ROWS)),
         ("a.jsonl", gzip.compress(ROWS)),
         ("a.jsonl.gz", ROWS),
         ("a.jsonl.gz", bz2.compress(ROWS)),
@@ -73,7 +73,7 @@ def test_rows_are_read_by_content(tmp_path: Path, name: str, data: bytes) -> Non
 
 
 def test_reading_version_2_still_takes_these_files_whole(tmp_path: Path) -> None:
-    files = {"a.jsonl.zstd": zstandard.compress(ROWS), "b.wet": write_warc(CRAWL)}
+    files = {"a.jsonl.zstd": zstd.compress(ROWS), "b.wet": write_warc(CRAWL)}
     whole = measure(tmp_path, files, ReadOptions(format="files"))
     assert measure(tmp_path, files, ReadOptions(reading=2)).records_root == whole.records_root
     assert measure(tmp_path, files).record_form == "jsonl:json+warc:bytes"
@@ -265,6 +265,5 @@ def digest_unicode() -> str:
 
 
 @pytest.mark.extended
-def test_every_python_gives_the_results_of_unicode_14(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(unicode, "_IS_NATIVE", False)  # the way of later Pythons, also on 3.11
+def test_every_python_gives_the_results_of_unicode_14() -> None:
     assert digest_unicode() == "4e285d6aa2b73fa5"  # by Python 3.11's own tables

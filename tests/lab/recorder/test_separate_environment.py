@@ -115,8 +115,8 @@ def test_a_python_that_cannot_record_says_why_before_the_script_starts_and_at_th
         command = ["env", f"{SEARCH}={search}", *command]
         expected = f"Next: {python} -m pip install blake3"
     else:
-        (find_site(python) / "old.pth").write_text("import sys; sys.version_info = (3, 10, 4)")
-        expected = "is Python 3.10, and the recorder needs 3.11 or later"
+        (find_site(python) / "old.pth").write_text("import sys; sys.version_info = (3, 14, 4)")
+        expected = "is Python 3.14, and the recorder needs 3.15 or later"
     record = [sys.executable, "-m", "glasslog_cli", "record", "--", *command]
     done = subprocess.run(record, cwd=tmp_path, env=plain, capture_output=True, text=True, timeout=PATIENCE, check=True)
     before, _, after = done.stderr.partition("trained\n")

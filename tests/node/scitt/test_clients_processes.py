@@ -22,7 +22,7 @@ from node.scitt_world import signed_statement
 from support.command_line import COMMAND, run_cli
 from support.cose_libraries import find_judges, judge, make_statement
 from support.running_testnet import run_testnet, wait_for_replicas
-from support.third_party_clients import clean_env, find_recent_python, make_environment, run_python
+from support.third_party_clients import clean_env, make_environment, run_python
 from support.waiting import PATIENCE, wait_until
 
 COSE = "application/cose"
@@ -64,7 +64,7 @@ def token(node: testnets.TestnetNode) -> str:
 
 @pytest.fixture(scope="module")
 def pyscitt(pytestconfig: pytest.Config) -> Path:
-    return make_environment(pytestconfig, "pyscitt", [PYSCITT], "pyscitt", python=find_recent_python(PYSCITT))
+    return make_environment(pytestconfig, "pyscitt", [PYSCITT], "pyscitt")
 
 
 def test_statement_of_pycose_gets_receipts_that_scitt_cose_and_cwt_accept(

@@ -5,11 +5,11 @@ from __future__ import annotations
 import gzip
 import shutil
 from collections.abc import Callable
+from compression import zstd
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
-import zstandard
 
 from explorer.mirrors import write_mirror
 from glasslog.ledger.date_list import DATES, DateList
@@ -98,7 +98,7 @@ def test_witnessed_checkpoint_of_another_log_is_found(site: Path) -> None:
 
 
 @pytest.mark.parametrize("pattern", ["checkpoint", "tile/0/*/*", "tile/entries/*/*"])
-@pytest.mark.parametrize(("name", "compress"), [("gzip", gzip.compress), ("zstd", zstandard.compress)])
+@pytest.mark.parametrize(("name", "compress"), [("gzip", gzip.compress), ("zstd", zstd.compress)])
 def test_compressed_file_is_unreadable_with_the_cause(
     site: Path, capsys: pytest.CaptureFixture[str], pattern: str, name: str, compress: Callable[[bytes], bytes]
 ) -> None:

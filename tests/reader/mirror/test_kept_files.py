@@ -5,7 +5,6 @@ import tarfile
 from pathlib import Path
 
 import pytest
-from tar_archives import extract_archive
 
 from explorer.indexed_logs import bundles_of, grow, vouch
 from explorer.mirrors import write_mirror
@@ -166,7 +165,7 @@ def test_an_emptied_file_is_restored(log, name):
 
 def test_a_site_that_0_5_0_wrote_is_completed_and_loses_nothing(log, tmp_path):
     with tarfile.open(ROOT / "tests/vectors/released/1ad9c754/site.tar.xz") as archive:
-        extract_archive(archive, tmp_path)
+        archive.extractall(tmp_path, filter="tar")
     shutil.copytree(log.site, log.source)
     written = log.read_files()
     shutil.rmtree(log.site / "tile/entries")

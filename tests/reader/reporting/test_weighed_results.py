@@ -7,7 +7,6 @@ import tarfile
 from pathlib import Path
 
 import pytest
-from tar_archives import extract_archive
 
 from glasslog.predicates.field_types import RECORDS, TENSORS, Resource
 from glasslog.report import ReportDocument
@@ -171,7 +170,7 @@ def test_accusations_do_not_push_an_examiners_result_down_the_first_page() -> No
 def test_a_report_that_0_6_signed_still_verifies(tmp_path: Path) -> None:
     """0.6.0 wrote it with `log report --model --sign-key --bundle`, on a log in which only a rival reports evidence."""
     with tarfile.open(FOLDER / "b969210c" / "signed_report.tar.xz") as archive:
-        extract_archive(archive, tmp_path)
+        archive.extractall(tmp_path, filter="tar")
     assert run_cli("log", "report", "--verify", tmp_path / "report.json").returncode == 0
     replayed = run_cli("log", "report", "--replay", tmp_path / "report.zip", "-o", tmp_path / "again.json")
     before, again = (json.loads((tmp_path / name).read_text()) for name in ("report.json", "again.json"))

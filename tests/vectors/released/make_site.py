@@ -17,8 +17,6 @@ import tarfile
 import tempfile
 from pathlib import Path
 
-from tar_archives import extract_archive
-
 FIRST_RELEASE = Path(__file__).with_name("0c148d4") / "stored.tar.xz"
 COPIES = "institute-de.example https://log.institute-de.example\ninstitute-jp.example https://jp.example:8443/log\n"
 
@@ -28,7 +26,7 @@ def main(release: Path, target: Path) -> None:
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         with tarfile.open(FIRST_RELEASE) as archive:
-            extract_archive(archive, folder)
+            archive.extractall(folder, filter="tar")
         (folder / "copies").write_text(COPIES)
         export = "log mirror export site --log replica --policy network/policy --copies copies"
         command = [sys.executable, "-m", "glasslog_cli", *export.split()]

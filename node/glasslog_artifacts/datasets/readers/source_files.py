@@ -13,6 +13,7 @@ import re
 import stat
 import zlib
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from compression import zstd
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from functools import partial
 from hashlib import md5, sha256
@@ -28,7 +29,6 @@ from glasslog_artifacts.files.locations import Where, as_location, list_link_tar
 from glasslog_artifacts.files.placeholder_files import recognise_pointer
 from glasslog_host.errors import OperatingError, refuse
 from glasslog_host.files.file_io import cannot_read, cannot_write
-from glasslog_host.install_command_hints import lacks_package
 from glasslog_host.text_files import quote
 
 if TYPE_CHECKING:
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 
 CHUNK_BYTES = 1 << 20
-_WINDOW_BYTES_MAX = 1 << 31  # the zstd window of `--long=31`; memory is used only as the window fills
+_WINDOW_LOG_MAX = 31  # the zstd window of `--long=31`; memory is used only as the window fills
 _MEMORY_BYTES_MAX = 1 << 29  # for xz, whose highest preset needs 65 MiB
 _UNREAD = {  # library messages for intact files that exceed a limit
     "too much memory": "a window of more than 2 GiB, the limit,",
@@ -83,21 +83,9 @@ def inflate(name: str, reading: ByteSource) -> Iterator[bytes]:
 
 
 def unpack_zstd(name: str, reading: ByteSource) -> Iterator[bytes]:
-    """Decompress zstd; raises as ``inflate``, and EXTRA-01 if the package is missing."""
-    try:
-        import zstandard
-    except ImportError as error:
-        raise lacks_package(name, "zstandard") from error
-
-    def start() -> object:
-        return zstandard.ZstdDecompressor(max_window_size=_WINDOW_BYTES_MAX).decompressobj(write_size=CHUNK_BYTES)
-
-    def step(member: Any, data: Buffer) -> tuple[bytes, Buffer]:  # noqa: ANN401  its stubs lack ``unused_data``
-        # Feed small slices: the library returns all output at once, which a decompression bomb would exploit.
-        view = memoryview(data)
-        return member.decompress(view[:256]), view[256:]
-
-    return _unpack(name, "zstd", reading, start, step, (zstandard.ZstdError,), padding=b"")
+    """Decompress zstd; raises as ``inflate``."""
+    options = {zstd.DecompressionParameter.window_log_max: _WINDOW_LOG_MAX}
+    return _unpack(name, "zstd", reading, lambda: zstd.ZstdDecompressor(options=options), _take_all, padding=b"")
 
 
 def unpack_bzip2(name: str, reading: ByteSource) -> Iterator[bytes]:
@@ -110,7 +98,7 @@ def unpack_xz(name: str, reading: ByteSource) -> Iterator[bytes]:
     return _unpack(name, "xz", reading, lambda: lzma.LZMADecompressor(memlimit=_MEMORY_BYTES_MAX), _take_all)
 
 
-def _take_all(member: Any, data: Buffer) -> tuple[bytes, Buffer]:  # noqa: ANN401  of either library
+def _take_all(member: Any, data: Buffer) -> tuple[bytes, Buffer]:  # noqa: ANN401  the libraries share no type
     return member.decompress(data, CHUNK_BYTES), b""
 
 
@@ -120,7 +108,6 @@ def _unpack(
     reading: ByteSource,
     start: Callable[[], Any],
     step: _Step,
-    damage: tuple[type[Exception], ...] = (EOFError, OSError, lzma.LZMAError, zlib.error),
     *,
     padding: bytes = b"\0",
 ) -> Iterator[bytes]:
@@ -132,12 +119,12 @@ def _unpack(
     while data:
         member = start()
         while not member.eof:
-            # bzip2 and xz buffer unconsumed input; the others return it.
+            # gzip returns unconsumed input; the others buffer it.
             if not data and getattr(member, "needs_input", True) and not (data := reading.read()):
                 refuse("DATA-20", f"{quote(name)} is truncated: it ends inside its compressed data")
             try:
                 chunk, data = step(member, data)
-            except damage as error:
+            except (EOFError, OSError, lzma.LZMAError, zlib.error, zstd.ZstdError) as error:
                 _blame(name, what, head, error)
             if chunk:
                 yield chunk

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import BinaryIO, cast
+from compression import zstd
 
 from glasslog_artifacts.weights.readers.random_access import Window
 from glasslog_host.errors import OperatingError, refuse
-from glasslog_host.install_command_hints import lacks_package
 
 _KEPT_BYTES = 128 << 10  # at each end, where a zip archive of one tensor has everything but the tensor's elements
+_PIECE_BYTES = 128 << 10
 _PASSES_MAX = 8
 _BAD = "WEIGHTS-34"
 
@@ -18,7 +18,7 @@ class ZstdWindow:
     """The decompressed content of a frame. A first pass finds its size, and reading backwards starts a further pass.
 
     Raises:
-        OperatingError: EXTRA-01; WEIGHTS-34 the frame is malformed, or has more than ``size_max`` bytes.
+        OperatingError: WEIGHTS-34 the frame is malformed, or has more than ``size_max`` bytes.
     """
 
     def __init__(self, name: str, packed: Window, *, size_max: int) -> None:
@@ -56,27 +56,19 @@ class ZstdWindow:
             self._piece = next(self._pieces, b"") or refuse("FILE-05", "a shard changed while it was read")
 
     def _decompress(self) -> Iterator[bytes]:
-        try:
-            import zstandard
-        except ImportError as error:
-            raise lacks_package(self._name, "zstandard") from error
         self._passes += 1
         if self._passes > _PASSES_MAX:
             refuse("WEIGHTS-16", "a compressed chunk is not stored in the order of its elements")
-        try:
-            yield from zstandard.ZstdDecompressor().read_to_iter(cast("BinaryIO", _Sequential(self._packed)))
-        except zstandard.ZstdError as error:
-            raise OperatingError(_BAD, f"a chunk cannot be decompressed: {error}") from error
-
-
-class _Sequential:
-    """A window as a stream."""
-
-    def __init__(self, window: Window) -> None:
-        self._window = window
-        self._at = 0
-
-    def read(self, size: int) -> bytes:
-        data = self._window.read_at(self._at, size)
-        self._at += len(data)
-        return data
+        frame = zstd.ZstdDecompressor()
+        offset = 0
+        while not frame.eof:
+            data = b""
+            if frame.needs_input:
+                data = self._packed.read_at(offset, _PIECE_BYTES) or refuse(_BAD, "a compressed chunk is truncated")
+                offset += len(data)
+            try:
+                piece = frame.decompress(data, _PIECE_BYTES)
+            except zstd.ZstdError as error:
+                raise OperatingError(_BAD, f"a chunk cannot be decompressed: {error}") from error
+            if piece:
+                yield piece

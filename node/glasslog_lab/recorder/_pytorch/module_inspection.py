@@ -194,8 +194,6 @@ def _is_model_parallel(model: Any) -> bool | None:
 def list_modules() -> list[Any]:
     """Return all live modules. The oldest GC generation is cached, because a hyperparameter sweep calls this often."""
     kinds = _list_subclasses(import_module("torch").nn.Module)
-    if sys.version_info >= (3, 14):  # its collector has different generations
-        return _pick(gc.get_objects(), kinds)
     found = _pick(gc.get_objects(0), kinds) + _pick(gc.get_objects(1), kinds)  # one list of both would contain itself
     collected = tuple(stats["collections"] for stats in gc.get_stats()[1:])  # only these promote objects to the oldest
     if _old.get("collected") != collected:

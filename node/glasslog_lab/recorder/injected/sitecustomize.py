@@ -13,7 +13,7 @@ from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import module_from_spec
 from pathlib import Path
 
-_OLDEST_PYTHON = 3, 11
+_OLDEST_PYTHON = 3, 15
 
 
 class _RecorderFinder:
@@ -48,7 +48,7 @@ def _install() -> None:
     major, minor = sys.version_info[:2]
     python = f"{sys.executable} is Python {major}.{minor}"
     if (major, minor) < _OLDEST_PYTHON:
-        _report(f"{python}, and the recorder needs 3.11 or later", "train with a later Python")
+        _report(f"{python}, and the recorder needs 3.15 or later", "train with a later Python")
         return
     folders = os.environ.get("GLASSLOG_RECORD_PATH", "").split(os.pathsep)
     sys.meta_path.insert(0, _RecorderFinder([folder for folder in folders if folder]))

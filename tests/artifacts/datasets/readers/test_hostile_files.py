@@ -269,9 +269,7 @@ def test_compressions_are_told_by_suffix() -> None:
     assert split_compression("a.gzip") == ("a.gzip", "")
 
 
-def test_zstandard_is_asked_for_by_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(sys.modules, "zstandard", None)
-    assert "EXTRA-01 'a.jsonl.zst' needs the Python package zstandard" in refuse_bytes(tmp_path, "a.jsonl.zst", b"\0")
+def test_pyarrow_is_asked_for_by_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(sys.modules, "pyarrow", None)
     assert "EXTRA-01 'a.parquet' needs the Python package pyarrow" in refuse_bytes(tmp_path, "a.parquet", b"x")
 
